@@ -34,13 +34,15 @@ fn a_node_that_would_lose_what_it_has_committed_ends_with_code_101_and_says_why(
         copy(&folder(&cluster, data), &folder(&cluster, before));
         cluster.start_node(node);
     }
-    // The others will elect one of themselves, so an entry of this leader can be none of theirs.
-    cluster.wait_for("n1 to lead", || {
-        let leads = cluster.status(1)?["role"] == "leader";
-        leads.then_some(()).or_else(|| cluster.ask(1, "POST /promote", "").and(None))
+    // The others will elect one of themselves, so an entry of this leader can be none of theirs. On a busy
+    // machine it may lose the lead before it has written one.
+    cluster.wait_for("an entry of n1", || {
+        if cluster.status(1)?["role"] != "leader" {
+            return cluster.ask(1, "POST /promote", "").and(None);
+        }
+        cluster.write(1, "new", "1");
+        (cluster.wait_until_equal()["last_entry"]["leader"] == "n1").then_some(())
     });
-    cluster.write(1, "new", "1");
-    cluster.wait_until_equal();
     cluster.signal(1, Signal::SIGSTOP);
     for node in [2, 3] {
         cluster.kill_node(node);
