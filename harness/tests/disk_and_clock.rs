@@ -292,7 +292,7 @@ impl Testbed for Store {
         unreachable!()
     }
 
-    async fn promote(&self, _node: NodeId) -> anyhow::Result<()> {
+    async fn promote(&self, _node: NodeId) -> Result<(), String> {
         unreachable!()
     }
 

@@ -1,6 +1,6 @@
 //! The `promote` fault: an operator tells a node to lead, through the target's own interface.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,7 +9,6 @@ use splitbrain_reports::record::Role;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use super::view::leading;
 use super::{Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View};
 use crate::target::NodeStatus;
 
@@ -39,28 +38,28 @@ impl Fault for Promote {
     }
 }
 
+type Statuses = BTreeMap<NodeId, NodeStatus>;
+
 #[derive(Default)]
 struct Promoting {
-    /// The latest epoch of any node before.
-    epoch_before: u64,
-    /// Who answered then. Without a primary, standbys may know no epoch, and an old primary that starts again
-    /// seems to lead in a new one.
-    answered: BTreeSet<NodeId>,
-    /// Who was seen to lead in that one.
+    /// What the nodes said before the promotion.
+    before: Statuses,
+    /// The target's answer, if it did not accept the promotion.
+    refusal: Option<String>,
+    /// The node that was seen to lead in the latest epoch before the promotion.
     led_already: Option<NodeId>,
-    /// Who was seen to lead in a later one, and in which.
+    /// The new leader and its epoch.
     leads: Option<(NodeId, u64)>,
 }
 
 #[async_trait]
 impl Action for Promoting {
     async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
-        let before = site.statuses().await;
-        self.epoch_before = before.values().map(|status| status.epoch).max().unwrap_or(0);
-        self.led_already = leader_of(&before, self.epoch_before);
-        self.answered = before.keys().copied().collect();
+        self.before = site.statuses().await;
+        self.led_already = leader_of(&self.before, latest_epoch(&self.before));
         for node in site.victims {
-            site.promote(*node).await?;
+            // An answer can be lost, so only the statuses decide whether a node was promoted.
+            self.refusal = site.promote(*node).await.err();
         }
         Ok(())
     }
@@ -68,12 +67,8 @@ impl Action for Promoting {
     async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
         loop {
             let now = site.statuses().await;
-            let latest = leading(&now).map(|(node, status)| (node, status.epoch));
-            self.leads = latest.filter(|(node, epoch)| {
-                *epoch > self.epoch_before
-                    && (self.epoch_before > 0 || self.answered.contains(node))
-            });
-            self.led_already = leader_of(&now, self.epoch_before).or(self.led_already);
+            self.leads = new_leader(&self.before, &now);
+            self.led_already = leader_of(&now, latest_epoch(&self.before)).or(self.led_already);
             if self.leads.is_some() {
                 force.end().await;
                 return Ok(());
@@ -85,28 +80,85 @@ impl Action for Promoting {
     }
 
     fn effect(&self, site: &Site<'_>) -> Evidence {
-        match self.leads {
-            None => {
-                let mut why = format!("no node led in a later epoch than {}", self.epoch_before);
-                if let Some(leader) = self.led_already {
-                    why.push_str(&format!(" ({leader} led in it already)"));
+        let Some((leader, epoch)) = self.leads else {
+            let mut why = match (latest_epoch(&self.before), self.led_already) {
+                (0, _) => "no follower became the leader".to_string(),
+                (epoch, None) => format!("no node led in a later epoch than {epoch}"),
+                (epoch, Some(old)) => {
+                    format!("no node led in a later epoch than {epoch} ({old} led in it already)")
                 }
-                Err(why)
+            };
+            if let Some(refusal) = &self.refusal {
+                why.push_str(&format!("; `promote` ended with {}", refusal.trim()));
             }
-            Some((leader, epoch)) if site.victims.contains(&leader) => {
-                Ok(format!("{leader} leads epoch {epoch}"))
-            }
-            Some((leader, epoch)) => {
-                let told: Vec<String> = site.victims.iter().map(NodeId::to_string).collect();
-                let told = told.join(", ");
-                Ok(format!("{leader} leads epoch {epoch} instead of {told}"))
-            }
+            return Err(why);
+        };
+        let mut seen = format!("{leader} leads");
+        if epoch > 0 {
+            seen.push_str(&format!(" epoch {epoch}"));
         }
+        if !site.victims.contains(&leader) {
+            let told: Vec<String> = site.victims.iter().map(NodeId::to_string).collect();
+            seen.push_str(&format!(" instead of {}", told.join(", ")));
+        }
+        Ok(seen)
     }
 }
 
+/// The node that has become the leader, and its epoch.
+fn new_leader(before: &Statuses, now: &Statuses) -> Option<(NodeId, u64)> {
+    let is_new = |node: &NodeId, status: &NodeStatus| match latest_epoch(before) {
+        // Some stores have no epochs, and standbys may know none without their primary. Then only a former
+        // follower counts, because an old primary that starts again was not promoted.
+        0 => before.get(node).is_some_and(|then| then.role != Role::Leader),
+        epoch => status.epoch > epoch,
+    };
+    let leaders = now.iter().filter(|(node, it)| it.role == Role::Leader && is_new(node, it));
+    leaders.map(|(node, status)| (*node, status.epoch)).max_by_key(|(_, epoch)| *epoch)
+}
+
+/// The latest epoch of any node, or 0 if no node names one.
+fn latest_epoch(statuses: &Statuses) -> u64 {
+    statuses.values().map(|status| status.epoch).max().unwrap_or(0)
+}
+
 /// Who leads in this very epoch.
-fn leader_of(statuses: &BTreeMap<NodeId, NodeStatus>, epoch: u64) -> Option<NodeId> {
+fn leader_of(statuses: &Statuses, epoch: u64) -> Option<NodeId> {
     let leads = |status: &NodeStatus| status.role == Role::Leader && status.epoch == epoch;
     statuses.iter().find(|(_, status)| leads(status)).map(|(node, _)| *node)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::record::Role::{Follower, Leader};
+
+    use super::*;
+
+    fn statuses(nodes: &[(u16, Role, u64)]) -> Statuses {
+        let status = |role, epoch| NodeStatus {
+            role,
+            epoch,
+            leader: None,
+            applied: 0,
+            committed: 0,
+            says_behind: None,
+            voters: Vec::new(),
+            learners: Vec::new(),
+        };
+        nodes.iter().map(|&(node, role, epoch)| (NodeId(node), status(role, epoch))).collect()
+    }
+
+    #[test]
+    fn without_epochs_a_follower_that_leads_was_promoted_even_if_the_old_leader_goes_on() {
+        let before = statuses(&[(1, Follower, 0), (2, Leader, 0)]);
+        assert_eq!(new_leader(&before, &before), None);
+        let now = statuses(&[(1, Leader, 0), (2, Leader, 0)]);
+        assert_eq!(new_leader(&before, &now), Some((NodeId(1), 0)));
+    }
+
+    #[test]
+    fn an_old_leader_that_starts_again_was_not_promoted() {
+        let before = statuses(&[(2, Follower, 0)]);
+        assert_eq!(new_leader(&before, &statuses(&[(1, Leader, 1), (2, Follower, 1)])), None);
+    }
 }

@@ -105,7 +105,11 @@ pub trait Testbed: Send + Sync {
 
     /// Tells a node to lead, by the target's own administrative interface. Whether it came to that
     /// is for the statuses to say.
-    async fn promote(&self, node: NodeId) -> anyhow::Result<()>;
+    ///
+    /// # Errors
+    ///
+    /// The answer of a target that refused, or why no answer came.
+    async fn promote(&self, node: NodeId) -> Result<(), String>;
 
     /// Asks a node for a change of the members, by the target's own administrative interface.
     /// Whether it came to that is for the statuses to say.

@@ -384,10 +384,9 @@ impl Target for Described {
         nowhere.or(is_late.then(|| format!("the last status was {:.300}", last.text)))
     }
 
-    async fn promote(&self, wiring: &Wiring, node: NodeId, limit: Duration) {
-        if let Some(request) = &self.description.promote {
-            self.ask(request, wiring, node, None, limit).await.ok();
-        }
+    async fn promote(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Result<(), String> {
+        let request = self.description.promote.as_ref().ok_or("the target has no `promote`")?;
+        self.ask(request, wiring, node, None, limit).await.map(drop)
     }
 
     async fn change_members(

@@ -367,11 +367,17 @@ pub trait Target: Send + Sync {
         None
     }
 
-    /// Tells one node to lead, at its real port. Nothing by default: a target that cannot refuses
-    /// the fault.
-    async fn promote(&self, _wiring: &Wiring, _node: NodeId, _limit: Duration) {}
+    /// Tells one node to lead, at its real port. A target that cannot refuses the fault.
+    ///
+    /// # Errors
+    ///
+    /// The answer of a target that refused, or why no answer came.
+    async fn promote(&self, _: &Wiring, _: NodeId, _limit: Duration) -> Result<(), String> {
+        Err("the target has no `promote`".to_string())
+    }
 
-    /// Asks one node for a change of the members, at its real port. Nothing by default, as above.
+    /// Asks one node for a change of the members, at its real port. Nothing by default: a target that
+    /// cannot refuses the fault.
     async fn change_members(
         &self,
         _wiring: &Wiring,

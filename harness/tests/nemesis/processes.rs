@@ -124,10 +124,9 @@ async fn a_promotion_is_seen_by_who_leads_a_later_epoch() {
     sleepers.processes.shutdown().await.unwrap();
     let sleepers = Sleepers::start(false).await;
     let record = inject(&sleepers, "promote: { node: n2, at: 100ms, for: 200ms }").await;
-    assert_eq!(
-        record.effect,
-        Effect::None("no node led in a later epoch than 1 (n1 led in it already)".to_string())
-    );
+    let why = "no node led in a later epoch than 1 (n1 led in it already); \
+               `promote` ended with status 503: busy";
+    assert_eq!(record.effect, Effect::None(why.to_string()));
     sleepers.processes.shutdown().await.unwrap();
 }
 

@@ -212,12 +212,13 @@ impl Testbed for Sleepers {
         None
     }
 
-    async fn promote(&self, node: NodeId) -> anyhow::Result<()> {
-        if self.acts {
-            let mut leads = self.leads.lock().unwrap();
-            // It stands in for a store whose n3 must not lead: n2 does instead.
-            *leads = (node.min(NodeId(2)), leads.1 + 1);
+    async fn promote(&self, node: NodeId) -> Result<(), String> {
+        if !self.acts {
+            return Err("status 503: busy".to_string());
         }
+        let mut leads = self.leads.lock().unwrap();
+        // It stands in for a store whose n3 must not lead: n2 does instead.
+        *leads = (node.min(NodeId(2)), leads.1 + 1);
         Ok(())
     }
 

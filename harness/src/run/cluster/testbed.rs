@@ -193,10 +193,8 @@ impl Testbed for Cluster {
         copied?
     }
 
-    async fn promote(&self, node: NodeId) -> anyhow::Result<()> {
-        // An answer that is lost proves nothing; the statuses tell.
-        self.target.promote(&self.wiring, node, PROMOTE_BOUND).await;
-        Ok(())
+    async fn promote(&self, node: NodeId) -> Result<(), String> {
+        self.target.promote(&self.wiring, node, PROMOTE_BOUND).await
     }
 
     async fn change_members(&self, via: NodeId, change: MemberChange) {
