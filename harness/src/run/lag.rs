@@ -2,6 +2,7 @@
 //!
 //! A node is behind since the moment at which the leader had committed something that the node has not
 //! applied. Only what the leader had said before the node was asked counts, so slow answers make no lag.
+//! A node that starts again replays its log from an old position. It was not behind while it had everything.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,8 @@ const STEP: u64 = 100_000;
 pub(super) struct Lags {
     /// When the leader was first seen at each position. Both grow.
     committed: Vec<(Micros, u64)>,
+    /// Until when each node is known to have had everything.
+    complete: BTreeMap<NodeId, Micros>,
     /// What the last event of each node said, in steps.
     told: BTreeMap<NodeId, (u64, Option<u64>)>,
 }
@@ -51,7 +54,9 @@ impl Lags {
         let known = &self.committed[..known];
         let (_, newest) = known.last()?;
         let missing = known.get(known.partition_point(|(_, at)| *at <= status.applied));
-        let behind = Micros(missing.map_or(0, |(since, _)| asked.0 - since.0));
+        let complete = self.complete.entry(node).or_default();
+        *complete = missing.map_or(asked, |(since, _)| *since).max(*complete);
+        let behind = Micros(asked.0 - complete.0);
         let tells = (behind.0 / STEP, status.says_behind.map(|says| says.0 / STEP));
         let event = Event::Lag {
             node,
@@ -106,6 +111,18 @@ mod tests {
         assert_eq!(look(&mut lags, 5_000, 2, [leads(30), follows(10)]), Some(3_000));
         assert_eq!(look(&mut lags, 5_200, 2, [leads(30), follows(20)]), Some(3_150));
         assert_eq!(look(&mut lags, 5_300, 2, [leads(30), follows(30)]), Some(0));
+    }
+
+    #[test]
+    fn a_node_that_replays_its_log_is_behind_since_it_last_had_everything() {
+        let mut lags = Lags::default();
+        let picture = |leader, follower| {
+            [status(Role::Leader, 1, leader), status(Role::Follower, 1, follower)]
+        };
+        look(&mut lags, 1_000, 1, picture(10, 10));
+        look(&mut lags, 9_000, 1, picture(90, 90));
+        assert_eq!(look(&mut lags, 9_010, 2, picture(90, 90)), Some(0));
+        assert_eq!(look(&mut lags, 9_510, 2, picture(90, 0)), Some(500));
     }
 
     #[test]
