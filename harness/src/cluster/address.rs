@@ -12,6 +12,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
 use std::sync::Mutex;
 
+use tokio::net::TcpSocket;
+
 /// The port that locks an address. The same in every harness, below any usual ephemeral range.
 const GUARD_PORT: u16 = 17_170;
 
@@ -122,7 +124,7 @@ impl RunAddress {
             let own = self.port(what.clone())?.port();
             let port = self.ports.start() + ((usize::from(own) + chance(self.ip)) % count) as u16;
             let address = SocketAddr::new(IpAddr::V4(host), port);
-            if port != GUARD_PORT && TcpListener::bind(address).is_ok() {
+            if port != GUARD_PORT && probe(address).is_ok() {
                 return Ok(address);
             }
         }
@@ -143,7 +145,7 @@ impl RunAddress {
             taken.next += 1;
             let address = SocketAddr::new(IpAddr::V4(self.ip), port);
             // Somebody may listen on this port of all addresses.
-            if port != GUARD_PORT && TcpListener::bind(address).is_ok() {
+            if port != GUARD_PORT && probe(address).is_ok() {
                 taken.named.push((port, what));
                 return Ok(address);
             }
@@ -156,6 +158,15 @@ impl RunAddress {
     pub fn named(&self) -> Vec<(u16, String)> {
         self.taken.lock().unwrap_or_else(std::sync::PoisonError::into_inner).named.clone()
     }
+}
+
+/// Fails if somebody listens at an address. The socket that asks never listens itself: a process that reads
+/// `/proc/<pid>/fd` can keep it open a moment longer, and a listener would then block the next owner of the port.
+fn probe(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
 }
 
 /// A number that differs from run to run, as their addresses do.
@@ -236,6 +247,15 @@ mod tests {
         let second = run.port("two").unwrap();
         assert!(second.port() > squatter.local_addr().unwrap().port());
         assert_eq!(run.named(), [(first.port(), "one".into()), (second.port(), "two".into())]);
+    }
+
+    #[test]
+    fn a_probe_that_is_still_open_keeps_nobody_from_listening() {
+        let run = RunAddress::take().unwrap();
+        let address = run.port("one").unwrap();
+        let _open = probe(address).unwrap();
+        let _listener = TcpListener::bind(address).unwrap();
+        assert!(probe(address).is_err());
     }
 
     #[test]

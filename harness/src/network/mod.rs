@@ -74,7 +74,7 @@ pub enum NetworkError {
     #[error(transparent)]
     Address(#[from] AddressError),
     /// A proxy could not listen.
-    #[error("listen at {address} for {what}: {source}")]
+    #[error("listen at {address} for {what}")]
     Listen {
         /// Where.
         address: SocketAddr,
