@@ -150,6 +150,7 @@ async fn carried_out(memory: Memory, run: &str, falls_silent: bool) -> RunRecord
         name: "memory".to_string(),
         nodes: 3,
         settings: BTreeMap::new(),
+        defaults: [].into(),
         beside: BTreeMap::new(),
         version: "1".to_string(),
         binary: String::new(),

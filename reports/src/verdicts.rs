@@ -1,6 +1,6 @@
 //! What stores have kept and lost over many runs: a table in Markdown with a line for each run of a
-//! suite, in which all its repetitions count. Where the built-in store has done a run of the same name, its
-//! result stands beside it. docs/stores.md is made of it. Pure.
+//! suite, in which all its repetitions count. Where the built-in store has done a run of the same name, in a
+//! suite with the name of the store, its result stands beside it. docs/stores.md is made of it. Pure.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ const BUILT_IN: &str = "store";
 /// A run of a suite on a store, whose settings are part of what it is.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Line<'a> {
-    suite: &'a str,
     version: String,
+    suite: &'a str,
     run: &'a str,
     settings: String,
 }
@@ -26,7 +26,7 @@ struct Line<'a> {
 /// The table of all runs of these suites that have a verdict.
 pub fn table(suites: &[SuiteRecord]) -> String {
     let mut lines: BTreeMap<Line<'_>, Vec<&RunRecord>> = BTreeMap::new();
-    let mut profiles: BTreeMap<(&str, &str), Vec<&RunRecord>> = BTreeMap::new();
+    let mut profiles: BTreeMap<(&str, &str), (String, Vec<&RunRecord>)> = BTreeMap::new();
     for suite in suites {
         let is_compared = |run: &&RunRecord| {
             let is_decided = match run.verdict {
@@ -38,37 +38,38 @@ pub fn table(suites: &[SuiteRecord]) -> String {
         };
         for run in suite.runs.iter().filter(is_compared) {
             if run.target.name == BUILT_IN {
-                profiles.entry((suite.suite.as_str(), run.name.as_str())).or_default().push(run);
+                let profile = profiles.entry((&suite.suite, &run.name));
+                profile.or_insert_with(|| (settings(suite, run), Vec::new())).1.push(run);
                 continue;
             }
             let line = Line {
                 suite: &suite.suite,
                 version: format!("{} {}", run.target.name, number(&run.target.version)),
                 run: &run.name,
-                settings: settings(run),
+                settings: settings(suite, run),
             };
             lines.entry(line).or_default().push(run);
         }
     }
     let mut table = String::from(
-        "| store | run | settings | faults | promised | found | how often | profile | it shows |\n\
-         |---|---|---|---|---|---|---|---|---|\n",
+        "| store | suite | run | settings | faults | promised | found | how often | profile | it shows |\n\
+         |---|---|---|---|---|---|---|---|---|---|\n",
     );
     for (line, runs) in &lines {
-        let profile = profiles.get(&(line.suite, line.run)).map_or(&[][..], Vec::as_slice);
+        // With `--set` a run of the same name is no canary, and the profile does not imitate its settings.
+        let profile = profiles.get(&(runs[0].target.name.as_str(), line.run));
+        let profile = profile.filter(|(_, imitations)| imitations[0].part == runs[0].part);
         let cells = [
             line.version.clone(),
+            code(line.suite),
             code(line.run),
             line.settings.clone(),
             faults(runs[0]),
             promised(runs[0]),
             found(runs),
             how_often(runs),
-            profile.first().map_or(String::new(), |run| settings(run)),
-            match profile {
-                [] => String::new(),
-                runs => format!("{}, {}", found(runs), how_often(runs)),
-            },
+            profile.map_or(String::new(), |(settings, _)| settings.clone()),
+            profile.map_or(String::new(), |(_, it)| format!("{}, {}", found(it), how_often(it))),
         ];
         table.push_str(&format!("| {} |\n", cells.join(" | ")));
     }
@@ -83,8 +84,15 @@ fn number(version: &str) -> &str {
     &number[..end]
 }
 
-fn settings(run: &RunRecord) -> String {
-    let settings = run.target.settings.iter().filter(|(_, value)| !value.is_empty());
+/// The settings that are changed in a run, or in the canary or the control that belongs to it.
+fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
+    let twin = match &run.part {
+        Part::Control { of } => suite.runs.iter().find(|canary| canary.name == *of),
+        _ => words::control(suite, run),
+    };
+    let changed = || [run].into_iter().chain(twin).flat_map(|run| run.target.changed());
+    let is_told = |name: &String| name == "profile" || changed().any(|(it, _)| it == name);
+    let settings = run.target.settings.iter().filter(|(name, _)| is_told(name));
     let settings = settings.map(|(name, value)| code(&format!("{name}={value}")));
     // Nearly every suite has three nodes.
     let nodes = (run.target.nodes != 3).then(|| code(&format!("nodes={}", run.target.nodes)));
@@ -132,12 +140,17 @@ mod tests {
 
     #[test]
     fn repetitions_are_one_line_and_the_built_in_store_stands_beside_it() {
-        let (built_in, _) = samples::release_gate();
+        let (mut built_in, _) = samples::release_gate();
+        built_in.suite = "other".to_string();
         let mut real = built_in.clone();
         for run in &mut real.runs {
             run.target.name = "other".to_string();
             run.target.version = "Other v=7.0 bits=64".to_string();
-            run.target.settings = [("wait".to_string(), "1".to_string())].into();
+            let wait = if run.part == Part::Canary { "0" } else { "1" };
+            let settings = [("wait", wait), ("sync", "always")];
+            run.target.settings = settings.map(|(name, it)| (name.into(), it.into())).into();
+            run.target.defaults = ["sync".to_string()].into();
+            run.target.defaults.extend((wait == "0").then(|| "wait".to_string()));
         }
         insta::assert_snapshot!(table(&[real.clone(), built_in, real]));
     }

@@ -264,6 +264,7 @@ mod tests {
             name: plan.target.kind.clone(),
             nodes: 3,
             settings: plan.target.settings.clone(),
+            defaults: [].into(),
             beside: BTreeMap::new(),
             version: "1".to_string(),
             binary: "abc".to_string(),

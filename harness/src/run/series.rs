@@ -225,10 +225,14 @@ fn describe(
         })?;
         hashes.insert(program.to_path_buf(), hash);
     }
+    let settings = target.settings();
+    let declared = &target.description().set;
+    let is_default = |name: &str| declared.get(name).is_some_and(|it| it.default == settings[name]);
     Ok(TargetRecord {
         name: target.name().to_string(),
         nodes: spec.nodes,
-        settings: target.settings(),
+        defaults: settings.keys().filter(|name| is_default(name)).cloned().collect(),
+        settings,
         beside: target.beside().iter().map(|(node, it)| (*node, it.to_string())).collect(),
         version: target.version().to_string(),
         binary: hashes[program].clone(),

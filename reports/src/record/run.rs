@@ -1,6 +1,6 @@
 //! What came of a run, and of a suite of runs: `summary.json`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::history::Micros;
@@ -255,8 +255,11 @@ pub struct TargetRecord {
     pub name: String,
     /// How many nodes.
     pub nodes: u16,
-    /// What the suite set, such as `profile: raft`.
+    /// Its settings, such as `profile: raft`.
     pub settings: BTreeMap<String, String>,
+    /// The names of the settings that have the default of the description.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub defaults: BTreeSet<String>,
     /// What the processes are that have the number of a node and are none, such as `sentinel-1`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub beside: BTreeMap<NodeId, String>,
@@ -267,6 +270,11 @@ pub struct TargetRecord {
 }
 
 impl TargetRecord {
+    /// The settings that differ from their defaults. A sentence that names the target names only these.
+    pub fn changed(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.settings.iter().filter(|(name, _)| !self.defaults.contains(*name))
+    }
+
     /// A node, or a process beside the nodes with its name and the number that suites use.
     pub fn called(&self, node: NodeId) -> String {
         called(&self.beside, node)

@@ -241,6 +241,7 @@ fn run(
             name: "store".into(),
             nodes: 3,
             settings: BTreeMap::from([("profile".into(), told.profile.into())]),
+            defaults: [].into(),
             beside: BTreeMap::new(),
             version: "0.1.0".into(),
             binary: "9f2c".repeat(16),

@@ -126,7 +126,7 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
     if suite.runs.is_empty() {
         return Vec::new();
     }
-    let rows: Vec<Vec<String>> = suite
+    let mut rows: Vec<Vec<String>> = suite
         .runs
         .iter()
         .map(|run| {
@@ -142,17 +142,16 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
             ]
         })
         .collect();
-    let header = ["result", "run", "part", "target", "ops", "faults", "found"];
-    let mut lines = vec![String::new(), "RUNS".to_string()];
-    // Names matter more than what is the same in all rows.
-    let is_told = |column: usize| rows.iter().any(|row| row[column] != rows[0][column]);
-    if table::fits(&header, &rows) || is_told(2) || is_told(3) {
-        lines.extend(table::blank(&header, &rows, &[4], 1));
-        return lines;
+    let mut header = vec!["result", "run", "part", "target", "ops", "faults", "found"];
+    // Names matter most. The block of each run tells its target and its part again.
+    for column in [3, 2] {
+        if !table::fits(&header, &rows) {
+            header.remove(column);
+            rows.iter_mut().for_each(|row| drop(row.remove(column)));
+        }
     }
-    let without = |row: &[String]| [&row[..2], &row[4..]].concat();
-    let rows: Vec<Vec<String>> = rows.iter().map(|row| without(row)).collect();
-    lines.extend(table::blank(&["result", "run", "ops", "faults", "found"], &rows, &[2], 1));
+    let mut lines = vec![String::new(), "RUNS".to_string()];
+    lines.extend(table::blank(&header, &rows, &[header.len() - 3], 1));
     lines
 }
 

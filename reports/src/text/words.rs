@@ -55,19 +55,20 @@ pub(crate) fn target(target: &TargetRecord) -> String {
     }
 }
 
-/// A target in short with the names of what was set beside its profile, and not alike in all `runs`:
+/// A target in short with the names of the changed settings that are not alike in all `runs`:
 /// `store raft, bug`.
 pub(super) fn target_and_settings(of: &TargetRecord, runs: &[RunRecord]) -> String {
     let in_all = |name: &str| {
         let value = of.settings.get(name);
         runs.len() > 1 && runs.iter().all(|run| run.target.settings.get(name) == value)
     };
-    let names = of.settings.keys().filter(|name| *name != "profile" && !in_all(name));
+    let names =
+        of.changed().map(|(name, _)| name).filter(|name| *name != "profile" && !in_all(name));
     let names = names.fold(target(of), |text, name| format!("{text}, {name}"));
     super::table::shortened(&names, TARGET_MAX)
 }
 
-/// The targets of runs, each once and with all that was set.
+/// The targets of runs, each once and with all changed settings.
 pub(super) fn targets(runs: &[&RunRecord]) -> String {
     let mut targets: Vec<String> = runs.iter().map(|run| target_in_full(&run.target)).collect();
     targets.sort();
@@ -78,9 +79,9 @@ pub(super) fn targets(runs: &[&RunRecord]) -> String {
     }
 }
 
-/// A target with all that was set: `store raft with bug elect-by-half`.
+/// A target with all changed settings: `store raft with bug elect-by-half`.
 pub(super) fn target_in_full(of: &TargetRecord) -> String {
-    let settings = of.settings.iter().filter(|(name, _)| *name != "profile");
+    let settings = of.changed().filter(|(name, _)| *name != "profile");
     let settings: Vec<String> = settings.map(|(name, value)| format!("{name} {value}")).collect();
     match &settings[..] {
         [] => target(of),
