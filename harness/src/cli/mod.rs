@@ -43,6 +43,7 @@ use splitbrain_workloads::consistency::Level;
 use splitbrain_workloads::seed::Seed;
 
 use crate::result::ExitCode;
+use crate::suite::settings::Assignment;
 use crate::suite::units::{Percent, Time};
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
@@ -224,6 +225,10 @@ struct RunArgs {
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Selection",
           value_parser = number::<u32>(1..=200))]
     repeat: u32,
+    /// Test your own settings of the store, such as wait=1; `splitbrain list targets` prints the
+    /// names. Canaries then become ordinary runs with these settings, and every run must pass
+    #[arg(long, value_name = "NAME=VALUE", help_heading = "Run")]
+    set: Vec<Assignment>,
     /// Seed of the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
     #[arg(long, value_name = "SEED", help_heading = "Run")]
     seed: Option<Seed>,

@@ -21,10 +21,10 @@ use crate::run::directory::{self, SuiteDirectory};
 use crate::run::series::{Progress, Series, Targets};
 use crate::run::sparse::on_disk;
 use crate::run::stale;
-use crate::suite::Suite;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop;
 use crate::suite::target::TargetKind;
+use crate::suite::{Suite, settings};
 use crate::target;
 
 /// Runs suites. `is_whole` asks for the whole report instead of one screen.
@@ -62,6 +62,7 @@ fn prepare(args: &RunArgs) -> Result<Vec<Prepared>, Failure> {
     let mut prepared = Vec::new();
     for (suite, sha256) in sources::suites(&args.suite)? {
         let seed = plan::seed(args.seed, &suite);
+        let suite = settings::apply(suite, &args.set, &kinds).map_err(Failure::usage)?;
         let (mut suite, shard) = selected(args, suite, &kinds, seed)?;
         if args.stop_on_violation {
             let runs = suite.runs.iter_mut().filter(|run| run.stop == Stop::AtEnd);

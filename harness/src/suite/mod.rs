@@ -24,6 +24,7 @@ pub mod regions;
 pub mod require;
 pub mod schedule;
 pub mod schema;
+pub mod settings;
 pub mod stop;
 mod syntax;
 mod tagged;
