@@ -4,12 +4,12 @@
 #   scripts/install-targets.sh redis etcd
 #
 # The stores are packages of Debian. Their services are not started. What Debian 12 lacks, or has only in
-# an old version, comes from conda-forge. The drivers are put beside splitbrain, where it looks for them;
-# a release has them already.
+# an old version, comes from Debian 13 or from conda-forge. The drivers are put beside splitbrain, where it
+# looks for them; a release has them already.
 set -eu
 cd "$(dirname "$0")/.."
 
-usage="usage: scripts/install-targets.sh NAME...; the names are: etcd etcd-3.5 galera mariadb nats patroni postgres rabbitmq redis valkey zookeeper"
+usage="usage: scripts/install-targets.sh NAME...; the names are: etcd etcd-3.5 galera mariadb nats nats-2.10 patroni postgres rabbitmq redis valkey zookeeper"
 [ $# -gt 0 ] || { echo "$usage" >&2; exit 2; }
 missing=()
 drivers=()
@@ -36,20 +36,40 @@ need_new() { # package, oldest version that will do, programs...
   micromamba create -y -q -p "/opt/$package" -c conda-forge "$package>=$oldest"
   for program in "$@"; do ln -sf "/opt/$package/bin/$program" /usr/local/bin/; done
 }
+# A second version of a store stands beside the first one, under a name of its own. So its package is only unpacked.
+need_from_debian_13() { # package, its program, the name that the program gets
+  command -v "$3" >/dev/null && return
+  local mirror state
+  mirror=$(debian_mirror)
+  if [ -z "$mirror" ] && [ "$(id -u)" = 0 ]; then
+    apt-get update -qq
+    mirror=$(debian_mirror)
+  fi
+  if [ -z "$mirror" ] || [ ! -w /usr/local/bin ]; then
+    echo "only root on Debian can install $3. Elsewhere, download that version from its makers," >&2
+    echo "and put its program $(basename "$2") on PATH under the name $3" >&2
+    exit 4
+  fi
+  state=$(mktemp -d)
+  mkdir "$state/lists"
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >"$state/sources.list"
+  local apt=(apt-get -qq -o "Dir::Etc::SourceList=$state/sources.list" -o Dir::Etc::SourceParts=-
+    -o "Dir::State::Lists=$state/lists" -o "Dir::Cache=$state" -o APT::Sandbox::User=root)
+  (cd "$state" && "${apt[@]}" update && "${apt[@]}" download "$1/trixie" && dpkg-deb --extract ./*.deb files)
+  install "$state/files/$2" "/usr/local/bin/$3"
+  rm -r "$state"
+}
+debian_mirror() {
+  # shellcheck disable=SC2016 # apt fills this in.
+  apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1
+}
 for name in "$@"; do
   case $name in
     etcd) need etcd-server etcd; need etcd-client etcdctl ;;
-    etcd-3.5)
-      need etcd-server etcd
-      # Debian has one version of etcd.
-      command -v etcd-3.5 >/dev/null || {
-        echo "etcd-3.5 is not on PATH; download etcd 3.5 from https://github.com/etcd-io/etcd/releases," >&2
-        echo "and put its program etcd on PATH under the name etcd-3.5" >&2
-        exit 4
-      }
-      ;;
+    etcd-3.5) need etcd-client etcdctl; need_from_debian_13 etcd-server usr/bin/etcd etcd-3.5 ;;
     galera | mariadb) need mariadb-server mariadbd; drivers+=(mariadb) ;;
     nats) need nats-server nats-server; drivers+=(nats) ;;
+    nats-2.10) need_from_debian_13 nats-server usr/sbin/nats-server nats-2.10; drivers+=(nats) ;;
     patroni)
       need postgresql /usr/lib/postgresql/*/bin/postgres
       need patroni patroni

@@ -387,7 +387,7 @@ fn a_target_that_is_not_installed_is_an_environment_error_with_the_line_that_ins
     let (code, stdout, stderr) = ended(&mut command);
     assert_eq!(code, 4, "{stderr}");
     assert_eq!(stdout, "");
-    assert!(stderr.contains("apt-get install etcd-server"), "{stderr}");
+    assert!(stderr.contains("scripts/install-targets.sh etcd"), "{stderr}");
 }
 
 #[test]

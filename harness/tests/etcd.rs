@@ -10,7 +10,7 @@ use std::process::Command;
 fn is_installed() -> bool {
     let installed = Command::new("etcd").arg("--version").output().is_ok();
     if !installed {
-        let line = "SKIPPED: etcd is not on PATH; install it: sudo apt-get install etcd-server";
+        let line = "SKIPPED: etcd is not on PATH; install it: scripts/install-targets.sh etcd";
         // Not by `eprintln!`, which the test runner would keep to itself.
         let mut stderr = std::io::stderr();
         writeln!(stderr, "{line}").unwrap();

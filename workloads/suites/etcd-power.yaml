@@ -5,7 +5,7 @@ suite: etcd-power
 target: etcd
 defaults: { clients: 9, rate: 50, duration: 42s, timeout: 1500ms }
 runs:
-  - name: canary-not-synced
+  - name: canary-power-lost
     target: { set: { options: --unsafe-no-fsync } }
     workload: { set: { lists: 0 } }
     faults: [{ disk-loss: { node: all, at: 38s, for: 500ms } }]

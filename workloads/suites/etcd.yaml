@@ -33,7 +33,7 @@ runs:
 
   # A snapshot is a copy of one member. This one is cut off, so it lacks what was acknowledged since then.
   # The control waits until the member has caught up.
-  - name: canary-snapshot-of-an-old-state
+  - name: canary-snapshot-while-cut-off
     target: { set: { snapshot: as-is } }
     workload: { set: { lists: 0 } }
     # Late enough that another member leads and has acknowledged writes, even after a long election.

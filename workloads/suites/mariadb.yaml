@@ -25,8 +25,16 @@ runs:
     expect: { fail: lost-write }
     control: { set: { semi-sync-timeout: 10000 } }
 
+  # A replica that is cut off goes on answering reads. The report shows its `Seconds_Behind_Master` beside
+  # the age of what clients read.
+  - name: replica-cut-off
+    workload: { bounded-reads: { within-ms: 4000 } }
+    duration: 5500ms
+    faults: [{ partition: { isolate: n3, scope: peers, at: 1s, for: 2s } }]
+    gates: { lag: "<= 4s" }
+
   # A dump of a replica has what the replica has applied. This one is two seconds behind.
-  - name: canary-backup-of-a-late-replica
+  - name: canary-backup
     target: { set: { replica-delay: 2, backup-of: replica } }
     workload: { set: { lists: 0 } }
     duration: 4s

@@ -2,10 +2,10 @@
 # what the kernel has written back by itself is left: what is older than 30 s. `sync: always` needs NATS
 # 2.10 or later.
 suite: nats-power
-target: { nats: { reads: leader } }
+target: { nats: { program: nats-2.10, reads: leader } }
 defaults: { clients: 9, rate: 50, duration: 46s, timeout: 1500ms }
 runs:
-  - name: canary-synced-every-2-minutes
+  - name: canary-power-lost
     workload: { register: { keys: 8, reads: 30, compare-and-sets: 0 } }
     faults: [{ disk-loss: { node: all, at: 38s, for: 500ms } }]
     expect: { fail: lost-write }

@@ -11,7 +11,7 @@ runs:
     gates: { lost-writes: "= 0" }
 
   # A replica can also be late without any fault, if the machine is busy.
-  - name: canary-reads-at-any-replica
+  - name: canary-follower-cut-off
     target: { set: { reads: any } }
     # One in three requests of every client goes to the cut-off replica or needs it, and waits in vain.
     clients: 18

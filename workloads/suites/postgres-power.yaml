@@ -4,7 +4,7 @@ suite: postgres-power
 target: postgres
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }
 runs:
-  - name: canary-commit-not-synced
+  - name: canary-power-lost
     target: { set: { commit: "off" } }
     workload: { set: { lists: 0 } }
     faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at_most: 1s } }]

@@ -48,7 +48,7 @@ runs:
     gates: { lost-writes: "= 0" }
 
   # The same with serializable transactions over several lists.
-  - name: transactions
+  - name: primary-killed-in-transactions
     target: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
     workload: { append: { steps: 4 } }
     faults:
@@ -57,7 +57,7 @@ runs:
 
   # The default of PostgreSQL is read committed. Then a transaction can read a row, and change it without
   # having seen what another one has written in between.
-  - name: canary-read-committed
+  - name: canary-transactions
     target: { set: { isolation: read-committed } }
     workload: { append: { steps: 4 } }
     rate: 400

@@ -12,7 +12,7 @@ runs:
 
   # Many client libraries publish transient messages unless they are told otherwise. A classic queue
   # confirms them from memory. A quorum queue writes every message to disk, at a majority of the nodes.
-  - name: canary-transient-messages
+  - name: canary-queue-leader-killed
     target: { set: { queue: classic, messages: transient } }
     workload: { set: { lists: 0 } }
     faults: [{ kill: { node: n1, at: 2s, for: 1s } }]

@@ -4,7 +4,7 @@ suite: redis-power
 target: redis
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }
 runs:
-  - name: canary-synced-every-second
+  - name: canary-power-lost
     workload: { set: { lists: 0 } }
     faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at_most: 1s } }]
     expect: { fail: lost-write }

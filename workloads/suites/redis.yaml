@@ -22,7 +22,7 @@ runs:
     control: { set: { wait: 1 } }
 
   # A replica that is cut off sends a snapshot of the data that it has. The master's has everything.
-  - name: canary-backup-of-a-replica
+  - name: canary-backup
     target: { set: { backup-of: replica } }
     workload: { set: { lists: 0 } }
     duration: 5500ms

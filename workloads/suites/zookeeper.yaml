@@ -15,7 +15,7 @@ runs:
     gates: { lost-writes: "= 0" }
 
   # A server can also be late without any fault, if the machine is busy.
-  - name: canary-plain-reads
+  - name: canary-follower-cut-off
     target: { set: { reads: plain } }
     # Whoever writes to the server that is cut off waits in vain and reads no more. So there are many
     # clients and few writes.

@@ -1,7 +1,7 @@
 # etcd whose clients speak TLS and log in. Splitbrain must be built with `--features tls`.
 like: etcd
 run: >-
-  etcd --name {node} --data-dir {data}
+  {program} --name {node} --data-dir {data}
   --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{advertised}
   --listen-client-urls https://{client} --advertise-client-urls https://{client} --auto-tls
   --initial-cluster {all.node}=http://{all.advertised}

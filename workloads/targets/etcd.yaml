@@ -3,20 +3,21 @@
 name: etcd
 about: etcd, through its v3 JSON gateway; the program etcd must be on PATH
 set:
+  program: { default: etcd, about: "the server, such as `etcd-3.5`" }
   options: { about: "more options for etcd, such as `--heartbeat-interval=50 --election-timeout=500`" }
   snapshot:
     default: caught-up
     values: [caught-up, as-is]
     about: whether the member that is backed up must have caught up first
 run: >-
-  etcd --name {node} --data-dir {data}
+  {program} --name {node} --data-dir {data}
   --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{advertised}
   --listen-client-urls http://{client} --advertise-client-urls http://{client}
   --initial-cluster {all.node}=http://{all.advertised}
   --initial-cluster-token {cluster} --initial-cluster-state new --logger zap [{options}...]
-version: etcd --version
+version: "{program} --version"
 install: >-
-  install it: sudo apt-get install etcd-server (Debian, Ubuntu), or put etcd 3.4 or later on PATH
+  install it: scripts/install-targets.sh etcd (or etcd-3.5), or put etcd 3.4 or later on PATH
 progress: true
 on-disk: { log: "member/wal/*.wal", data: member/snap/db, snapshot: "member/snap/*.snap" }
 refuses:
@@ -37,7 +38,7 @@ files:
         etcdctl --endpoints http://{client} snapshot save snapshot
         etcdctl snapshot restore snapshot --data-dir copy
     } >log 2>&1 || { cat log; exit 1; }
-    etcd --data-dir copy --listen-client-urls unix://copy:1 --advertise-client-urls unix://copy:1 \
+    {program} --data-dir copy --listen-client-urls unix://copy:1 --advertise-client-urls unix://copy:1 \
         --listen-peer-urls unix://copy:2 --logger zap >>log 2>&1 &
     trap 'kill $!' EXIT
     until etcdctl --endpoints unix://copy:1 endpoint health >>log 2>&1; do sleep 0.1; done

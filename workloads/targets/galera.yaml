@@ -18,6 +18,7 @@ set:
     default: plain
     values: [plain, for-update]
     about: "whether transactions read with `FOR UPDATE`"
+  options: { about: "more options for the servers, such as `--innodb-snapshot-isolation=ON`" }
 run: sh {folder}/start.sh {all.peer}
 first: --wsrep-new-cluster
 one-by-one: true
@@ -94,4 +95,4 @@ files:
         [ -n "$position" ] || { echo "$answer" >&2; exit 1; }
         set -- "$@" --wsrep-start-position="$position"
     fi
-    exec mariadbd --defaults-file={folder}/my.cnf "$address" "$@"
+    exec mariadbd --defaults-file={folder}/my.cnf "$address" "$@" {options}

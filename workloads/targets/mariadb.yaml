@@ -12,6 +12,7 @@ set:
     default: plain
     values: [plain, for-update]
     about: "whether transactions read with `FOR UPDATE`"
+  options: { about: "more options for the servers, such as `--sync-binlog=0`" }
 run: sh {folder}/operator.sh start
 one-by-one: true
 before: ["sh {folder}/operator.sh prepare"]
@@ -32,7 +33,7 @@ refuses:
   wipe: an operator would have to copy the data of the primary again
 
 driver: splitbrain-mariadb --transaction-reads {transaction-reads}
-can: [compare-and-set, delete, atomic-list, local-read, increment, list-append, transaction]
+can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment, list-append, transaction]
 
 files:
   my.cnf: |
@@ -143,7 +144,7 @@ files:
         elif [ ! -e data/master.info ]; then
             follow "$primary" >>init.sql
         fi
-        exec mariadbd --defaults-file={folder}/my.cnf
+        exec mariadbd --defaults-file={folder}/my.cnf {options}
         ;;
     backup)
         set -- {client.host} {client.port}

@@ -49,9 +49,10 @@ role: /role
 epoch: /timeline
 applied: /applied
 committed: /received
+seconds-behind: /behind
 promote:
   command: >-
-    curl -s http://{agent.client}/failover -d '{"candidate": "{node}"}'
+    curl -sS --fail-with-body http://{agent.client}/failover -d '{"candidate": "{node}"}'
 
 driver: splitbrain-postgres
 can: [compare-and-set, delete, atomic-list, local-read, increment, list-append, transaction]

@@ -18,6 +18,7 @@ set:
     default: serializable
     values: [serializable, repeatable-read, read-committed]
     about: the isolation level of transactions; the default of PostgreSQL is read-committed
+  options: { about: "more options for the servers, such as `-c fsync=off`" }
 run: sh {folder}/operator.sh start
 one-by-one: true
 before: ["sh {folder}/operator.sh prepare"]
@@ -136,7 +137,7 @@ files:
         fi
         # pg_basebackup and pg_rewind copy the file of the primary.
         cp postgresql.conf data
-        exec postgres -D data -h {client.host} -p {client.port}
+        exec postgres -D data -h {client.host} -p {client.port} {options}
         ;;
     backup)
         # The copy is a server of its own. It listens on a socket, whose path must be short.

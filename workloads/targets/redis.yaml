@@ -5,10 +5,11 @@ about: Redis with Sentinel, or Valkey; replication is asynchronous, so acknowled
 set:
   program: { default: redis, about: "what the names of the programs begin with: redis or valkey" }
   wait: { default: "0", counts: others, about: "how many replicas must have a write before it counts (the command WAIT)" }
+  options: { about: "more options for the servers, such as `--appendonly no`" }
   sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync)" }
   min-replicas: { default: "0", counts: others, about: "how many replicas a master needs to accept writes (min-replicas-to-write)" }
   backup-of: { default: master, values: [master, replica], about: "whether the first master is backed up or n2, a replica" }
-run: "{program}-server {folder}/redis.conf"
+run: "{program}-server {folder}/redis.conf [{options}...]"
 # A Sentinel that starts before the replicas are known asks for them again after ten seconds only.
 beside:
   sentinel: sh -c "until [ -e {folder}/attached ]; do sleep 0.1; done; exec {program}-server {folder}/sentinel.conf --sentinel"
@@ -77,8 +78,12 @@ after:
 status: { driver: status }
 role: /role
 leader: /master
+# `master_repl_offset`, in bytes.
 applied: /position
 committed: /position
+# The Sentinel chooses the new master itself.
+promote:
+  command: "{program}-cli -e -h {sentinel.client.host} -p {sentinel.client.port} sentinel failover splitbrain"
 
 driver: splitbrain-redis --wait {wait}
-can: [compare-and-set, delete, atomic-list, local-read, increment, list-append]
+can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment, list-append]

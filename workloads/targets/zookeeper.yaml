@@ -5,9 +5,10 @@ name: zookeeper
 about: ZooKeeper, replicated by its protocol Zab
 set:
   reads: { default: sync, values: [sync, plain], about: "whether clients send `sync` before each read" }
+  options: { about: "more options for Java, such as `-Dzookeeper.forceSync=no`" }
 run: >-
   sh -c "mkdir -p {data} && echo {id} >{data}/myid && exec java -Xmx128m -XX:+UseSerialGC
-  -Djava.net.preferIPv4Stack=true
+  -Djava.net.preferIPv4Stack=true {options}
   -Dorg.slf4j.simpleLogger.showDateTime=true -cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar
   org.apache.zookeeper.server.quorum.QuorumPeerMain {folder}/zoo.cfg"
 # A server has a second port, for elections. A process that sleeps has the address for it.

@@ -9,7 +9,7 @@ runs:
     faults: [{ kill: { node: leader, at: 2s, for: 3s } }]
     gates: { lost-writes: "= 0" }
 
-  - name: canary-reads-at-any-replica
+  - name: canary-follower-cut-off
     target: { set: { reads: any } }
     workload: { register: { keys: 4, reads: 85, compare-and-sets: 0 } }
     expect: { fail-without-faults: stale-read }

@@ -14,7 +14,7 @@ runs:
     faults: [{ partition: { isolate: leader, scope: peers, at: 2s, for: 5s } }]
     gates: { lost-writes: "= 0" }
 
-  - name: canary-plain-reads
+  - name: canary-follower-cut-off
     target: { set: { reads: any } }
     clients: 18
     workload: { register: { keys: 2, reads: 95, compare-and-sets: 0 } }

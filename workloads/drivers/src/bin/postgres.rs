@@ -57,6 +57,7 @@ const SWAP: &str = "WITH
 const STATUS: &str = "SELECT CASE
     WHEN pg_is_in_recovery() THEN json_build_object(
         'role', 'standby',
+        'name', current_setting('cluster_name'),
         'timeline', (SELECT received_tli FROM pg_stat_wal_receiver WHERE status = 'streaming'),
         'received', pg_last_wal_receive_lsn() - '0/0',
         'applied', pg_last_wal_replay_lsn() - '0/0',
@@ -64,6 +65,8 @@ const STATUS: &str = "SELECT CASE
             ELSE extract(epoch FROM now() - pg_last_xact_replay_timestamp()) END)
     ELSE (SELECT json_build_object(
         'role', 'primary',
+        'replay_lags', (SELECT json_object_agg(application_name, extract(epoch FROM replay_lag))
+            FROM pg_stat_replication),
         'timeline', ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int,
         'received', inserted - header,
         'applied', inserted - header)
@@ -75,6 +78,25 @@ const STATUS: &str = "SELECT CASE
 struct Postgres {
     /// That of transactions with several steps.
     isolation: IsolationLevel,
+    /// The `replay_lag` of each standby in seconds, by its name, as a primary said it last.
+    replay_lags: Mutex<Json>,
+}
+
+impl Postgres {
+    /// The status of a server. The lag of a standby is the longer of two: the one that it says itself, and
+    /// the one in `pg_stat_replication` at the primary.
+    async fn status(&self, client: &Client) -> Result<Json, Trouble> {
+        let mut status: Json = serde_json::from_str(ask(client, STATUS, &[]).await?[0].get(0))?;
+        let mut lags = self.replay_lags.lock().expect("nobody panics");
+        match status["name"].as_str() {
+            None => *lags = status["replay_lags"].take(),
+            Some(standby) if lags[standby].as_f64() > status["behind"].as_f64() => {
+                status["behind"] = lags[standby].clone();
+            }
+            Some(_) => {}
+        }
+        Ok(status)
+    }
 }
 
 struct Connection {
@@ -112,7 +134,7 @@ impl Store for Postgres {
         connection: &mut Connection,
         operation: Operation,
     ) -> Result<Json, Trouble> {
-        let answer = carry_out(&mut connection.client, self.isolation, operation).await?;
+        let answer = carry_out(self, &mut connection.client, operation).await?;
         // A commit whose wait for a standby was cancelled is a success with a warning.
         match take(&mut *connection.warnings.lock().expect("nobody panics")).pop() {
             Some(warning) => Err(Trouble::Unknown(warning)),
@@ -122,8 +144,8 @@ impl Store for Postgres {
 }
 
 async fn carry_out(
+    postgres: &Postgres,
     client: &mut Client,
-    isolation: IsolationLevel,
     operation: Operation,
 ) -> Result<Json, Trouble> {
     Ok(match operation {
@@ -150,11 +172,8 @@ async fn carry_out(
             let row = ask(client, SWAP, &[&key, &value, &expect]).await?.remove(0);
             json!({ "done": row.get::<_, bool>(0), "value": row.get::<_, Option<i64>>(1) })
         }
-        Operation::Status {} => {
-            let status: String = ask(client, STATUS, &[]).await?[0].get(0);
-            serde_json::from_str(&status)?
-        }
-        Operation::Transaction(asked) => transact(client, isolation, asked).await?,
+        Operation::Status {} => postgres.status(client).await?,
+        Operation::Transaction(asked) => transact(client, postgres.isolation, asked).await?,
         Operation::Prepare {} => json!({}),
     })
 }
@@ -258,5 +277,5 @@ async fn main() {
         ["--isolation", "read-committed"] => IsolationLevel::ReadCommitted,
         _ => usage("splitbrain-postgres [--isolation serializable|repeatable-read|read-committed]"),
     };
-    serve(Postgres { isolation }).await;
+    serve(Postgres { isolation, replay_lags: Mutex::default() }).await;
 }

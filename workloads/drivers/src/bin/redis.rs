@@ -114,7 +114,7 @@ async fn read<T: FromRedisValue>(
     consistency: Consistency,
     command: Cmd,
 ) -> Result<T, Trouble> {
-    if consistency == Consistency::Local {
+    if consistency != Consistency::Linearizable {
         return command.query_async(redis).await.map_err(trouble);
     }
     let asked = pipe().atomic().cmd("ROLE").add_command(command).query_async(redis).await;

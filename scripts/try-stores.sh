@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Runs suites of real stores side by side, and counts how often each one passed.
+#
+# Usage: scripts/try-stores.sh DIRECTORY SUITE...     a suite is a name or a file, as for `splitbrain run`
+# TIMES=N runs each suite N times (1), JOBS=N runs N suites at a time (3: they wait most of the time).
+# SPLITBRAIN=FILE takes that program instead of building one. scripts/install-targets.sh installs the stores.
+# The runs stay in DIRECTORY, for `splitbrain runs --verdicts`. Exit 1 when a suite did not pass.
+set -eu -o pipefail
+[ $# -ge 2 ] || { echo "usage: scripts/try-stores.sh DIRECTORY SUITE..." >&2; exit 2; }
+root=$(dirname "$0")/..
+if [ -z "${SPLITBRAIN:-}" ]; then cargo build --quiet --locked --manifest-path "$root/Cargo.toml"; fi
+export SPLITBRAIN=${SPLITBRAIN:-$root/target/debug/splitbrain} out=$1
+shift
+results=$(mktemp)
+trap 'rm "$results"' EXIT
+
+# One line for each run: the suite, the exit code and the seconds. A report is shown only if it is no pass.
+run() {
+  local began=$SECONDS code=0 report
+  report=$("$SPLITBRAIN" run "$1" --quiet --out "$out" 2>&1) || code=$?
+  [ "$code" = 0 ] || printf '\n== %s ended with exit %s\n%s\n' "$1" "$code" "$report" >&2
+  echo "$1 $code $((SECONDS - began))"
+}
+export -f run
+# shellcheck disable=SC2016 # The inner shell fills this in.
+for _ in $(seq "${TIMES:-1}"); do printf '%s\n' "$@"; done |
+  xargs -d '\n' -n 1 -P "${JOBS:-3}" bash -c 'run "$1"' - >"$results"
+
+sort "$results" | awk '
+  $1 != suite { tell(); suite = $1; runs = passed = longest = 0 }
+  { runs++; passed += $2 == 0; if ($3 > longest) longest = $3 }
+  END { tell(); exit failed }
+  function tell() {
+    if (!runs) return
+    if (passed < runs) failed = 1
+    printf "%-8s suite %s: %d of %d passed, in %d s at most\n", passed < runs ? "FAILED" : "ok", suite, passed, runs, longest
+  }'

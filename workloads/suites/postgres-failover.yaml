@@ -1,0 +1,27 @@
+# Mistakes of an operator of PostgreSQL, which synchronous replication does not make up for.
+# docs/stores/postgres.md explains the results.
+suite: postgres-failover
+target: { postgres: { synchronous: "ANY 1 (n1, n2, n3)" } }
+defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
+runs:
+  # The machine of the old primary boots and starts the server as it is. So there are two primaries, and the
+  # old one answers reads with old data. The control runs `pg_rewind` first, and starts a standby.
+  - name: canary-old-primary-returns
+    target: { set: { return: as-is } }
+    workload: { register: { keys: 8, reads: 80, compare-and-sets: 0 } }
+    faults:
+      - kill: { node: n1, at: 1s, until: { other_leader: true, acknowledged: 20 }, at_most: 5s }
+      - promote: { node: follower, at: 1500ms, for: 2s }
+    expect: { fail: stale-read }
+    control: { set: { return: rewind } }
+
+  # `synchronous_commit = local` switches the wait for a standby off, whatever `synchronous_standby_names` says.
+  - name: canary-primary-cut-off
+    target: { set: { commit: local } }
+    workload: { set: { lists: 0 } }
+    faults:
+      - partition: { isolate: n1, scope: peers, at: 2s, for: 3s }
+      - promote: { node: follower, at: 3s, for: 2s }
+      - stop: { node: n1, at: 6s, for: 100ms }
+    expect: { fail: lost-write }
+    control: { set: { commit: "on" } }
