@@ -21,14 +21,22 @@ built=$target/${CARGO_BUILD_TARGET:-}
 
 export SPLITBRAIN_VERSION="$version ($commit, $machine)"
 # Every one of these makes the program smaller: frame pointers need shorter tables for stack traces, the
-# folder of the dependencies is not named in it, a fixed address needs no relocations, and the linker that comes
-# with Rust folds functions with the same code.
+# folder of the dependencies is not named in it, a fixed address needs no relocations, the linker that comes
+# with Rust folds functions with the same code, and LLVM shares instructions that are repeated. Sharing less than
+# 64 bytes would cost more in tables for stack traces than it saves.
 tools=$(rustc --print sysroot)/lib/rustlib/$host/bin/gcc-ld
 cargo fetch --quiet --locked
 flags="-C force-frame-pointers=yes"
 for sources in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*; do flags+=" --remap-path-prefix=$sources="; done
 RUSTFLAGS=$flags cargo rustc --profile dist --locked -p splitbrain --bin splitbrain -- \
-  -C relocation-model=static -C link-arg=-B"$tools" -C link-arg=-fuse-ld=lld -C link-arg=-Wl,--icf=all
+  -C relocation-model=static -C link-arg=-B"$tools" -C link-arg=-fuse-ld=lld -C link-arg=-Wl,--icf=all \
+  -C llvm-args=-enable-machine-outliner -C llvm-args=-outliner-benefit-threshold=64
+
+size=$(stat -c %s "$built/dist/splitbrain")
+if [ "$size" -gt "$most" ]; then
+  echo "error: the program has $size bytes, expected at most $most" >&2
+  exit 1
+fi
 
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
@@ -41,12 +49,6 @@ done
 env -u CARGO_BUILD_TARGET cargo run --quiet --locked -p splitbrain --example pages -- "$folder/$name/share"
 install -D -m 755 scripts/install-targets.sh "$folder/$name/scripts/install-targets.sh"
 install -m 644 LICENSE README.md CHANGELOG.md "$folder/$name/"
-
-size=$(stat -c %s "$folder/$name/bin/splitbrain")
-if [ "$size" -gt "$most" ]; then
-  echo "error: the program has $size bytes, expected at most $most" >&2
-  exit 1
-fi
 
 mkdir -p "$out"
 tar -C "$folder" --owner=0 --group=0 -czf "$out/$name.tar.gz" "$name"
