@@ -103,11 +103,9 @@ if [ ${#missing[@]} -gt 0 ]; then
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}"
 fi
 
-[ -e workloads/drivers/Cargo.toml ] || exit 0
+[ -e workloads/drivers/Cargo.toml ] && [ ${#drivers[@]} -gt 0 ] || exit 0
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
-for driver in "${drivers[@]}"; do
-  cargo build --locked --manifest-path workloads/drivers/Cargo.toml --features "$driver" --bin "splitbrain-$driver"
-  if [ -e "$CARGO_TARGET_DIR/release/splitbrain" ]; then
-    cp "$CARGO_TARGET_DIR/debug/splitbrain-$driver" "$CARGO_TARGET_DIR/release/"
-  fi
-done
+cargo build --locked --manifest-path workloads/drivers/Cargo.toml --features "${drivers[*]}"
+if [ -e "$CARGO_TARGET_DIR/release/splitbrain" ]; then
+  for driver in "${drivers[@]}"; do cp "$CARGO_TARGET_DIR/debug/splitbrain-$driver" "$CARGO_TARGET_DIR/release/"; done
+fi

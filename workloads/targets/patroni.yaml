@@ -50,9 +50,7 @@ epoch: /timeline
 applied: /applied
 committed: /received
 seconds-behind: /behind
-promote:
-  command: >-
-    curl -sS --fail-with-body http://{agent.client}/failover -d '{"candidate": "{node}"}'
+promote: { command: "sh {folder}/promote.sh" }
 
 driver: splitbrain-postgres
 can: [compare-and-set, delete, atomic-list, local-read, increment, list-append, transaction]
@@ -73,6 +71,12 @@ files:
     # The server is a process of the node, and not of its agent.
     export SPLITBRAIN_FOLDER={folder}
     exec {program} {folder}/patroni.yml
+  promote.sh: |
+    # A switchover needs the name of the leader. Where there is none, an operator asks for a failover.
+    leader=$(curl -s http://{agent.client}/cluster | sed -n 's/.*"name": "\(n[0-9]*\)", "role": "leader".*/\1/p')
+    set -- switchover '{"candidate": "{node}", "leader": "'"$leader"'"}'
+    [ -n "$leader" ] || set -- failover '{"candidate": "{node}"}'
+    exec curl -sS --fail-with-body "http://{agent.client}/$1" -d "$2"
   patroni.yml: |
     scope: splitbrain
     name: {node}
