@@ -1,9 +1,10 @@
-//! Packs the texts that come with the program, which makes it a hundredth smaller. `src/texts.rs` unpacks
-//! them.
+//! Names the version, and packs the texts that come with the program, which makes it a hundredth smaller.
+//! `src/texts.rs` unpacks them.
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
+use std::process::Command;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -54,6 +55,33 @@ const TEXTS: &[&str] = &[
 ];
 
 fn main() {
+    println!("cargo::rustc-env=SPLITBRAIN_VERSION={}", version());
+    pack();
+}
+
+/// Such as `0.1.0 (1a2b3c4, x86_64)`. The build of `cargo run` names no commit, because every commit would
+/// then cost a developer a minute of compiling.
+fn version() -> String {
+    let told = |name| std::env::var(name).expect("cargo names it");
+    let build = match told("PROFILE").as_str() {
+        "release" => commit().unwrap_or_else(|| "unknown commit".to_string()),
+        _ => "dev build".to_string(),
+    };
+    format!("{} ({build}, {})", told("CARGO_PKG_VERSION"), told("CARGO_CFG_TARGET_ARCH"))
+}
+
+/// The commit that is checked out, if the sources are a repository.
+fn commit() -> Option<String> {
+    let git = |arguments: &[&str]| {
+        let output = Command::new("git").arg("--git-dir=../.git").args(arguments).output().ok()?;
+        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_string())
+    };
+    // Git adds a line to this file whenever another commit is checked out.
+    println!("cargo::rerun-if-changed={}", git(&["rev-parse", "--git-path", "logs/HEAD"])?);
+    git(&["rev-parse", "--short", "HEAD"])
+}
+
+fn pack() {
     let packed = Path::new(&std::env::var_os("OUT_DIR").expect("cargo names it")).join("texts.gz");
     let packed = File::create(packed).expect("cargo made the folder");
     let mut packed = GzEncoder::new(packed, Compression::best());

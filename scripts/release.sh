@@ -9,7 +9,6 @@ cd "$(dirname "$0")/.."
 
 out=$(realpath -m "${1:-target/packages}")
 version=$(cargo metadata --no-deps --format-version 1 | sed 's/.*"name":"splitbrain","version":"\([^"]*\)".*/\1/')
-commit=$(git rev-parse --short HEAD)
 host=$(rustc -vV | sed -n 's/^host: //p')
 machine=${CARGO_BUILD_TARGET:-$host}
 machine=${machine%%-*}
@@ -19,7 +18,6 @@ most=10000000
 target=${CARGO_TARGET_DIR:-target}
 built=$target/${CARGO_BUILD_TARGET:-}
 
-export SPLITBRAIN_VERSION="$version ($commit, $machine)"
 # Every one of these makes the program smaller: frame pointers need shorter tables for stack traces, the
 # folder of the dependencies is not named in it, a fixed address needs no relocations, the linker that comes
 # with Rust folds functions with the same code, and LLVM shares instructions that are repeated. Sharing less than

@@ -8,11 +8,8 @@
 //!
 //! This is a library only so that its tests can reach it. ARCHITECTURE.md has the map.
 
-/// What `--version` and every summary say. A package names the commit that it was built from.
-pub const VERSION: &str = match option_env!("SPLITBRAIN_VERSION") {
-    Some(version) => version,
-    None => env!("CARGO_PKG_VERSION"),
-};
+/// What `--version` and every summary say, such as `0.1.0 (1a2b3c4, x86_64)`. `build.rs` makes it.
+pub const VERSION: &str = env!("SPLITBRAIN_VERSION");
 
 pub mod cli;
 pub mod cluster;
