@@ -192,8 +192,19 @@ fn printed(report: &str) -> BTreeSet<String> {
 fn every_word_of_the_reports_is_explained() {
     let samples = fs::read_dir(root().join("reports/samples")).unwrap();
     let texts = samples.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
-    let words: BTreeSet<String> = texts.flat_map(|text| printed(&text)).collect();
+    let mut words: BTreeSet<String> = texts.flat_map(|text| printed(&text)).collect();
     assert!(words.len() > 60, "{words:?}");
+    // The samples have neither all kinds of operation nor all reasons why a client gives one up.
+    let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
+    let operations = source("workloads/src/operation.rs");
+    let kinds = operations.lines().filter(|line| line.trim_start().starts_with("OpKind::"));
+    words.extend(kinds.filter_map(|line| Some(line.split('"').nth(1)?.to_string())));
+    for client in ["answer", "driver", "http"] {
+        let client = source(&format!("harness/src/target/{client}.rs"));
+        let reasons = client.split("Reason::new(\"").skip(1);
+        words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));
+    }
+    assert!(words.contains("write-guarded") && words.contains("not-offered"), "{words:?}");
     let is_unknown = |word: &&String| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
         !command.args(["explain", word]).output().unwrap().status.success()

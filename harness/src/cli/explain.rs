@@ -331,7 +331,8 @@ mod tests {
     fn every_other_spelling_leads_to_a_word_that_is_explained() {
         for (_, known) in terms::SPELLINGS {
             let is_kind = AnomalyKind::ALL.into_iter().any(|kind| kind.name() == known);
-            assert!(is_kind || terms::all().any(|(name, _)| name == known), "{known}");
+            let mut words = terms::all().map(|it| it.0).chain(glossary().map(|it| it.0));
+            assert!(is_kind || words.any(|word| word == known), "{known}");
         }
     }
 

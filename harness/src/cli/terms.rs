@@ -14,7 +14,10 @@ pub(super) fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 /// Other spellings, as stories and literature have them, and the names that `list` has.
-pub(super) const SPELLINGS: [(&str, &str); 4] = [
+pub(super) const SPELLINGS: [(&str, &str); 7] = [
+    ("cas", "compare-and-set"),
+    ("healed", "heal"),
+    ("mismatches", "mismatch"),
     ("gsingle", "g-single"),
     ("bruteforce", "brute-force"),
     ("linearizability", "linearizable"),
