@@ -12,9 +12,9 @@ use crate::text::words;
 /// Those of the writer.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     for run in suite.runs.iter().filter(|run| run.result != RunResult::Pass) {
-        let RunRecord { name, why, directory, .. } = run;
+        let RunRecord { name, why, .. } = run;
         let again =
-            format!("{why}\nTo see it again: splitbrain replay {}/{directory}", suite.directory);
+            format!("{why}\nTo see it again: splitbrain replay {}", words::folder(suite, run));
         writeln!(to, "{}", annotation(run.result, name, &again))?;
     }
     let verdict = words::verdict_of_suite(suite);

@@ -117,7 +117,7 @@ fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
         let (name, rule, seen) = (&question.name, &question.rule, &question.observed);
         lines.push(format!("not enough evidence for {name}: required {rule}, got {seen}"));
     }
-    lines.push(format!("splitbrain replay {}/{}", suite.directory, run.directory));
+    lines.push(format!("splitbrain replay {}", words::folder(suite, run)));
     lines.join("\n")
 }
 

@@ -94,8 +94,7 @@ fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
     let is_told = |name: &String| name == "profile" || changed().any(|(it, _)| it == name);
     let settings = run.target.settings.iter().filter(|(name, _)| is_told(name));
     let settings = settings.map(|(name, value)| code(&format!("{name}={value}")));
-    // Nearly every suite has three nodes.
-    let nodes = (run.target.nodes != 3).then(|| code(&format!("nodes={}", run.target.nodes)));
+    let nodes = run.target.unusual_nodes().map(|nodes| code(&format!("nodes={nodes}")));
     settings.chain(nodes).collect::<Vec<_>>().join(" ")
 }
 

@@ -114,7 +114,7 @@ impl Part {
             (
                 "plan of the whole",
                 shard.plans.clone(),
-                "run all parts with the same files and options",
+                "run all parts with the same files, and the same --set, --only and --repeat",
             ),
         ]
     }

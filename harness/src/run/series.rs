@@ -336,7 +336,11 @@ pub fn summary(
         result = result.max(RunResult::Undecided);
     }
     let code = ExitCode::of(result);
-    let exit_reason = result::reason(code, &runs, planned);
+    let mut exit_reason = result::reason(code, &runs, planned);
+    if let Some(shard) = &origin.shard {
+        let (number, of) = (shard.number, shard.of);
+        exit_reason.push_str(&format!("; this is only part {number}/{of} of the suite"));
+    }
     SuiteRecord {
         schema_version: SCHEMA_VERSION,
         suite: suite.to_string(),

@@ -275,6 +275,11 @@ impl TargetRecord {
         self.settings.iter().filter(|(name, _)| !self.defaults.contains(*name))
     }
 
+    /// The number of nodes, unless it is three as in nearly every suite.
+    pub fn unusual_nodes(&self) -> Option<u16> {
+        Some(self.nodes).filter(|nodes| *nodes != 3)
+    }
+
     /// A node, or a process beside the nodes with its name and the number that suites use.
     pub fn called(&self, node: NodeId) -> String {
         called(&self.beside, node)

@@ -77,7 +77,7 @@ fn canaries(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail
         let label = format!("  {:widest$}  ", run.name);
         lines.extend(table::wrapped(&label, &shown(suite, run, detail(run).as_ref())));
     }
-    lines.push(format!("  to see one: splitbrain report {}/{}", suite.directory, first.directory));
+    lines.push(format!("  to see one: splitbrain report {}", words::folder(suite, first)));
     lines
 }
 

@@ -125,6 +125,7 @@ pub fn explored(explored: &Explored<'_>, style: &Style) -> String {
     }
     lines.extend([String::new(), "NEXT".to_string()]);
     if let Some((_, _, path)) = explored.found {
+        let path = words::quoted(path);
         lines.push(format!("  see it        splitbrain check {path}"));
         lines.push(format!("  how often     splitbrain repro {path} -n 50"));
     }

@@ -3,13 +3,14 @@
 use splitbrain_workloads::verdict::Verdict;
 
 use super::table::wrapped;
+use super::words;
 use crate::measure::shown::shown;
 use crate::record::{RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
 /// Where to look and what to type after a run that did not come out as expected, or a canary.
 pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
-    let folder = format!("{}/{}", suite.directory, run.directory);
+    let folder = words::folder(suite, run);
     let mut lines = vec![String::new(), "NEXT".to_string()];
     lines.push(format!("  check again   splitbrain check {folder}"));
     lines.push(format!("  run again     splitbrain replay {folder}"));
@@ -53,7 +54,7 @@ pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
         String::new(),
         format!("ran          {command}{seeded}"),
         format!("             in {} with splitbrain {version}{hash}", units::duration(*took)),
-        format!("full report  splitbrain report {directory}"),
+        format!("full report  splitbrain report {}", words::quoted(directory)),
     ]
 }
 

@@ -28,7 +28,11 @@ pub fn gated(gated: &Gated<'_>, style: &Style) -> String {
     lines.push(String::new());
     let results = match now.result {
         RunResult::Pass => "every run ended as expected".to_string(),
-        _ => format!("{}: see splitbrain report {}", words::verdict_of_suite(now), now.directory),
+        _ => format!(
+            "{}: see splitbrain report {}",
+            words::verdict_of_suite(now),
+            words::quoted(&now.directory)
+        ),
     };
     lines.extend(table::wrapped("  results      ", &results));
     lines.extend(table::wrapped("  regressions  ", &regressions(comparison)));

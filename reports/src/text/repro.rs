@@ -96,7 +96,8 @@ pub fn repro(repro: &Repro<'_>, style: &Style) -> String {
         }
         row("failed runs", names.join(" "));
     }
-    lines.extend([String::new(), format!("All runs: splitbrain report {}", repro.suite.directory)]);
+    let directory = words::quoted(&repro.suite.directory);
+    lines.extend([String::new(), format!("All runs: splitbrain report {directory}")]);
     lines.extend(next::exit(repro.suite.exit_code, &repro.suite.exit_reason));
     theme::finish(&lines, style)
 }

@@ -2,7 +2,7 @@
 
 use splitbrain_workloads::history::Micros;
 
-use super::{Style, next, table, theme};
+use super::{Style, next, table, theme, words};
 use crate::measure::rate::{Share, Symptom};
 use crate::units;
 
@@ -106,8 +106,9 @@ pub fn shrunk(shrunk: &Shrunk<'_>, style: &Style) -> String {
         }
     }
     lines.extend([String::new(), "NEXT".to_string()]);
-    lines.push(format!("  run it        splitbrain run {}", shrunk.file));
+    lines.push(format!("  run it        splitbrain run {}", words::quoted(shrunk.file)));
     if let Some(failed) = shrunk.failed {
+        let failed = words::quoted(failed);
         lines.push(format!("  see it fail   splitbrain check {failed}"));
         lines.push(format!("  how often     splitbrain repro {failed} -n 50"));
     }

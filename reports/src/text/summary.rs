@@ -70,7 +70,8 @@ pub(super) fn so_far(suite: &SuiteRecord, unfinished: &Unfinished) -> Vec<String
             lines.push(format!("{indent}{run} has begun"));
         } else {
             lines.push(format!("{indent}{run} was cut short; to judge what it has left:"));
-            lines.push(format!("{indent}  splitbrain check {}/{run}", suite.directory));
+            let folder = words::quoted(&format!("{}/{run}", suite.directory));
+            lines.push(format!("{indent}  splitbrain check {folder}"));
         }
     }
     lines
@@ -117,7 +118,7 @@ fn told(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> Vec<
         }
     }
     // A line to copy is not broken, however long it is.
-    lines.push(format!("    again   splitbrain replay {}/{}", suite.directory, run.directory));
+    lines.push(format!("    again   splitbrain replay {}", words::folder(suite, run)));
     lines
 }
 

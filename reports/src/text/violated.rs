@@ -41,12 +41,15 @@ pub(super) fn answers(run: &RunRecord, detail: &RunDetail) -> Option<Vec<(&'stat
     let RunDetail { history, events } = detail;
     let moments = Moments::of(history, &run.judgements, run.expectation.anomaly())?;
     let cluster = Cluster::of(history.header.nodes, events, &run.faults);
-    let mut when = format!("sent at {} of the run", moments.when());
+    let others = moments.are_lost.then(|| first_of_others(history, &run.judgements)).flatten();
+    let subject = if others.is_some() { "lost writes: " } else { "" };
+    let mut when = format!("{subject}sent at {} of the run", moments.when());
     let clock = |at| units::time_of_day(run.began.as_deref()?, at);
     if let (Some(first), Some(last)) = (clock(moments.first()), clock(moments.last())) {
         let span = if first == last { first } else { format!("{first} – {last}") };
         when.push_str(&format!(", which was {span} by the clock"));
     }
+    when.extend(others.map(|first| format!("\nother anomalies: from {}", units::moment(first))));
     let blamed = moments.blamed(&run.faults, &cluster);
     let only = match &blamed[..] {
         [blame] if moments.unexplained(&run.faults, &cluster) == 0 => {
@@ -71,6 +74,14 @@ pub(super) fn answers(run: &RunRecord, detail: &RunDetail) -> Option<Vec<(&'stat
     let leaders = moments.leaders(&run.faults, &cluster, end.unwrap_or_default());
     answers.extend(leaders.map(|leaders| ("leader", leaders)));
     Some(answers)
+}
+
+/// When the first wrong operation was sent that is no lost write.
+fn first_of_others(history: &History, judgements: &[Judgement]) -> Option<Micros> {
+    let culprits = judgements.iter().flat_map(|it| &it.culprits);
+    let others = culprits.filter(|(kind, _)| **kind != AnomalyKind::LostWrite);
+    let operations = others.flat_map(|(_, ids)| ids);
+    operations.filter_map(|id| Some(history.operations.get(id.0 as usize)?.invoked.at)).min()
 }
 
 /// The fault under which most of what stands for all was sent.
@@ -198,6 +209,8 @@ impl Moments {
             }
             if led.to < end {
                 text.push_str(&format!(" until {}", units::moment(led.to)));
+            } else if led.from <= self.first() && terms.len() > 1 {
+                text.push_str(" all the time");
             }
             text
         });

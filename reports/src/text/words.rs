@@ -37,6 +37,16 @@ pub(super) fn was_stopped(suite: &SuiteRecord) -> bool {
     matches!(suite.exit_code, 130 | 143) || suite.exit_code != 0 && suite.result == RunResult::Pass
 }
 
+/// A path as one word of a command line that people copy.
+pub(crate) fn quoted(path: &str) -> String {
+    shlex::try_quote(path).map_or_else(|_| path.to_string(), Into::into)
+}
+
+/// The directory of a run, for a command line.
+pub(crate) fn folder(suite: &SuiteRecord, run: &RunRecord) -> String {
+    quoted(&format!("{}/{}", suite.directory, run.directory))
+}
+
 /// What a run is for.
 pub(crate) fn part(part: &Part) -> &'static str {
     match part {
@@ -82,7 +92,9 @@ pub(super) fn targets(runs: &[&RunRecord]) -> String {
 /// A target with all changed settings: `store raft with bug elect-by-half`.
 pub(super) fn target_in_full(of: &TargetRecord) -> String {
     let settings = of.changed().filter(|(name, _)| *name != "profile");
-    let settings: Vec<String> = settings.map(|(name, value)| format!("{name} {value}")).collect();
+    let settings = settings.map(|(name, value)| format!("{name} {value}"));
+    let nodes = of.unusual_nodes().map(|nodes| units::counted(nodes.into(), "node"));
+    let settings: Vec<String> = nodes.into_iter().chain(settings).collect();
     match &settings[..] {
         [] => target(of),
         _ => format!("{} with {}", target(of), row(&settings)),
@@ -228,7 +240,10 @@ pub(super) fn all(found: &BTreeMap<AnomalyKind, u64>) -> String {
 /// What was found, in a few words: `57 lost writes, 3 stale reads`, `nothing`, `undecided`.
 pub(crate) fn finding(run: &RunRecord) -> String {
     let mut found: Vec<_> = found(&run.judgements).into_iter().collect();
-    found.sort_by_key(|(_, number)| std::cmp::Reverse(*number));
+    // Many stale reads must not hide a few lost writes.
+    found.sort_by_key(|(kind, number)| {
+        (*kind != AnomalyKind::LostWrite, std::cmp::Reverse(*number))
+    });
     match (run.verdict, &found[..]) {
         (Verdict::Unknown, []) => "undecided".to_string(),
         (_, []) => "nothing".to_string(),
