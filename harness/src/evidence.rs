@@ -7,15 +7,16 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use splitbrain_reports::measure::cluster::Cluster;
 use splitbrain_reports::measure::coverage::{self, Coverage};
 use splitbrain_reports::measure::fault_coverage::Hit;
-use splitbrain_reports::record::{Effect, EvidenceRecord, FaultRecord, RegionsRecord};
+use splitbrain_reports::record::{Effect, EvidenceRecord, FaultRecord, Part, RegionsRecord};
 use splitbrain_reports::units;
 use splitbrain_workloads::history::{History, Operation};
 use splitbrain_workloads::operation::{NodeId, Op, OpKind};
 
 use crate::run::Traces;
-use crate::suite::plan::PlannedRun;
+use crate::suite::plan::{End, PlannedFault, PlannedRun};
 use crate::suite::require::Requirement;
 
 /// Operations of each kind that must have succeeded. Below ten, one client's start-up can be all there
@@ -56,6 +57,7 @@ pub fn judge(
         records.push(effects(&traces.faults));
         records.push(traffic(history, &traces.faults));
     }
+    records.extend(failovers(plan, traces));
     records.extend(plan.require.iter().map(|required| covered(required, hits)));
     let mut final_questions = plan.workload.final_operations();
     if !traces.incomparable {
@@ -204,6 +206,26 @@ fn traffic(history: &History, faults: &[FaultRecord]) -> EvidenceRecord {
     };
     let enough = least.is_some_and(|(count, _, _)| count >= INTO_EACH_FAULT);
     question("traffic-into-faults", rule, observed, enough)
+}
+
+/// A test whose fault waits for another leader is a test of a failover. If the fault ran into its limit
+/// and nobody took over, the store may only be slower than the suite is patient. A control may refuse a
+/// failover, and chance may draw a fault under which none is possible.
+fn failovers(plan: &PlannedRun, traces: &Traces) -> Option<EvidenceRecord> {
+    let cluster = Cluster::of(plan.target.nodes, &traces.events, &traces.faults);
+    let in_vain = |planned: &PlannedFault| {
+        let End::Until { condition, at_most } = &planned.end else { return None };
+        let fault = traces.faults.iter().find(|fault| fault.id == planned.id)?;
+        let (began, ended) = (fault.requested?, fault.heal_requested?);
+        let is_replaced = cluster.next_leader(began).is_some_and(|(_, at)| at <= ended);
+        let is_at_limit = ended.0 - began.0 >= u64::from(at_most.as_millis()) * 1000;
+        (condition.other_leader && !planned.drawn && is_at_limit && !is_replaced)
+            .then(|| format!("no other node led within {at_most} of fault {}", fault.id.0))
+    };
+    let in_vain: Vec<String> = plan.faults.iter().filter_map(in_vain).collect();
+    let rule = "another node leads before `at_most` is over";
+    (plan.part == Part::Test && !in_vain.is_empty())
+        .then(|| question("failover", rule, in_vain.join(", "), false))
 }
 
 /// What the suite requires of its faults.

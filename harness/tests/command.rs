@@ -344,6 +344,21 @@ fn a_suite_can_be_piped_in_and_is_then_called_stdin() {
 }
 
 #[test]
+fn settings_with_which_no_failover_comes_leave_its_test_undecided() {
+    let folder = tempfile::tempdir().unwrap();
+    let suite = "suite: s\ntarget: store\nruns:\n- { name: paused, workload: set, duration: 4s, faults: \
+                 [{ pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 1s } }] }";
+    fs::write(folder.path().join("s.yaml"), suite).unwrap();
+    // With this profile only an operator promotes a follower.
+    let arguments = ["run", "s.yaml", "--set", "profile=postgres-sync", "--out", "my runs"];
+    let (code, stdout, stderr) = ended(splitbrain(folder.path()).args(arguments));
+    assert_eq!(code, 3, "{stdout}{stderr}");
+    let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains("no other node led within 1s of fault 1"), "{stdout}");
+    assert!(stdout.contains("splitbrain replay 'my runs/"), "{stdout}");
+}
+
+#[test]
 fn a_profile_or_switch_that_the_store_does_not_have_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     for target in ["{ profile: rafft }", "{ set: { fencinng: off } }"] {
