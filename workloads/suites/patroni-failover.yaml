@@ -5,8 +5,8 @@ defaults: { clients: 9, rate: 200, duration: 13s, timeout: 1s }
 runs:
   # Synchronous replication that is not strict does not survive the loss of an agent. When the agent
   # starts again, it makes the replication asynchronous until it has seen who leads.
-  - name: agent-killed-not-strict
-    target: { set: { synchronous-mode: true, synchronous-mode-strict: false } }
+  - name: canary-agent-killed
+    target: { set: { synchronous-mode: true } }
     workload: { set: { lists: 0 } }
     faults:
       - kill: { node: n5, at: 1s, until: { other_leader: true, acknowledged: 200 }, at_most: 10s }
@@ -15,7 +15,7 @@ runs:
 
   # The primary dies with its agent.
   - name: primary-killed
-    target: { set: { synchronous-mode: true } }
+    target: { set: { synchronous-mode: true, synchronous-mode-strict: true } }
     workload: { register: { keys: 8 } }
     faults:
       - kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 50 }, at_most: 10s }

@@ -7,6 +7,8 @@ runs:
   # The agent of the primary dies, and its server lives on: nobody demotes it. Another node is promoted
   # when the key of the leader expires. So there are two primaries until the agent is back.
   - name: agent-killed
+    # Strictness has an effect only with the synchronous mode of the control.
+    target: { set: { synchronous-mode-strict: true } }
     workload: { set: { lists: 0 } }
     faults:
       - kill: { node: n5, at: 1s, until: { other_leader: true, acknowledged: 200 }, at_most: 10s }

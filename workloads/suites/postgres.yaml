@@ -1,7 +1,7 @@
 # PostgreSQL with a primary, two standbys, and an operator who promotes a standby when the primary is
 # gone. Nobody tells the clients of the old primary. docs/stores/postgres.md explains the results.
 suite: postgres
-target: postgres
+target: { postgres: { isolation: serializable } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
 runs:
   # The primary is cut off from its standbys, but not from its clients. Later it becomes a standby.

@@ -1,6 +1,6 @@
 # More of what can happen to Redis with Sentinel. docs/stores/redis.md explains the results.
 suite: redis-failover
-target: redis
+target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
 runs:
   # The operator says SENTINEL FAILOVER, and nothing is broken. The Sentinel promotes a replica and does not
@@ -14,12 +14,12 @@ runs:
   # The master restarts before the Sentinels miss it. Without a log it comes back empty, and the replicas
   # copy that.
   - name: canary-master-restarts
-    target: { set: { options: --appendonly no } }
+    target: { set: { appendonly: "no" } }
     workload: { set: { lists: 0 } }
     duration: 5s
     faults: [{ kill: { node: leader, at: 2s, for: 200ms } }]
     expect: { fail: lost-write }
-    control: { set: { options: "" } }
+    control: { set: { appendonly: "yes" } }
 
   # A replica that is cut off goes on answering reads. The report shows how many bytes its
   # `master_repl_offset` is behind, beside the age of what clients read.

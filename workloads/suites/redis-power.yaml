@@ -1,7 +1,7 @@
 # The power fails at all nodes of Redis at once. What a master has acknowledged and not yet synced is
 # gone, and no replica can help. By default Redis syncs its log once per second.
 suite: redis-power
-target: redis
+target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }
 runs:
   - name: canary-power-lost

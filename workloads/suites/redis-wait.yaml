@@ -2,7 +2,7 @@
 # heard of the new master yet and follows the old one again. So WAIT 1 holds there, until the Sentinels
 # send the third node to the new master. Only WAIT 2, which needs all three nodes, keeps these writes.
 suite: redis-wait
-target: redis
+target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 14s, timeout: 1s }
 runs:
   - name: canary-master-returns-early

@@ -4,7 +4,7 @@
 # replica and these writes are gone. The controls wait for a replica (WAIT 1), and lose nothing. Reads are
 # left out: an old master answers them with old data.
 suite: redis
-target: redis
+target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 12s, timeout: 1s }
 runs:
   - name: canary-master-killed

@@ -8,6 +8,7 @@ target:
 defaults: { clients: 9, rate: 200, duration: 12s, timeout: 1s }
 runs:
   - name: canary-master-killed
+    target: { set: { appendonly: "yes" } }
     workload: { set: { lists: 0 } }
     faults:
       - kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 10s }
@@ -15,6 +16,7 @@ runs:
     control: { set: { wait: 1 } }
 
   - name: canary-master-paused
+    target: { set: { appendonly: "yes" } }
     workload: { set: { lists: 0 } }
     faults:
       - pause: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 10s }

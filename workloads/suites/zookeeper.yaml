@@ -1,7 +1,7 @@
 # ZooKeeper. Writes are replicated to a majority. But every server answers reads itself, so one that is
 # cut off answers them with old data, until it notices. The control sends `sync` before each read.
 suite: zookeeper
-target: zookeeper
+target: { zookeeper: { reads: sync } }
 defaults: { clients: 9, rate: 150, duration: 10s, timeout: 1500ms }
 runs:
   - name: leader-killed

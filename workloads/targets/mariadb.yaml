@@ -14,6 +14,10 @@ set:
     about: "whether transactions read with `FOR UPDATE`"
   options: { about: "more options for the servers, such as `--sync-binlog=0`" }
 run: sh {folder}/operator.sh start
+# Only the primary may wait for replicas, so the operator sets this variable after every start.
+check: >-
+  sh -c 'case $* in *semi?sync?master?enabled*) echo "the operator sets this option; help: use semi-sync=1" >&2; exit 1; esac'
+  - [{options}...]
 one-by-one: true
 before: ["sh {folder}/operator.sh prepare"]
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: ibdata1 }

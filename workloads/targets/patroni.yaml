@@ -11,9 +11,9 @@ set:
     values: ["false", "true"]
     about: whether a commit waits for a standby, and only such a standby is promoted (synchronous_mode)
   synchronous-mode-strict:
-    default: "true"
+    default: "false"
     values: ["false", "true"]
-    about: whether it then also waits when there is no standby (synchronous_mode_strict); Patroni's default is false
+    about: whether it then also waits when there is no standby (synchronous_mode_strict)
   failsafe-mode:
     default: "false"
     values: ["false", "true"]
@@ -75,6 +75,8 @@ files:
     # A switchover needs the name of the leader. Where there is none, an operator asks for a failover.
     leader=$(curl -s http://{agent.client}/cluster | sed -n 's/.*"name": "\(n[0-9]*\)", "role": "leader".*/\1/p')
     set -- switchover '{"candidate": "{node}", "leader": "'"$leader"'"}'
+    # Only the synchronous standby may take over, and Patroni knows which one that is.
+    [ {synchronous-mode} = false ] || set -- switchover '{"leader": "'"$leader"'"}'
     [ -n "$leader" ] || set -- failover '{"candidate": "{node}"}'
     exec curl -sS --fail-with-body "http://{agent.client}/$1" -d "$2"
   patroni.yml: |

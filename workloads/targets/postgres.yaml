@@ -15,9 +15,9 @@ set:
     values: [rewind, as-is]
     about: how a primary comes back when a standby was promoted meanwhile
   isolation:
-    default: serializable
+    default: read-committed
     values: [serializable, repeatable-read, read-committed]
-    about: the isolation level of transactions; the default of PostgreSQL is read-committed
+    about: the isolation level of transactions
   options: { about: "more options for the servers, such as `-c fsync=off`" }
 run: sh {folder}/operator.sh start
 one-by-one: true

@@ -3,9 +3,10 @@
 name: redis
 about: Redis with Sentinel, or Valkey; replication is asynchronous, so acknowledged writes can be lost
 set:
-  program: { default: redis, about: "what the names of the programs begin with: redis or valkey" }
+  program: { default: redis, about: "what stands before `-server` and `-cli`, such as `valkey` or `/opt/bin/redis`" }
   wait: { default: "0", counts: others, about: "how many replicas must have a write before it counts (the command WAIT)" }
-  options: { about: "more options for the servers, such as `--appendonly no`" }
+  options: { about: "more options for the servers, such as `--repl-timeout 5`" }
+  appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
   sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync)" }
   min-replicas: { default: "0", counts: others, about: "how many replicas a master needs to accept writes (min-replicas-to-write)" }
   backup-of: { default: master, values: [master, replica], about: "whether the first master is backed up or n2, a replica" }
@@ -21,15 +22,14 @@ install: "install it: scripts/install-targets.sh redis"
 # A snapshot that a running server sends, in a server of its own, which listens on a socket.
 backup: sh {folder}/backup.sh
 
-# Redis and Sentinel write into these files who is the master after a failover. `appendonly yes` is not
-# the default. Without it, a master that restarts before a failover comes back empty.
+# Redis and Sentinel write into these files who is the master after a failover.
 files:
   redis.conf: |
     bind {client.host}
     port {client.port}
     protected-mode no
     dir {data}
-    appendonly yes
+    appendonly {appendonly}
     appendfsync {sync}
     save ""
     min-replicas-to-write {min-replicas}

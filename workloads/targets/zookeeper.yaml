@@ -4,7 +4,7 @@
 name: zookeeper
 about: ZooKeeper, replicated by its protocol Zab
 set:
-  reads: { default: sync, values: [sync, plain], about: "whether clients send `sync` before each read" }
+  reads: { default: plain, values: [sync, plain], about: "whether clients send `sync` before each read" }
   options: { about: "more options for Java, such as `-Dzookeeper.forceSync=no`" }
 run: >-
   sh -c "mkdir -p {data} && echo {id} >{data}/myid && exec java -Xmx128m -XX:+UseSerialGC

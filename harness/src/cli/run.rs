@@ -98,6 +98,9 @@ fn selected(
         let planned = plan::expand(&suite, kinds, Seed(0), args.only.as_deref())?;
         suite.runs.retain(|run| planned.iter().any(|planned| planned.name == run.name));
     }
+    if !args.set.is_empty() {
+        settings::check(&suite, kinds).map_err(Failure::usage)?;
+    }
     let repeated = |suite| selection::repeated(suite, args.repeat).map_err(Failure::usage);
     let Some(shard) = args.sharing.shard else { return Ok((repeated(&suite)?, None)) };
     let part = shard.of(&suite).map_err(Failure::usage)?;

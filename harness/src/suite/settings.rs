@@ -4,13 +4,15 @@
 //! settings, so it becomes an ordinary run, and only its workload and its faults stay.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::str::FromStr;
 
 use splitbrain_reports::record::Expectation;
 
+use super::fault::FaultSpec;
 use super::target::{TargetKind, TargetSpec};
-use super::validate::validate;
-use super::{Suite, limits};
+use super::validate::{Finding, Step, validate};
+use super::{Run, Suite, limits};
 
 /// A setting of a target and its value, written `NAME=VALUE`. The name `nodes` is the size of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,11 +41,11 @@ impl FromStr for Assignment {
 }
 
 /// The suite with these settings in every run, and with ordinary runs in place of its canaries.
-/// Without assignments the suite stays as it is.
+/// Without assignments the suite stays as it is. [`check`] says whether the result makes sense.
 ///
 /// # Errors
 ///
-/// Why the target or a run cannot have these settings, and what to write instead.
+/// A name that is given twice, or a number of nodes with which a fault would hit another process.
 pub fn apply(
     mut suite: Suite,
     assignments: &[Assignment],
@@ -52,49 +54,91 @@ pub fn apply(
     if assignments.is_empty() {
         return Ok(suite);
     }
-    make_canaries_ordinary(&mut suite);
     let mut change = TargetSpec { nodes: 0, ..TargetSpec::of_kind("") };
-    for assignment in assignments.iter().cloned() {
-        match assignment {
-            Assignment::Nodes(nodes) => change.nodes = nodes,
-            Assignment::Setting(name, value) => drop(change.set.insert(name, value)),
+    for assignment in assignments {
+        let (name, is_new) = match assignment {
+            Assignment::Nodes(nodes) => ("nodes", mem::replace(&mut change.nodes, *nodes) == 0),
+            Assignment::Setting(name, value) => {
+                (name.as_str(), change.set.insert(name.clone(), value.clone()).is_none())
+            }
+        };
+        if !is_new {
+            return Err(format!(
+                "--set: `{name}` is given twice\n  = help: give it once; put a value of several words \
+                 in quotes"
+            ));
         }
     }
+    if let Some(run) = suite.runs.iter().find(|run| is_renumbered(&suite, run, change.nodes)) {
+        return Err(format!(
+            "--set: the run `{}` names a process beside the nodes by a number that depends on `nodes`\n  \
+             = help: write a suite for {} nodes; `splitbrain plan` prints the numbers",
+            run.name, change.nodes
+        ));
+    }
+    make_canaries_ordinary(&mut suite);
     let targets = suite.runs.iter_mut().map(|run| &mut run.target).chain([&mut suite.target]);
     for target in targets.flatten() {
         *target = change.clone().over(target, kinds);
     }
-    // Every run with a target of its own repeats the finding of the suite's target.
+    Ok(suite)
+}
+
+/// Checks a suite that [`apply`] has changed, as if its file had these settings.
+///
+/// # Errors
+///
+/// Why the target or a run cannot have these settings, and what to do.
+pub fn check(suite: &Suite, kinds: &[TargetKind]) -> Result<(), String> {
+    // By message, because every run with a target of its own repeats what is wrong with the suite's.
     let mut errors = BTreeMap::new();
-    for finding in validate(&suite, kinds) {
-        let mut error = format!("--set: {}", finding.message);
-        if !finding.label.is_empty() {
-            error.push_str(&format!("; {}", finding.label));
-        }
-        error.extend(finding.help.map(|help| format!("\n  = help: {help}")));
-        errors.entry(finding.message).or_insert(error);
+    for Finding { path, message, label, help } in validate(suite, kinds) {
+        let what = if label.is_empty() { message.clone() } else { format!("{message}; {label}") };
+        errors.entry(message).or_insert(match path[..] {
+            [_, Step::Index(run), ..] => format!(
+                "--set: in the run `{}`, {what}\n  = help: choose other runs with --only",
+                suite.runs[run].name
+            ),
+            _ => format!("--set: {what}\n  = help: {}", help.unwrap_or_default()),
+        });
     }
     match errors.is_empty() {
-        true => Ok(suite),
+        true => Ok(()),
         false => Err(errors.into_values().collect::<Vec<_>>().join("\nerror: ")),
     }
 }
 
-/// Takes from each canary its prediction, its control and the settings that weaken it.
+/// Whether a fault of a run names an agent or a shared process that has another number beside so many
+/// nodes. 0 nodes are no change.
+fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
+    let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { return false };
+    let names_more = |spec: &FaultSpec| !spec.fault.problems(target.nodes).is_empty();
+    ![0, target.nodes].contains(&nodes) && run.possible_faults().any(names_more)
+}
+
+/// Takes from each canary its prediction, its control and the settings that weaken it. A canary that is
+/// then the same as an earlier run is left out.
 fn make_canaries_ordinary(suite: &mut Suite) {
     let names: BTreeSet<String> = suite.runs.iter().map(|run| run.name.clone()).collect();
-    for run in suite.runs.iter_mut().filter(|run| run.expect != Expectation::Pass) {
-        (run.expect, run.control) = (Expectation::Pass, None);
-        if let (Some(own), Some(usual)) = (&mut run.target, &suite.target)
-            && own.kind == usual.kind
-        {
-            // The faults of the run may name its nodes, so their number stays.
-            *own = TargetSpec { nodes: own.nodes, ..usual.clone() };
+    for mut run in mem::take(&mut suite.runs) {
+        if run.expect != Expectation::Pass {
+            (run.expect, run.control) = (Expectation::Pass, None);
+            if let (Some(own), Some(usual)) = (&run.target, &suite.target)
+                && own.kind == usual.kind
+            {
+                // The faults of the run may name its nodes, so their number stays.
+                let target = TargetSpec { nodes: own.nodes, ..usual.clone() };
+                run.target = (target != *usual).then_some(target);
+            }
+            if suite.runs.iter().any(|it| *it == Run { name: it.name.clone(), ..run.clone() }) {
+                continue;
+            }
+            let name = run.name.strip_prefix("canary-");
+            if let Some(name) = name.filter(|name| !name.is_empty() && !names.contains(*name)) {
+                run.name = name.to_string();
+            }
         }
-        let name = run.name.strip_prefix("canary-");
-        if let Some(name) = name.filter(|name| !name.is_empty() && !names.contains(*name)) {
-            run.name = name.to_string();
-        }
+        suite.runs.push(run);
     }
 }
 
@@ -112,25 +156,32 @@ runs:
   - { name: killed, workload: set, faults: [{ kill: { node: n3, at: 1s, for: 1s } }] }
   - { name: canary-killed, workload: set, expect: { fail-without-faults: lost-write },
       target: { set: { sync: 0 } }, control: { set: { sync: 1 } } }
-  - { name: canary-idle, workload: set, expect: { fail-without-faults: stale-read },
+  - { name: canary-twice, workload: set, expect: { fail-without-faults: lost-write },
+      target: { set: { sync: 2 } }, control: { set: { sync: 1 } } }
+  - { name: canary-idle, workload: set, rate: 9, expect: { fail-without-faults: stale-read },
       target: { set: { reads: any } }, control: { set: { reads: leader } } }
   - { name: local, workload: set, target: { set: { reads: local } } }
 "#;
 
-    /// The name and the target of each planned run.
     fn planned(assignments: &[&str]) -> Result<Vec<String>, String> {
-        let text =
-            SUITE.replace("workload: set", "workload: { register: { compare-and-sets: 0 } }");
+        planned_in(SUITE, assignments)
+    }
+
+    /// The name and the target of each planned run.
+    fn planned_in(text: &str, assignments: &[&str]) -> Result<Vec<String>, String> {
+        let text = text.replace("workload: set", "workload: { register: { compare-and-sets: 0 } }");
         let suite = parse("s.yaml", &text, &kinds()).unwrap_or_else(|error| panic!("{error}"));
         let assignments: Vec<_> = assignments.iter().map(|it| it.parse().unwrap()).collect();
-        let runs = plan::expand(&apply(suite, &assignments, &kinds())?, &kinds(), Seed(1), None);
+        let suite = apply(suite, &assignments, &kinds())?;
+        check(&suite, &kinds())?;
+        let runs = plan::expand(&suite, &kinds(), Seed(1), None);
         let told = |run: &plan::PlannedRun| format!("{}: {}", run.name, run.target);
         Ok(runs.unwrap().iter().map(told).collect())
     }
 
     #[test]
     fn every_run_gets_the_settings_and_no_canary_keeps_its_own() {
-        assert_eq!(planned(&[]).unwrap().len(), 6, "two canaries have a control each");
+        assert_eq!(planned(&[]).unwrap().len(), 8, "three canaries have a control each");
         assert_eq!(
             planned(&["sync=2", "nodes=5"]).unwrap(),
             [
@@ -148,7 +199,17 @@ runs:
         assert_eq!(error.matches("has no setting `synk`").count(), 1, "{error}");
         assert!(error.contains("`sync`?"), "{error}");
         assert!(planned(&["sync=always"]).unwrap_err().contains("`sync` is no number"));
-        assert!(planned(&["nodes=2"]).unwrap_err().contains("n3"));
+        assert!(planned(&["nodes=2"]).unwrap_err().contains("in the run `killed`, "));
+        assert!(planned(&["sync=0", "sync=1"]).unwrap_err().contains("`sync` is given twice"));
+    }
+
+    #[test]
+    fn the_number_of_nodes_stays_where_a_fault_names_an_agent() {
+        let text =
+            SUITE.replace("driver: d", "driver: d, beside: { agent: a }").replace("n3", "n4");
+        let error = planned_in(&text, &["nodes=5"]).unwrap_err();
+        assert!(error.contains("`killed` names a process beside the nodes"), "{error}");
+        assert!(planned_in(&text, &["nodes=3", "sync=0"]).is_ok());
     }
 
     #[test]

@@ -147,7 +147,9 @@ impl Node {
             [Step::Key(_), ..] if is_whole(run, "faults") => self.follow(&path[..3]),
             _ => run,
         };
-        let is_known = self.lost.is_empty() && run.lost.is_empty();
+        // Nothing else depends on these keys.
+        let is_alone = |key: &String| ["clients", "rate", "seed"].contains(&key.as_str());
+        let is_known = self.lost.iter().chain(&run.lost).all(is_alone);
         is_known && is_whole(self, "target") && is_whole(self, "defaults") && !own.is_partial
     }
 

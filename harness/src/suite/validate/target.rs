@@ -170,8 +170,8 @@ fn check_switches(findings: &mut Findings, path: &Path, spec: &TargetSpec, kind:
         if !known.is_empty() {
             finding.label(one_of(known.iter().copied()));
         }
-        finding.help =
-            similar(name, known.iter().copied(), "`splitbrain list switches` explains each");
+        let names = known.iter().copied().chain(kind.settings.keys().map(String::as_str));
+        finding.help = similar(name, names, "`splitbrain list switches` explains each");
     }
 }
 
