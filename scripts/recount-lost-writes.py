@@ -4,7 +4,7 @@ those of the reports. It shares no code with Splitbrain.
 
 An acknowledged write is certainly lost in two cases:
 - No final read of a set has its element.
-- The final read of its key has no value, or one whose write had ended before this one began.
+- The final read of its key has no value, or one whose write was acknowledged before this one began.
 
 Usage: scripts/recount-lost-writes.py DIRECTORY...     the --out of earlier runs, such as runs
 Exit code 1: a report has another number.
@@ -46,7 +46,8 @@ def lost_writes(pairs):
         elements = set().union(*lists)
         return sum(write["value"] not in elements for write, _, _ in acknowledged)
     values = {asked["key"]: answer["read"] for asked, answer in final(pairs, "read")}
-    ended = {(write["key"], write["value"]): end and end["seq"] for write, _, end in writes}
+    # A write whose outcome is unknown can take effect at any later time.
+    ended = {(write["key"], write["value"]): end["seq"] for write, _, end in acknowledged}
 
     def is_lost(write, invoked):
         last = values[write["key"]]
