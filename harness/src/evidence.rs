@@ -209,8 +209,8 @@ fn traffic(history: &History, faults: &[FaultRecord]) -> EvidenceRecord {
 }
 
 /// A test whose fault waits for another leader is a test of a failover. If the fault ran into its limit
-/// and nobody took over, the store may only be slower than the suite is patient. A control may refuse a
-/// failover, and chance may draw a fault under which none is possible.
+/// and nobody took over, the store may just need longer than the suite waits. A control may refuse a
+/// failover, and a mix may draw a fault under which none is possible.
 fn failovers(plan: &PlannedRun, traces: &Traces) -> Option<EvidenceRecord> {
     let cluster = Cluster::of(plan.target.nodes, &traces.events, &traces.faults);
     let in_vain = |planned: &PlannedFault| {
@@ -220,10 +220,10 @@ fn failovers(plan: &PlannedRun, traces: &Traces) -> Option<EvidenceRecord> {
         let is_replaced = cluster.next_leader(began).is_some_and(|(_, at)| at <= ended);
         let is_at_limit = ended.0 - began.0 >= u64::from(at_most.as_millis()) * 1000;
         (condition.other_leader && !planned.drawn && is_at_limit && !is_replaced)
-            .then(|| format!("no other node led within {at_most} of fault {}", fault.id.0))
+            .then(|| format!("none within {at_most} of fault {}", fault.id.0))
     };
     let in_vain: Vec<String> = plan.faults.iter().filter_map(in_vain).collect();
-    let rule = "another node leads before `at_most` is over";
+    let rule = "a new leader before `at_most` is over";
     (plan.part == Part::Test && !in_vain.is_empty())
         .then(|| question("failover", rule, in_vain.join(", "), false))
 }
