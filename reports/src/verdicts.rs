@@ -2,12 +2,12 @@
 //! suite, in which all its repetitions count. Where the built-in store has done a run of the same name, in a
 //! suite with the name of the store, its result stands beside it. docs/stores.md is made of it. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use crate::markdown::{code, faults};
-use crate::record::{Expectation, Part, RunRecord, RunResult, SuiteRecord};
+use crate::record::{Expectation, GateOutcome, Part, RunRecord, RunResult, SuiteRecord};
 use crate::text::words;
 use crate::units;
 
@@ -20,12 +20,13 @@ struct Line<'a> {
     version: String,
     suite: &'a str,
     run: &'a str,
-    settings: String,
+    settings: &'a BTreeMap<String, String>,
+    nodes: u16,
 }
 
 /// The table of all runs of these suites that have a verdict.
 pub fn table(suites: &[SuiteRecord]) -> String {
-    let mut lines: BTreeMap<Line<'_>, Vec<&RunRecord>> = BTreeMap::new();
+    let mut lines: BTreeMap<Line<'_>, (String, Vec<&RunRecord>)> = BTreeMap::new();
     let mut profiles: BTreeMap<(&str, &str), (String, Vec<&RunRecord>)> = BTreeMap::new();
     for suite in suites {
         let is_compared = |run: &&RunRecord| {
@@ -46,16 +47,17 @@ pub fn table(suites: &[SuiteRecord]) -> String {
                 suite: &suite.suite,
                 version: format!("{} {}", run.target.name, number(&run.target.version)),
                 run: &run.name,
-                settings: settings(suite, run),
+                settings: &run.target.settings,
+                nodes: run.target.nodes,
             };
-            lines.entry(line).or_default().push(run);
+            lines.entry(line).or_insert_with(|| (settings(suite, run), Vec::new())).1.push(run);
         }
     }
     let mut table = String::from(
         "| store | suite | run | settings | faults | promised | found | how often | profile | it shows |\n\
          |---|---|---|---|---|---|---|---|---|---|\n",
     );
-    for (line, runs) in &lines {
+    for (line, (settings, runs)) in &lines {
         // With `--set` a run of the same name is no canary, and the profile does not imitate its settings.
         let profile = profiles.get(&(runs[0].target.name.as_str(), line.run));
         let profile = profile.filter(|(_, imitations)| imitations[0].part == runs[0].part);
@@ -63,7 +65,7 @@ pub fn table(suites: &[SuiteRecord]) -> String {
             line.version.clone(),
             code(line.suite),
             code(line.run),
-            line.settings.clone(),
+            settings.clone(),
             faults(runs[0]),
             promised(runs[0]),
             found(runs),
@@ -107,7 +109,8 @@ fn promised(run: &RunRecord) -> String {
     }
 }
 
-/// The anomalies of all runs together, with the fewest and the most of each kind where it was found.
+/// The anomalies of all runs together, with the fewest and the most of each kind where it was found, and
+/// the gates that were broken.
 fn found(runs: &[&RunRecord]) -> String {
     let mut found: BTreeMap<AnomalyKind, (u64, u64)> = BTreeMap::new();
     for (kind, number) in runs.iter().flat_map(|run| words::found(&run.judgements)) {
@@ -116,19 +119,28 @@ fn found(runs: &[&RunRecord]) -> String {
             (*least, *most) = ((*least).min(number), (*most).max(number));
         }
     }
-    if found.is_empty() {
+    let gates: BTreeSet<&str> = runs.iter().flat_map(|run| broken_gates(run)).collect();
+    if found.is_empty() && gates.is_empty() {
         return "nothing".to_string();
     }
     let told = found.into_iter().map(|(kind, (least, most))| match least == most {
         true => words::anomalies(most, kind),
         false => format!("{} to {}", units::count(least), words::anomalies(most, kind)),
     });
-    told.collect::<Vec<_>>().join(", ")
+    let gates = gates.into_iter().map(|gate| format!("the gate {} broken", code(gate)));
+    told.chain(gates).collect::<Vec<_>>().join(", ")
+}
+
+fn broken_gates(run: &RunRecord) -> impl Iterator<Item = &str> {
+    let broken = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::Broken);
+    broken.map(|gate| gate.name.as_str())
 }
 
 /// In how many runs something was found; in how many nothing was, if that is all of them.
 fn how_often(runs: &[&RunRecord]) -> String {
-    let failed = runs.iter().filter(|run| run.verdict == Verdict::Fail).count();
+    let has_failed =
+        |run: &RunRecord| run.verdict == Verdict::Fail || broken_gates(run).count() > 0;
+    let failed = runs.iter().filter(|run| has_failed(run)).count();
     format!("{} of {}", if failed == 0 { runs.len() } else { failed }, runs.len())
 }
 
@@ -136,6 +148,17 @@ fn how_often(runs: &[&RunRecord]) -> String {
 mod tests {
     use super::*;
     use crate::samples;
+
+    #[test]
+    fn a_broken_gate_is_a_finding() {
+        let (mut kept, _) = samples::release_gate();
+        kept.runs.truncate(1);
+        kept.runs[0].target.name = "other".to_string();
+        let mut broken = kept.clone();
+        broken.runs[0].gates[0].outcome = GateOutcome::Broken;
+        let table = table(&[kept, broken]);
+        assert!(table.contains("| the gate `no-crash` broken | 1 of 2 |"), "{table}");
+    }
 
     #[test]
     fn repetitions_are_one_line_and_the_built_in_store_stands_beside_it() {
