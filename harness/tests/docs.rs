@@ -3,11 +3,15 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::error::ErrorKind;
+use splitbrain::suite;
+use splitbrain::suite::settings::{self, Assignment};
 use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Seed;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -60,15 +64,17 @@ fn commands(page: &str) -> Vec<(Vec<String>, bool)> {
     commands
 }
 
-#[test]
-fn every_command_in_the_documents_is_one_that_the_program_takes() {
+fn pages() -> Vec<PathBuf> {
     let folders = ["docs", "docs/stores"].map(|it| fs::read_dir(root().join(it)).unwrap());
     let pages = folders.into_iter().flatten().map(|entry| entry.unwrap().path());
     let is_page = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "md");
-    let pages =
-        pages.filter(is_page).chain(["README.md", "CHANGELOG.md"].map(|it| root().join(it)));
+    pages.filter(is_page).chain(["README.md", "CHANGELOG.md"].map(|it| root().join(it))).collect()
+}
+
+#[test]
+fn every_command_in_the_documents_is_one_that_the_program_takes() {
     let (mut parsed, mut wrong) = (0, Vec::new());
-    for page in pages {
+    for page in pages() {
         let text = fs::read_to_string(&page).unwrap();
         for (words, is_block) in commands(&text).into_iter().filter(|(words, _)| !words.is_empty())
         {
@@ -87,6 +93,59 @@ fn every_command_in_the_documents_is_one_that_the_program_takes() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(parsed > 100, "only {parsed} commands were found");
+}
+
+/// Not every machine has the stores that these commands need, so they are planned and not run.
+#[test]
+fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
+    let (kinds, mut planned) = (crate::suites::kinds(), 0);
+    let pages = pages().into_iter().map(|page| fs::read_to_string(page).unwrap());
+    for (words, _) in pages.flat_map(|page| commands(&page)) {
+        let line = std::iter::once("splitbrain").chain(words.iter().map(String::as_str));
+        let Ok(matches) = splitbrain::cli::command().try_get_matches_from(line) else { continue };
+        let Some(("run", arguments)) = matches.subcommand() else { continue };
+        let name =
+            arguments.get_one::<PathBuf>("suite").map_or("release", |it| it.to_str().unwrap());
+        // A file of the reader, or a word that stands for any suite.
+        if name.ends_with(".yaml") || name.contains(char::is_uppercase) {
+            continue;
+        }
+        let (file, text) = suite::named(name).unwrap_or_else(|| panic!("no suite {name}"));
+        let set: Vec<Assignment> = arguments.get_many("set").unwrap_or_default().cloned().collect();
+        let only = arguments.get_one::<String>("only").map(String::as_str);
+        let suite = suite::parse(file, text, &kinds).unwrap_or_else(|error| panic!("{error}"));
+        let suite = settings::apply(suite, &set, &kinds).unwrap();
+        settings::check(&suite, &kinds).unwrap_or_else(|error| panic!("{words:?}: {error}"));
+        assert!(suite::plan::expand(&suite, &kinds, Seed(1), only).is_ok(), "{words:?}");
+        planned += 1;
+    }
+    assert!(planned > 30, "only {planned} commands were planned");
+}
+
+#[test]
+#[ignore = "it takes more than a minute, and its gates need a machine that no other test keeps busy"]
+fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let output =
+        command.arg("run").current_dir(folder.path()).env("COLUMNS", "80").output().unwrap();
+    let screen = String::from_utf8(output.stdout).unwrap();
+    std::io::stdout().write_all(screen.as_bytes()).unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    // Gates that came close are listed too. How many there are depends on the machine.
+    let sections = screen.split_inclusive("\n\n").filter(|it| !it.starts_with("CLOSE"));
+    let lines = sections.flat_map(str::lines).count();
+    assert!(lines <= 40, "the screen has {lines} lines");
+
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    let shown = readme.split("```text\n").nth(1).unwrap();
+    let (shown, _) = shown.split_once("TIMELINE").unwrap();
+    let without_numbers =
+        |text: &str| text.replace(|c: char| c.is_numeric() || c.is_whitespace(), "");
+    for section in shown.split("\n\n").chain(["TIMELINE"]) {
+        let is_printed = without_numbers(&screen).contains(&without_numbers(section));
+        assert!(is_printed, "the README shows\n{section}");
+    }
 }
 
 /// Whether a text has these lines in this order. `...` stands for anything, alone in a line for lines.

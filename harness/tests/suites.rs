@@ -12,7 +12,7 @@ use splitbrain::target::kinds_of;
 use splitbrain_workloads::seed::Seed;
 
 /// What suites may say of each target, as the program under test describes them.
-fn kinds() -> Vec<TargetKind> {
+pub(crate) fn kinds() -> Vec<TargetKind> {
     let mut kinds = kinds_of(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     for kind in &mut kinds {
         // It would ask this test program.

@@ -208,7 +208,11 @@ fn the_guide_shows_nothing_that_no_report_prints() {
     let guide = std::fs::read_to_string(root.join("../docs/reading-a-report.md")).unwrap();
     let blocks: Vec<&str> = guide.split("```text\n").skip(1).collect();
     assert!(blocks.len() > 5, "the guide lost its examples");
-    for block in blocks {
+    // The first block of the README is compared with a real run, in harness/tests/docs.rs.
+    let readme = std::fs::read_to_string(root.join("../README.md")).unwrap();
+    let (_, failure) = readme.split_once("A suite that fails").unwrap();
+    let (failure, _) = failure.split_once("\n## ").unwrap();
+    for block in blocks.into_iter().chain(failure.split("```text\n").skip(1)) {
         let shown = block.split("```").next().unwrap_or_default();
         let line = shown.lines().next().unwrap_or_default();
         assert!(samples.contains(shown), "no sample holds the block that begins with: {line}");
