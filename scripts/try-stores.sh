@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs suites of real stores side by side, and counts how often each one passed.
 #
-# Usage: scripts/try-stores.sh DIRECTORY SUITE...     a suite is a name or a file, as for `splitbrain run`
+# Usage: scripts/try-stores.sh DIRECTORY SUITE...
+# A suite is what follows `splitbrain run`, such as `redis` or `'nats --only leader-killed'`.
 # TIMES=N runs each suite N times (1), JOBS=N runs N suites at a time (3: they wait most of the time).
 # SPLITBRAIN=FILE takes that program instead of building one. scripts/install-targets.sh installs the stores.
 # The runs stay in DIRECTORY, for `splitbrain runs --verdicts`. Exit 1 when a suite did not pass.
@@ -16,17 +17,18 @@ trap 'rm "$results"' EXIT
 
 # One line for each run: the suite, the exit code and the seconds. A report is shown only if it is no pass.
 run() {
-  local began=$SECONDS code=0 report
-  report=$("$SPLITBRAIN" run "$1" --quiet --out "$out" 2>&1) || code=$?
+  local began=$SECONDS code=0 report words
+  read -ra words <<<"$1"
+  report=$("$SPLITBRAIN" run "${words[@]}" --quiet --out "$out" 2>&1) || code=$?
   [ "$code" = 0 ] || printf '\n== %s ended with exit %s\n%s\n' "$1" "$code" "$report" >&2
-  echo "$1 $code $((SECONDS - began))"
+  printf '%s\t%s\t%s\n' "$1" "$code" $((SECONDS - began))
 }
 export -f run
 # shellcheck disable=SC2016 # The inner shell fills this in.
 for _ in $(seq "${TIMES:-1}"); do printf '%s\n' "$@"; done |
   xargs -d '\n' -n 1 -P "${JOBS:-3}" bash -c 'run "$1"' - >"$results"
 
-sort "$results" | awk '
+LC_ALL=C sort "$results" | awk -F '\t' '
   $1 != suite { tell(); suite = $1; runs = passed = longest = 0 }
   { runs++; passed += $2 == 0; if ($3 > longest) longest = $3 }
   END { tell(); exit failed }
