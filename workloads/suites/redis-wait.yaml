@@ -1,5 +1,5 @@
-# Redis with WAIT 1, and a master that comes back at the moment of the failover. The third node has not
-# heard of the new master yet and follows the old one again. So WAIT 1 holds there, until the Sentinels
+# Redis with WAIT 1, and a paused master that goes on at the moment of the failover. The third node has not
+# heard of the new master yet and still follows the old one. So WAIT 1 holds there, until the Sentinels
 # send the third node to the new master. Only WAIT 2, which needs all three nodes, keeps these writes.
 suite: redis-wait
 target: { redis: { appendonly: "yes" } }
@@ -8,6 +8,6 @@ runs:
   - name: canary-master-returns-early
     target: { set: { wait: 1 } }
     workload: { set: { lists: 0 } }
-    faults: [{ kill: { node: leader, at: 2s, until: { other_leader: true }, at_most: 11s } }]
+    faults: [{ pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 11s } }]
     expect: { fail: lost-write }
     control: { set: { wait: 2 } }
