@@ -127,8 +127,12 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
 fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     let folder = tempfile::tempdir().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output =
-        command.arg("run").current_dir(folder.path()).env("COLUMNS", "80").output().unwrap();
+    let output = command
+        .args(["run", "--seed", "3"])
+        .current_dir(folder.path())
+        .env("COLUMNS", "80")
+        .output()
+        .unwrap();
     let screen = String::from_utf8(output.stdout).unwrap();
     std::io::stdout().write_all(screen.as_bytes()).unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
