@@ -1,4 +1,4 @@
-# Valkey with Sentinel: the same runs as in the suite of Redis, which says what they show.
+# Valkey with Sentinel: two runs of the suite of Redis, which says what they show.
 suite: valkey
 target:
   name: valkey
