@@ -2,6 +2,7 @@
 
 mod again;
 mod architecture;
+mod broken_stores;
 mod check;
 mod ci;
 mod clean;

@@ -1,0 +1,185 @@
+"""A small key-value store for tests, correct unless it is given flaws.
+
+    toy_store.py NODE CLIENT_ADDRESS PEER_ADDRESS [PEER=ADDRESS...] [--flaw NAME[=ARGUMENT]...]
+
+n1 is the only leader. It appends every write to a file before it answers. The other nodes forward
+requests to n1, pull its log, and answer local reads from their own copy. Each flaw is explained
+where it is used; broken_stores.rs has the description and the tests.
+"""
+
+import argparse
+import collections
+import http.client
+import json
+import os
+import signal
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+parser = argparse.ArgumentParser()
+for name in ("node", "client", "peer"):
+    parser.add_argument(name)
+parser.add_argument("peers", nargs="*")
+parser.add_argument("--flaw", action="append", default=[])
+args = parser.parse_args()
+FLAWS = dict(flaw.partition("=")[::2] for flaw in args.flaw)
+LEADER = dict(peer.split("=") for peer in args.peers).get("n1")
+IS_LEADER = args.node == "n1"
+WAS_RESTARTED = os.path.exists("log.jsonl")
+READS = ("read", "list", "read-list")
+# The harness checks a description with a few requests before the load. Flaws begin after those.
+HEALTHY_WRITES = 12
+
+lock = threading.Lock()
+log = []  # [key, value]; the value None deletes the key
+values = {}
+first_values = {}
+requests = collections.Counter()
+committed = 0  # the length of the leader's log, as far as this node knows
+last_write = 0.0
+
+
+def apply(key, value):
+    global last_write
+    log.append([key, value])
+    first_values.setdefault(key, value)
+    last_write = time.monotonic()
+    if value is None:
+        values.pop(key, None)
+    else:
+        values[key] = value
+
+
+def commit(key, value):
+    log_file.write(json.dumps([key, value]) + "\n")
+    log_file.flush()
+    apply(key, value)
+
+
+def execute(kind, request):
+    """Returns the status and the body of a correct answer."""
+    key, value = request["key"], request.get("value")
+    held = values.get(key)
+    if kind == "read":
+        return (404, {}) if held is None else (200, {"value": held})
+    if kind == "list":
+        return 200, {"values": [values[name] for name in sorted(values) if name.startswith(key)]}
+    if kind == "read-list":
+        return 200, {"values": held or []}
+    if kind == "compare-and-set":
+        swapped = held == request.get("expect")
+        if swapped:
+            commit(key, value)
+        return 200, {"swapped": swapped, "value": held}
+    if kind == "increment":
+        value = (held or 0) + int(request["by"])
+    if kind == "append":
+        value = (held or []) + [value]
+    commit(key, value)
+    return 200, {"value": value} if kind == "increment" else {}
+
+
+def serve(kind, request):
+    """Like `execute`, with the flaws that change answers."""
+    is_write = kind not in READS
+    requests[kind] += 1
+    is_hit = len(log) > HEALTHY_WRITES and requests[kind] % 3 == 0
+    # read-only-after=N: refuses every write once the log has N entries.
+    if is_write and len(log) >= int(FLAWS.get("read-only-after", 1 << 62)):
+        return 503, {"error": "read-only"}
+    # read-only-after-restart: refuses every write after the first restart.
+    if is_write and "read-only-after-restart" in FLAWS and WAS_RESTARTED:
+        return 503, {"error": "read-only"}
+    status, body = execute(kind, request)
+    # stale-reads: every third read returns the first value of its key.
+    if "stale-reads" in FLAWS and kind == "read" and is_hit and status == 200:
+        return 200, {"value": first_values[request["key"]]}
+    # answer-KIND=TEXT: every third request of that kind is executed and answered with 200 and TEXT.
+    if f"answer-{kind}" in FLAWS and is_hit:
+        return 200, FLAWS[f"answer-{kind}"]
+    return status, body
+
+
+def status():
+    known = max(committed, len(log))
+    body = {"role": "leader" if IS_LEADER else "follower", "applied": len(log), "committed": known}
+    body["lag"] = known - len(log)
+    # lingering-lag: reports a lag until a second after its last write.
+    if "lingering-lag" in FLAWS and time.monotonic() - last_write < 1:
+        body["lag"] = 5
+    return body
+
+
+def ask_leader(path, request):
+    connection = http.client.HTTPConnection(LEADER, timeout=2)
+    try:
+        connection.request("POST", path, json.dumps(request))
+        answer = connection.getresponse()
+        return answer.status, answer.read().decode()
+    except (OSError, http.client.HTTPException):
+        return 504, {"error": "no-leader"}
+    finally:
+        connection.close()
+
+
+def replicate():
+    global committed
+    while True:
+        status, text = ask_leader("/pull", {"from": len(log)})
+        if status == 200:
+            entries = json.loads(text)
+            committed = len(log) + len(entries)
+            # slow-replica=SECONDS: applies entries that much later.
+            time.sleep(float(FLAWS.get("slow-replica", 0)))
+            with lock:
+                for key, value in entries:
+                    commit(key, value)
+        time.sleep(0.05)
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def log_message(self, *_):
+        pass
+
+    def do_GET(self):
+        self.reply(200, status())
+
+    def do_POST(self):
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        kind = self.path[1:]
+        if kind == "pull":
+            return self.reply(200, log[request["from"] :])
+        if not IS_LEADER and not request.get("local"):
+            return self.reply(*ask_leader(self.path, request))
+        with lock:
+            answer = serve(kind, request)
+        self.reply(*answer)
+
+    def reply(self, status, body):
+        data = (body if isinstance(body, str) else json.dumps(body)).encode()
+        self.wfile.write(b"HTTP/1.1 %d -\r\nContent-Length: %d\r\n\r\n%s" % (status, len(data), data))
+
+
+class Server(ThreadingHTTPServer):
+    request_queue_size = 128
+
+    def __init__(self, address):
+        host, port = address.split(":")
+        super().__init__((host, int(port)), Handler)
+
+    def handle_error(self, *_):
+        """Clients that disconnect are part of every test."""
+
+
+if WAS_RESTARTED:
+    with open("log.jsonl") as lines:
+        for line in lines:
+            apply(*json.loads(line))
+log_file = open("log.jsonl", "a")
+signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+threading.Thread(target=Server(args.peer).serve_forever if IS_LEADER else replicate, daemon=True).start()
+Server(args.client).serve_forever()
