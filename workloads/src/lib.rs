@@ -43,6 +43,7 @@
 pub mod checker;
 pub mod consistency;
 pub mod history;
+pub mod judge;
 #[cfg(test)]
 mod long_tests;
 pub mod model;

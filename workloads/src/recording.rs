@@ -1,8 +1,7 @@
 //! A history of whichever tool, with the model that it is judged by, and what is said of it when it
 //! is not a history of registers: those have checkers of their own.
 //!
-//! Read by [`crate::history::open`]; `splitbrain check` judges with [`Recording::decide`] and tells
-//! with [`Recording::explain`].
+//! Read by [`crate::history::open`]; [`crate::judge`] picks the checkers for it.
 
 mod observed;
 

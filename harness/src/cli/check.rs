@@ -5,9 +5,9 @@
 //! against the recorded one.
 
 mod beside;
+mod source;
 mod waiting;
 
-use std::io;
 use std::mem::ManuallyDrop;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -17,28 +17,24 @@ use splitbrain_reports::measure::shown::{Shown, shown};
 use splitbrain_reports::record::Opinion;
 use splitbrain_reports::text::{self, Checked, Modelled};
 use splitbrain_workloads::checker::brute_force;
-use splitbrain_workloads::checker::consistency::{self, Standing};
-use splitbrain_workloads::checker::frontier::{Budget, Decision, Overrun};
-use splitbrain_workloads::consistency::Level;
-use splitbrain_workloads::history::{self, Format, History, Reading, Remark};
-use splitbrain_workloads::recording::{Explanation, ModelName, Recording};
+use splitbrain_workloads::checker::consistency::Standing;
+use splitbrain_workloads::history::{Format, History, Opened, Reading, Remark};
+use splitbrain_workloads::judge::{self, Finding, Judged};
+use splitbrain_workloads::recording::{ModelName, Recording};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_workloads::workload;
 
 use beside::Written;
+use source::Source;
 
 use super::{CheckArgs, Ended, Failure, print, report, say, style};
 use crate::result::ExitCode;
-use crate::run::compressed;
-use crate::run::directory::{RunDirectory, SuiteDirectory};
+use crate::run::directory::SuiteDirectory;
 use crate::run::examine::second_opinion;
 use crate::suite::units::Time;
 
 /// What no format and no model is called: to find out.
 const AUTO: &str = "auto";
-
-/// What the command takes.
-const HISTORIES: &str = "give a history file, or the directory of a run or of a suite";
 
 /// The values of `--format`.
 pub(super) fn formats() -> PossibleValuesParser {
@@ -59,16 +55,16 @@ pub(super) fn main(args: &CheckArgs) -> Ended {
     };
     if let Some(suite) = SuiteDirectory::open(path) {
         of_one_alone(args)?;
+        if args.consistency.is_some() {
+            return Err(Failure::usage(format!(
+                "--consistency does not apply to the directory of a suite, whose runs are judged as they \
+                 were run\n  = help: give the directories of its runs: {}/*/",
+                path.display()
+            )));
+        }
         return suite_folder(&suite, args);
     }
-    match RunDirectory::open(path) {
-        Some(run) => one(&run.history(), args),
-        None if path.is_dir() => Err(Failure::usage(format!(
-            "{} has neither a summary.json nor a history.jsonl\n  = help: {HISTORIES}",
-            path.display()
-        ))),
-        None => one(path, args),
-    }
+    one(&Source::open(path)?, args)
 }
 
 /// What is about one history is no switch for several.
@@ -82,87 +78,65 @@ fn of_one_alone(args: &CheckArgs) -> Result<(), Failure> {
     }
 }
 
-fn one(path: &Path, args: &CheckArgs) -> Ended {
+fn one(source: &Source, args: &CheckArgs) -> Ended {
     let mut took = Took::new(args);
-    let Opened { recording, format, remarks } = open(path, args, &mut took)?;
     // The program is about to end, which frees millions of operations at once.
-    let recording = ManuallyDrop::new(recording);
-    let mut written = took.judging(|| beside::write(&recording, args))?;
-    let remarks = remarks.into_iter().map(|remark| match remark {
+    let judged = ManuallyDrop::new(judged(source, args, &mut took)?);
+    let Judged { opened: Opened { recording, format, remarks, .. }, finding } = &*judged;
+    let mut written = took.judging(|| beside::write(recording, args))?;
+    took.tell(args, recording.operations());
+    written.lines.splice(0..0, remarks.iter().map(labelled));
+    let path = source.path();
+    match (finding, recording) {
+        (Finding::Checkers { judgements, levels }, Recording::Operations(history)) => {
+            let foreign = (*format != Format::Jsonl).then(|| format.name());
+            told(path, args, history, judgements, levels.as_ref(), foreign, &written)
+        }
+        (Finding::Checkers { .. }, _) => unreachable!("checkers judge only our own operations"),
+        (Finding::Summary { verdict, sentence, explanation }, _) => {
+            let code = if written.is_refused { ExitCode::HarnessBug } else { code(*verdict) };
+            let report = Modelled {
+                file: &path.display().to_string(),
+                format: format.name(),
+                model: recording.model().name(),
+                operations: recording.operations(),
+                verdict: *verdict,
+                sentence,
+                explanation: explanation.as_ref(),
+                written: &written.lines,
+                exit_code: code as u8,
+                exit_reason: reason(code),
+            };
+            print(&text::modelled(&report, &style::stdout(args.drawing)));
+            Ok(code)
+        }
+    }
+}
+
+/// A remark as a row of the report.
+fn labelled(remark: &Remark) -> (&'static str, String) {
+    match remark.clone() {
         Remark::Order(order) => ("order", order),
         Remark::Clients(clients) => ("clients", clients),
         Remark::Initial(initial) => ("initial", initial),
         Remark::CutOff(place) => ("cut off", place),
         Remark::NoTimes => ("times", "none in the file; line 12 is shown at 0.012 s".to_string()),
-    });
-    written.lines.splice(0..0, remarks);
-    match &*recording {
-        Recording::Operations(history) if args.consistency.is_some() => {
-            let judgements = took.judging(|| levels(history, args));
-            took.tell(args, recording.operations());
-            let foreign = (format != Format::Jsonl).then(|| format.name());
-            told(path, args, history, &judgements, None, foreign, &written)
-        }
-        Recording::Observed(_) if args.consistency.is_some() => {
-            Err(Failure::usage(has_no_levels(&recording)))
-        }
-        Recording::Operations(history) if is_ours(format, args) => {
-            let judgements = took.judging(|| workload::judge(history));
-            took.tell(args, recording.operations());
-            let levels = consistency::standing(history, &judgements);
-            told(path, args, history, &judgements, levels, None, &written)
-        }
-        Recording::Operations(history) => {
-            let (judgements, levels) = took.judging(|| recording.judge_with_levels());
-            took.tell(args, recording.operations());
-            told(path, args, history, &judgements, levels, Some(format.name()), &written)
-        }
-        Recording::Observed(observed) => {
-            let judgement = took.judging(|| observed.judge());
-            took.tell(args, recording.operations());
-            let first = judgement.anomalies.first();
-            let found = Found {
-                verdict: judgement.verdict,
-                sentence: &judgement.summary,
-                explanation: first.map(|anomaly| observed.explain(anomaly)),
-            };
-            by_model(path, args, &recording, format, &found, &written)
-        }
-        _ => modelled(path, args, &recording, format, took, &written),
     }
 }
 
-/// What the level says that was asked for.
-fn levels(history: &History, args: &CheckArgs) -> Vec<Judgement> {
-    args.consistency.iter().map(|level| consistency::judge(history, *level)).collect()
+/// Reads and judges a file as the arguments say.
+fn judged(source: &Source, args: &CheckArgs, took: &mut Took) -> Result<Judged, Failure> {
+    let reading = reading(args);
+    let opened = took.reading(|| source.read(&reading))?;
+    let judged = took.judging(|| judge::file(opened, &reading, args.consistency));
+    judged.map_err(|error| source.refused(&error))
 }
 
-fn has_no_levels(recording: &Recording) -> String {
-    format!(
-        "--consistency asks for an order of operations, but the model {} asks for other promises; help: \
-         leave it out",
-        recording.model().name()
-    )
-}
-
-/// Whether all checkers of its workload judge the history, and not one model.
-fn is_ours(format: Format, args: &CheckArgs) -> bool {
-    format == Format::Jsonl && args.model == AUTO
-}
-
-/// Whether an order of all operations explains every answer. If so, every level is kept, and if not, the
-/// strongest is broken.
-fn decide(recording: &Recording, args: &CheckArgs) -> Decision {
-    match (recording.decide(Budget::default()), args.consistency) {
-        (Decision::Impossible(_), Some(level)) if !level.is_strongest() => {
-            let why = format!(
-                "no order of the operations explains every answer, so the history is not linearizable; \
-                 whether it keeps {level} is not known for the model {}",
-                recording.model().name()
-            );
-            Decision::Undecided(Overrun { from: 0, to: 0, why })
-        }
-        (decision, _) => decision,
+fn reading(args: &CheckArgs) -> Reading {
+    Reading {
+        format: Format::ALL.into_iter().find(|format| format.name() == args.format),
+        model: args.model.parse().ok(),
+        initial: args.initial.clone(),
     }
 }
 
@@ -172,7 +146,7 @@ fn told(
     args: &CheckArgs,
     history: &History,
     judgements: &[Judgement],
-    levels: Option<Standing>,
+    levels: Option<&Standing>,
     foreign: Option<&str>,
     written: &Written,
 ) -> Ended {
@@ -203,7 +177,7 @@ fn told(
             foreign,
             history,
             judgements,
-            levels: levels.as_ref(),
+            levels,
             recheck: recheck.as_ref(),
             written: &lines,
             exit_code: code as u8,
@@ -222,141 +196,53 @@ fn is_small(shown: &Shown<'_>) -> bool {
     operations <= brute_force::OPERATIONS_MAX
 }
 
-/// Judges by a model that has no workload, and prints what came of it.
-fn modelled(
-    path: &Path,
-    args: &CheckArgs,
-    recording: &Recording,
-    format: Format,
-    mut took: Took,
-    written: &Written,
-) -> Ended {
-    let decision = took.judging(|| decide(recording, args));
-    let explanation = took.explaining(|| match &decision {
-        Decision::Impossible(refusal) => recording.explain(refusal),
-        Decision::Possible | Decision::Undecided(_) => None,
-    });
-    took.tell(args, recording.operations());
-    let sentence = match &decision {
-        Decision::Possible => "an order of all operations explains every answer".to_string(),
-        Decision::Impossible(_) => {
-            "not linearizable: no order of the operations explains every answer".to_string()
-        }
-        // Not for lack of time, but of answers.
-        Decision::Undecided(overrun) if overrun.from == overrun.to => overrun.why.clone(),
-        Decision::Undecided(overrun) => format!(
-            "the search gave up between the lines {} and {}: {}",
-            overrun.from, overrun.to, overrun.why
-        ),
-    };
-    let found = Found { verdict: verdict(&decision), sentence: &sentence, explanation };
-    by_model(path, args, recording, format, &found, written)
-}
-
-/// What was found out about a history that has no workload.
-struct Found<'a> {
-    verdict: Verdict,
-    sentence: &'a str,
-    explanation: Option<Explanation>,
-}
-
-/// Prints it.
-fn by_model(
-    path: &Path,
-    args: &CheckArgs,
-    recording: &Recording,
-    format: Format,
-    found: &Found<'_>,
-    written: &Written,
-) -> Ended {
-    let code = match written.is_refused {
-        true => ExitCode::HarnessBug,
-        false => code(found.verdict),
-    };
-    let text = text::modelled(
-        &Modelled {
-            file: &path.display().to_string(),
-            format: format.name(),
-            model: recording.model().name(),
-            operations: recording.operations(),
-            verdict: found.verdict,
-            sentence: found.sentence,
-            explanation: found.explanation.as_ref(),
-            written: &written.lines,
-            exit_code: code as u8,
-            exit_reason: reason(code),
-        },
-        &style::stdout(args.drawing),
-    );
-    print(&text);
-    Ok(code)
-}
-
 /// One line for each history, and the worst code of all.
 fn several(args: &CheckArgs) -> Ended {
     let mut took = Took::new(args);
     let (mut text, mut operations, mut codes) = (String::new(), 0, Vec::new());
     for path in &args.paths {
-        let file = RunDirectory::open(path).map_or_else(|| path.clone(), |run| run.history());
-        let shown = path.display();
-        let Opened { recording, format, remarks } = match open(&file, args, &mut took) {
-            Ok(opened) => opened,
+        match Source::open(path).and_then(|source| judged(&source, args, &mut took)) {
+            Ok(judged) => {
+                let verdict = judged.finding.verdict();
+                text.push_str(&format!("{verdict:8} {}  {}\n", path.display(), note(&judged)));
+                operations += judged.opened.recording.operations();
+                codes.push(code(verdict));
+            }
             Err(failure) => {
                 text.push_str(&format!("{:8} {}\n", "-", failure.text));
                 codes.push(failure.code);
-                continue;
-            }
-        };
-        operations += recording.operations();
-        let (verdict, mut note) = match &recording {
-            Recording::Operations(history) if args.consistency.is_some() => {
-                let judgements = took.judging(|| levels(history, args));
-                (overall(&judgements), decisive(&judgements).unwrap_or_default())
-            }
-            Recording::Observed(_) if args.consistency.is_some() => {
-                text.push_str(&format!("{:8} {shown}  {}\n", "-", has_no_levels(&recording)));
-                codes.push(ExitCode::Usage);
-                continue;
-            }
-            Recording::Operations(history) if is_ours(format, args) => {
-                let judgements = took.judging(|| workload::judge(history));
-                let levels = (overall(&judgements) == Verdict::Fail)
-                    .then(|| consistency::standing(history, &judgements))
-                    .flatten();
-                let note = decisive(&judgements).unwrap_or_default();
-                (overall(&judgements), note + &kept(levels))
-            }
-            _ => {
-                let decision = took.judging(|| decide(&recording, args));
-                let kind = format!("{}, {}", format.name(), recording.model().name());
-                let note = match &decision {
-                    Decision::Undecided(overrun) => overrun.why.clone(),
-                    Decision::Possible => kind,
-                    Decision::Impossible(_) => {
-                        let (judgements, levels) =
-                            took.explaining(|| recording.judge_with_levels());
-                        let why = decisive(&judgements);
-                        let why = why.unwrap_or("no order explains every answer".to_string());
-                        format!("{why} ({kind}){}", kept(levels))
-                    }
-                };
-                (verdict(&decision), note)
-            }
-        };
-        for remark in &remarks {
-            if let Remark::Order(order) = remark {
-                note.push_str(&format!("; order of events: {order}"));
             }
         }
-        text.push_str(&format!("{verdict:8} {shown}  {note}\n"));
-        codes.push(code(verdict));
     }
     took.tell(args, operations);
     Ok(end_with_worst(&text, &codes))
 }
 
+/// What stands behind the verdict of one of several histories.
+fn note(Judged { opened, finding }: &Judged) -> String {
+    let (why, levels) = match finding {
+        Finding::Checkers { judgements, levels } => {
+            (decisive(judgements).unwrap_or_default(), levels.as_ref())
+        }
+        Finding::Summary { sentence, .. } => (sentence.clone(), None),
+    };
+    let kind = format!("{}, {}", opened.format.name(), opened.recording.model().name());
+    let mut note = match (finding.verdict(), opened.format) {
+        (Verdict::Fail, Format::Jsonl) => why + &kept(levels),
+        (Verdict::Fail, _) => format!("{why} ({kind}){}", kept(levels)),
+        (Verdict::Unknown, _) | (Verdict::Pass, Format::Jsonl) => why,
+        (Verdict::Pass, _) => kind,
+    };
+    for remark in &opened.remarks {
+        if let Remark::Order(order) = remark {
+            note.push_str(&format!("; order of events: {order}"));
+        }
+    }
+    note
+}
+
 /// The strongest levels that a history keeps although it failed.
-fn kept(levels: Option<Standing>) -> String {
+fn kept(levels: Option<&Standing>) -> String {
     let proven = levels.map(|levels| levels.proven.join(" and ")).unwrap_or_default();
     if proven.is_empty() { proven } else { format!("; still {proven}") }
 }
@@ -385,7 +271,8 @@ fn suite_folder(suite: &SuiteDirectory, args: &CheckArgs) -> Ended {
         }
         // Without a clock, as in the run: the verdicts are compared.
         let mut took = Took { budget: None, ..Took::new(args) };
-        let Opened { recording, .. } = open(&path, args, &mut took)?;
+        let source = Source::open(&path)?;
+        let Opened { recording, .. } = took.reading(|| source.read(&reading(args)))?;
         let Recording::Operations(history) = &recording else {
             return Err(Failure::usage(format!("{} is not the history of a run", path.display())));
         };
@@ -429,57 +316,18 @@ fn end_with_worst(text: &str, codes: &[ExitCode]) -> ExitCode {
     worst
 }
 
-/// A file that was read.
-struct Opened {
-    recording: Recording,
-    format: Format,
-    remarks: Vec<Remark>,
-}
-
-/// Opens and reads a file as the arguments say.
-fn open(path: &Path, args: &CheckArgs, took: &mut Took) -> Result<Opened, Failure> {
-    let began = Instant::now();
-    let mut input = compressed::open(path).map_err(|error| {
-        let code = match error.kind() {
-            io::ErrorKind::NotFound => ExitCode::Usage,
-            _ => ExitCode::Environment,
-        };
-        let what = format!("error: cannot read {}: {error}\n  = help: {HISTORIES}", path.display());
-        Failure::new(code, what)
-    })?;
-    let reading = Reading {
-        format: Format::ALL.into_iter().find(|format| format.name() == args.format),
-        model: args.model.parse().ok(),
-        initial: args.initial.clone(),
-    };
-    let mut remarks = Vec::new();
-    let opened = history::open_with_remarks(&mut *input, &reading, &mut remarks);
-    let (recording, format) =
-        opened.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
-    took.read += began.elapsed();
-    if let Some(level) = args.consistency.filter(Level::needs_times)
-        && remarks.contains(&Remark::NoTimes)
-    {
-        let path = path.display();
-        let what = format!("{path} has no times, so it does not show whether it keeps {level}");
-        return Err(Failure::usage(what));
-    }
-    Ok(Opened { recording, format, remarks })
-}
-
 /// How long the parts of the work took.
 struct Took {
     /// How long each search may take; `None` if only its steps are counted.
     budget: Option<Time>,
     read: Duration,
     judged: Duration,
-    explained: Option<Duration>,
 }
 
 impl Took {
     fn new(args: &CheckArgs) -> Took {
         let (read, judged) = (Duration::ZERO, Duration::ZERO);
-        Took { budget: Some(args.budget), read, judged, explained: None }
+        Took { budget: Some(args.budget), read, judged }
     }
 
     fn judging<T>(&mut self, judge: impl FnOnce() -> T) -> T {
@@ -492,11 +340,11 @@ impl Took {
         judged
     }
 
-    fn explaining<T>(&mut self, explain: impl FnOnce() -> T) -> T {
+    fn reading<T>(&mut self, read: impl FnOnce() -> T) -> T {
         let began = Instant::now();
-        let explained = explain();
-        self.explained = Some(began.elapsed());
-        explained
+        let opened = read();
+        self.read += began.elapsed();
+        opened
     }
 
     fn tell(&self, args: &CheckArgs, operations: usize) {
@@ -504,25 +352,13 @@ impl Took {
             return;
         }
         let Took { read, judged, .. } = self;
-        let explained = self.explained.map(|explained| format!(", explained in {explained:.2?}"));
-        say(&format!(
-            "read {operations} operations in {read:.2?}, checked in {judged:.2?}{}",
-            explained.unwrap_or_default()
-        ));
+        say(&format!("read {operations} operations in {read:.2?}, checked in {judged:.2?}"));
     }
 }
 
 fn overall(judgements: &[Judgement]) -> Verdict {
     let verdicts = judgements.iter().map(|judgement| judgement.verdict);
     verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown)
-}
-
-fn verdict(decision: &Decision) -> Verdict {
-    match decision {
-        Decision::Possible => Verdict::Pass,
-        Decision::Impossible(_) => Verdict::Fail,
-        Decision::Undecided(_) => Verdict::Unknown,
-    }
 }
 
 fn code(verdict: Verdict) -> ExitCode {

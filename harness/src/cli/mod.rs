@@ -454,8 +454,8 @@ struct SelftestArgs {
 
 #[derive(Debug, Args)]
 struct CheckArgs {
-    /// A history file, or the directory of a run or of a suite; if several are given, each gets one
-    /// line
+    /// A history file, or the directory of a run, of a suite or of a Jepsen test; if several are given,
+    /// each gets one line
     #[arg(value_name = "HISTORY|RUN", required = true)]
     paths: Vec<PathBuf>,
     /// Format of the history; `auto` recognizes it by its first lines
@@ -468,8 +468,8 @@ struct CheckArgs {
     /// history
     #[arg(long, value_name = "VALUE", help_heading = "History")]
     initial: Option<String>,
-    /// Check only this level of consistency, such as snapshot-isolation; `splitbrain list levels`
-    /// prints all of them
+    /// Check this level of consistency instead of the strongest, such as snapshot-isolation;
+    /// `splitbrain list levels` prints all of them
     #[arg(long, value_name = "LEVEL", help_heading = "History")]
     consistency: Option<Level>,
     /// Time limit for each history that has to be searched; what is known by then is the result

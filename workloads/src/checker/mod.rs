@@ -121,17 +121,21 @@ fn guarded(
     check: impl Fn(&History) -> Judgement,
 ) -> Judgement {
     let check = |history: &History| {
-        catch_unwind(AssertUnwindSafe(|| check(history))).unwrap_or_else(|panic| {
-            let text = panic.downcast_ref::<String>().map(String::as_str);
-            let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-            let text = text.unwrap_or("no message");
-            Judgement::unknown(name, format!("the checker crashed: {text}"))
-        })
+        without_panic(|| check(history)).unwrap_or_else(|why| Judgement::unknown(name, why))
     };
     match history.complete {
         false => cut_off::judge(name, history, beginning, check),
         true => unjudged(name, history).unwrap_or_else(|| check(history)),
     }
+}
+
+/// Runs a checker; the error is the message of its panic.
+pub(crate) fn without_panic<T>(check: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(check)).map_err(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+        format!("the checker crashed: {}", text.unwrap_or("no message"))
+    })
 }
 
 #[cfg(test)]

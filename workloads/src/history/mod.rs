@@ -275,6 +275,28 @@ pub enum Remark {
     NoTimes,
 }
 
+/// A file that was read.
+#[derive(Clone, Debug)]
+pub struct Opened {
+    /// Its operations.
+    pub recording: Recording,
+    /// Its format.
+    pub format: Format,
+    /// How it was read, where that is not as usual.
+    pub remarks: Vec<Remark>,
+}
+
+/// Reads a history for [`crate::judge::file`].
+///
+/// # Errors
+///
+/// As [`open`].
+pub fn read(input: &mut dyn BufRead, as_said: &Reading) -> Result<Opened, HistoryError> {
+    let mut remarks = Vec::new();
+    let (recording, format) = open_with_remarks(input, as_said, &mut remarks)?;
+    Ok(Opened { recording, format, remarks })
+}
+
 /// Reads a history in any of the formats, with the rules and defaults of the tool that wrote it.
 ///
 /// # Errors

@@ -1,0 +1,68 @@
+//! Finds the history file that an argument of `splitbrain check` means, and reads it.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use splitbrain_workloads::history::{self, HistoryError, Opened, Reading};
+
+use super::super::Failure;
+use crate::result::ExitCode;
+use crate::run::compressed;
+use crate::run::directory::RunDirectory;
+
+const HELP: &str = "give a history file, or the directory of a run, of a suite or of a Jepsen test";
+
+/// The histories in the directory of a Jepsen or Maelstrom test. The first has the most detail.
+const JEPSEN_FILES: [&str; 3] = ["history.edn", "history.json", "history.txt"];
+
+/// A history file.
+pub(super) struct Source {
+    path: PathBuf,
+}
+
+impl Source {
+    /// The file itself, or the history in a directory.
+    pub(super) fn open(path: &Path) -> Result<Source, Failure> {
+        if !path.is_dir() {
+            return Ok(Source { path: path.to_path_buf() });
+        }
+        let run = RunDirectory::open(path).map(|run| run.history());
+        // Jepsen links `store/latest` and `store/NAME/latest` to the directory of the last test.
+        let found = run.or_else(|| of_jepsen(path)).or_else(|| of_jepsen(&path.join("latest")));
+        found.map(|path| Source { path }).ok_or_else(|| {
+            Failure::usage(format!(
+                "{} has neither a summary.json nor a history.jsonl, history.edn or history.txt\n  = help: \
+                 {HELP}",
+                path.display()
+            ))
+        })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) fn read(&self, reading: &Reading) -> Result<Opened, Failure> {
+        let mut input = compressed::open(&self.path).map_err(|error| self.unreadable(&error))?;
+        history::read(&mut *input, reading).map_err(|error| self.refused(&error))
+    }
+
+    /// The failure for a file that is no history, or that does not fit the arguments.
+    pub(super) fn refused(&self, error: &HistoryError) -> Failure {
+        Failure::usage(format!("{}: {error}", self.path.display()))
+    }
+
+    fn unreadable(&self, error: &io::Error) -> Failure {
+        let code = match error.kind() {
+            io::ErrorKind::NotFound => ExitCode::Usage,
+            _ => ExitCode::Environment,
+        };
+        let path = self.path.display();
+        Failure::new(code, format!("error: cannot read {path}: {error}\n  = help: {HELP}"))
+    }
+}
+
+fn of_jepsen(directory: &Path) -> Option<PathBuf> {
+    let files = JEPSEN_FILES.iter().map(|name| compressed::find(&directory.join(name)));
+    files.into_iter().find(|file| file.is_file())
+}
