@@ -174,7 +174,7 @@ fn several_files_have_one_line_each_and_the_worst_code() {
     insta::assert_snapshot!(stdout, @"
     pass     right.edn  knossos, register
     fail     register.edn  linearizable: 1 stale read (knossos, register); still sequential
-    unknown  cut.edn  the history is cut off; no violation was found in the part that is there
+    unknown  cut.edn  linearizable: the history is cut off; no violation was found in the part that is there
 
     exit 1: a violation was proven
     ");

@@ -74,13 +74,18 @@ pub fn file(
     if let Some(level) = level {
         expect_level_applies(&opened, level)?;
     }
-    let is_run = opened.format == Format::Jsonl && reading.model.is_none();
+    let mut is_run = opened.format == Format::Jsonl && reading.model.is_none();
     // The level replaces only the checkers of order, as the key `consistency` of a suite does.
     if is_run
         && level.is_some()
         && let Recording::Operations(history) = &mut opened.recording
     {
         history.header.consistency = level;
+        is_run = history.operations.iter().any(|operation| operation.is_final);
+        if !is_run {
+            let why = "lost writes and agreement of nodes, because the file has no final reads";
+            opened.remarks.push(Remark::Unchecked(why.to_string()));
+        }
     }
     let finding = without_panic(|| find(&opened.recording, is_run, level));
     Ok(Judged { finding: finding.unwrap_or_else(Finding::undecided), opened })

@@ -120,6 +120,7 @@ fn labelled(remark: &Remark) -> (&'static str, String) {
         Remark::Clients(clients) => ("clients", clients),
         Remark::Initial(initial) => ("initial", initial),
         Remark::CutOff(place) => ("cut off", place),
+        Remark::Unchecked(what) => ("unchecked", what),
         Remark::NoTimes => ("times", "none in the file; line 12 is shown at 0.012 s".to_string()),
     }
 }

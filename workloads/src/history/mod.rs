@@ -271,6 +271,8 @@ pub enum Remark {
     CutOff(String),
     /// What registers held at first, and why.
     Initial(String),
+    /// What was not checked, and why.
+    Unchecked(String),
     /// Some events say no time. The one of line 12 stands at 12 milliseconds.
     NoTimes,
 }
