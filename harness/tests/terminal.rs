@@ -88,7 +88,8 @@ STOPPED  interrupted and cleaned up; no violation was found; 1 of 2 runs did not
          take place
 
 ran          splitbrain run long.yaml --seed 7
-             in ... with splitbrain ..., suite sha256 ...
+             in ... with splitbrain ...
+             suite sha256 ...
 full report  splitbrain report runs/...-long
 
 exit 130: interrupted and cleaned up; no violation was found; 1 of 2 runs did

@@ -32,7 +32,7 @@ pub(super) fn main(args: &ExplainArgs) -> Ended {
         return Err(unknown(&asked, &topics));
     };
     // One name may stand for two things; both are told.
-    print(&text.join("\n"));
+    print(&splitbrain_reports::text::fitted(&text.join("\n")));
     Ok(ExitCode::Pass)
 }
 

@@ -27,7 +27,7 @@ pub(super) fn main(args: &ListArgs) -> Ended {
         sections.push(format!("{title}\n{}\n", lines.collect::<Vec<_>>().join("\n")));
     }
     sections.push("`splitbrain explain NAME` explains each name\n".to_string());
-    print(&sections.join("\n"));
+    print(&text::fitted(&sections.join("\n")));
     Ok(ExitCode::Pass)
 }
 

@@ -18,7 +18,8 @@ pub(super) fn main(args: &PlanArgs) -> Ended {
     let runs = expand(&suite, &kinds, seed, args.only.as_deref())?;
     let others: BTreeSet<String> = runs.iter().filter_map(|run| beside(run, &kinds)).collect();
     let others = others.into_iter().map(|line| format!("\n{line}\n")).collect::<String>();
-    print(&format!("seed {seed}\n{}{others}", plan::render(&suite.suite, &runs)));
+    let plans = plan::render(&suite.suite, &runs);
+    print(&text::fitted(&format!("seed {seed}\n{plans}{others}")));
     Ok(ExitCode::Pass)
 }
 

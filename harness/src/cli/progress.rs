@@ -15,7 +15,7 @@ use splitbrain_reports::text::{self, Style};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
-use super::say;
+use super::{say, style};
 use crate::run::series::Progress;
 use crate::suite::plan::PlannedRun;
 
@@ -198,7 +198,7 @@ impl Progress for Lines {
         let workload = run.workload.describe();
         let (name, style) = (&run.name, &self.style);
         let (part, of) = (&run.part, of);
-        say(&text::progress::run_begins(number, of, name, part, target, &workload, style));
+        say_fitted(|| text::progress::run_begins(number, of, name, part, target, &workload, style));
     }
 
     fn event(&self, at: Micros, event: Option<&Event>, operations_ok: u64) {
@@ -216,19 +216,24 @@ impl Progress for Lines {
                     return;
                 }
                 let (style, id) = (&self.style, *fault);
-                say(&text::progress::fault(at, id, kind, hit, step, operations_ok, style));
+                say_fitted(|| text::progress::fault(at, id, kind, hit, step, operations_ok, style));
             }
             Event::ViolationFound { kind, what, .. } => {
-                say(&text::progress::violation(at, *kind, what, &self.style));
+                say_fitted(|| text::progress::violation(at, *kind, what, &self.style));
             }
             Event::Frozen { nodes } => {
-                say(&text::progress::frozen(at, nodes, &self.style));
+                say_fitted(|| text::progress::frozen(at, nodes, &self.style));
             }
             _ => {}
         }
     }
 
     fn run_ends(&self, run: &RunRecord, took: Micros) {
-        say(&text::progress::run_ends(run, took, &self.style));
+        say_fitted(|| text::progress::run_ends(run, took, &self.style));
     }
+}
+
+/// Prints a line that is laid out for the screen. The threads of a run do not inherit its width.
+fn say_fitted(line: impl FnOnce() -> String) {
+    say(&text::of_width(style::columns(), line));
 }

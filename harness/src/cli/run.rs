@@ -193,7 +193,7 @@ impl Output {
     /// Says a line of progress.
     pub(super) fn say(&self, line: &str) {
         if !self.quiet {
-            say(line);
+            say(&text::fitted(line));
         }
     }
 
@@ -215,7 +215,7 @@ impl Output {
 
     /// Writes a text to a file, which looks the same whatever the terminal is.
     fn write(&self, path: &Path, text: impl Fn(&Style) -> String) -> anyhow::Result<()> {
-        let text = text::of_width(text::WIDTH, || text(&style::file(self.drawing)));
+        let text = text::of_width(None, || text(&style::file(self.drawing)));
         directory::write(path, text)
     }
 

@@ -21,7 +21,7 @@ pub(super) fn main(args: &RunsArgs) -> Ended {
         print(&verdicts::table(&suites));
         return Ok(ExitCode::Pass);
     }
-    print(&text::kept(&all));
+    print(&text::fitted(&text::kept(&all)));
     Ok(ExitCode::Pass)
 }
 

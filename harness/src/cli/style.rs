@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 
 use clap::ColorChoice;
 use rustix::termios::tcgetwinsize;
-use splitbrain_reports::text::{Charset, Style, WIDTH};
+use splitbrain_reports::text::{Charset, Style};
 
 use super::{Characters, Drawing};
 
@@ -27,11 +27,11 @@ pub(super) fn stderr_color() -> bool {
     color(ColorChoice::Auto, std::io::stderr().is_terminal())
 }
 
-/// How wide a text on stdout may be.
-pub(super) fn columns() -> usize {
+/// The width of the screen: `COLUMNS`, or that of the terminal on stdout. `None` without either.
+pub(super) fn columns() -> Option<usize> {
     let asked = set("COLUMNS").and_then(|columns| columns.parse().ok());
     let terminal = || tcgetwinsize(std::io::stdout()).ok().map(|size| usize::from(size.ws_col));
-    asked.or_else(terminal).filter(|columns| *columns > 0).unwrap_or(WIDTH)
+    asked.or_else(terminal).filter(|columns| *columns > 0)
 }
 
 fn charset(asked: Characters) -> Charset {

@@ -26,6 +26,6 @@ pub(super) fn main(args: &ValidateArgs) -> Ended {
             text.push_str(&format!("but it cannot run on this machine: {unusable}\n"));
         }
     }
-    print(&text);
+    print(&splitbrain_reports::text::fitted(&text));
     failure.map_or(Ok(ExitCode::Pass), Err)
 }

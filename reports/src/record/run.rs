@@ -270,6 +270,9 @@ pub struct TargetRecord {
 }
 
 impl TargetRecord {
+    /// The number of nodes that a sentence does not mention.
+    pub const USUAL_NODES: u16 = 3;
+
     /// The settings that differ from their defaults. A sentence that names the target names only these.
     pub fn changed(&self) -> impl Iterator<Item = (&String, &String)> {
         self.settings.iter().filter(|(name, _)| !self.defaults.contains(*name))
@@ -277,7 +280,7 @@ impl TargetRecord {
 
     /// The number of nodes, unless it is three as in nearly every suite.
     pub fn unusual_nodes(&self) -> Option<u16> {
-        Some(self.nodes).filter(|nodes| *nodes != 3)
+        Some(self.nodes).filter(|nodes| *nodes != Self::USUAL_NODES)
     }
 
     /// A node, or a process beside the nodes with its name and the number that suites use.

@@ -43,7 +43,7 @@ fn golden(name: &str, text: &str) {
 /// What `run` prints in a terminal of so many columns.
 fn on_screen((suite, details): &Sample, columns: usize, style: &Style) -> String {
     let detail = |run: &RunRecord| details.get(&run.name).cloned();
-    text::of_width(columns, || text::brief(suite, &detail, style))
+    text::of_width(Some(columns), || text::brief(suite, &detail, style))
 }
 
 fn without_color(text: &str) -> String {
@@ -57,8 +57,7 @@ fn a_screen_says_what_was_proven_or_what_went_wrong() {
     let (green, red) = (suites::release_gate(), suites::lost_write_on_raft());
     let short = |name: &str, text: &str, columns: usize| {
         golden(name, text);
-        let is_to_copy = |line: &&str| line.contains("splitbrain ") || line.contains(".log");
-        for line in text.lines().filter(|line| !is_to_copy(line)) {
+        for line in text.lines() {
             assert!(line.chars().count() <= columns, "{name}: too wide: {line}");
         }
     };
@@ -70,6 +69,61 @@ fn a_screen_says_what_was_proven_or_what_went_wrong() {
     }
     let of_red = |columns| on_screen(&red, columns, &PLAIN);
     assert_eq!(of_red(200), of_red(120), "longer lines are hard to read");
+}
+
+#[test]
+fn every_line_of_a_full_report_fits_the_screen() {
+    let samples =
+        [suites::release_gate(), suites::lost_write_on_raft(), suites::partition_without_effect()];
+    for mut sample in samples {
+        sample.0.directory = format!("{}/runs", "My Projects/store".repeat(6));
+        sample.0.version = "0.1.0 (dev build, x86_64)".to_string();
+        for columns in [60, 72, 80, 100] {
+            let report = text::of_width(Some(columns), || render(&sample, &PLAIN));
+            let too_wide = report.lines().find(|line| line.chars().count() > columns);
+            assert_eq!(too_wide, None, "at {columns} columns");
+        }
+    }
+}
+
+#[test]
+fn a_suite_of_canaries_begins_with_what_the_store_lost() {
+    let (mut suite, details) = suites::release_gate();
+    suite.runs.retain(|run| run.part != Part::Test);
+    let screen = on_screen(&(suite, details), 80, &PLAIN);
+    assert!(screen.starts_with("FINDINGS"), "{screen}");
+    golden("screen-findings-80.txt", &screen);
+}
+
+#[test]
+fn a_loss_with_default_settings_comes_before_the_tests_that_passed() {
+    let (mut suite, details) = suites::release_gate();
+    let canary = suite.runs.iter_mut().find(|run| run.part == Part::Canary).unwrap();
+    canary.target.defaults.insert("profile".to_string());
+    let screen = on_screen(&(suite, details), 80, &PLAIN);
+    assert!(screen.starts_with("FINDINGS"), "{screen}");
+    assert!(screen.contains("Apart from the canaries, store raft kept every promise"), "{screen}");
+}
+
+#[test]
+fn a_pass_with_a_known_bug_does_not_claim_that_every_promise_was_kept() {
+    let (mut suite, details) = suites::release_gate();
+    let canary = suite.runs.iter().find(|run| run.part == Part::Canary).unwrap();
+    suite.runs[0].judgements = canary.judgements.clone();
+    let screen = on_screen(&(suite, details), 120, &PLAIN);
+    assert!(screen.starts_with("PASS  store raft showed no new anomaly in 2 runs"), "{screen}");
+    assert!(!screen.contains("None of"), "{screen}");
+}
+
+#[test]
+fn the_headline_counts_only_successful_operations() {
+    let (mut suite, details) = suites::release_gate();
+    suite.runs.truncate(1);
+    suite.runs[0].operations.truncate(1);
+    let counted = &mut suite.runs[0].operations[0];
+    (counted.ok, counted.fail, counted.info) = (47, 1600, 74);
+    let screen = on_screen(&(suite, details), 120, &PLAIN);
+    assert!(screen.contains(" 47 successful operations,"), "{screen}");
 }
 
 #[test]
@@ -202,6 +256,7 @@ fn the_guide_shows_nothing_that_no_report_prints() {
         "gate.txt",
         "screen-pass-80.txt",
         "screen-fail-80.txt",
+        "screen-findings-80.txt",
     ];
     let samples = samples.map(|name| std::fs::read_to_string(root.join("samples").join(name)));
     let samples: String = samples.into_iter().map(Result::unwrap).collect();

@@ -2,7 +2,7 @@
 //! wrong, and how to see both again. `report` has everything.
 
 use super::{
-    RunDetail, gates, next, operations, regions, run, summary, table, theme, timeline, violated,
+    RunDetail, findings, gates, next, operations, regions, run, summary, table, theme, timeline,
     words,
 };
 use crate::record::{GateRecord, Part, RunRecord, RunResult, SuiteRecord};
@@ -15,21 +15,25 @@ pub(super) fn lines(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
-    let mut lines: Vec<String> = summary::verdict(suite, detail).split_off(1);
-    match suite.result {
-        // What was not run to its end has nothing to show.
-        _ if words::was_stopped(suite) => {}
-        RunResult::Pass => lines.extend(passed(suite, detail)),
-        _ => lines.extend(failed(suite, detail)),
-    }
+    let mut lines = match suite.result {
+        // An interrupted suite has nothing to show.
+        _ if words::was_stopped(suite) => summary::verdict(suite, detail),
+        RunResult::Pass => passed(suite, detail),
+        _ => [summary::verdict(suite, detail), failed(suite, detail)].concat(),
+    };
+    // Every section begins with an empty line.
+    lines.remove(0);
     lines.extend(next::again(suite));
     lines.extend(next::exit(suite.exit_code, &suite.exit_reason));
     lines
 }
 
 fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
-    let mut lines = tests(suite);
-    lines.extend(canaries(suite, detail));
+    let (verdict, findings) = (summary::verdict(suite, detail), findings::section(suite, detail));
+    let mut lines = match findings::come_first(suite) {
+        true => [findings, verdict, tests(suite)].concat(),
+        false => [verdict, tests(suite), findings].concat(),
+    };
     lines.extend(close(suite));
     // The test with the most to see stands for all; where there is none, a canary does.
     let part = |part: Part| suite.runs.iter().filter(move |run| run.part == part);
@@ -49,7 +53,7 @@ fn tests(suite: &SuiteRecord) -> Vec<String> {
         let (seen, planned) = words::faults_seen(run);
         vec![
             run.name.clone(),
-            units::count(words::operations(run)),
+            units::count(words::successes(run)),
             if planned == 0 { "none".to_string() } else { format!("{seen} of {planned}") },
             words::finding(run),
         ]
@@ -60,46 +64,8 @@ fn tests(suite: &SuiteRecord) -> Vec<String> {
         return Vec::new();
     }
     let mut lines = vec![String::new(), "RUNS".to_string()];
-    lines.extend(table::blank(&["run", "operations", "faults", "found"], &rows, &[1], 0));
+    lines.extend(table::blank(&["run", "ops ok", "faults", "found"], &rows, &[1], 0));
     lines
-}
-
-/// What each canary showed without its protection, what its control showed with it, and how to look at one.
-fn canaries(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
-    let canaries: Vec<&RunRecord> =
-        suite.runs.iter().filter(|run| run.part == Part::Canary).collect();
-    let Some(first) = canaries.first() else { return Vec::new() };
-    let widest = canaries.iter().map(|run| run.name.chars().count()).max().unwrap_or(0);
-    let title = "each must fail, and the same run with the protection on must pass";
-    let mut lines = vec![String::new()];
-    lines.extend(table::wrapped("CANARIES  ", title));
-    for run in &canaries {
-        let label = format!("  {:widest$}  ", run.name);
-        lines.extend(table::wrapped(&label, &shown(suite, run, detail(run).as_ref())));
-    }
-    lines.push(format!("  to see one: splitbrain report {}", words::folder(suite, first)));
-    lines
-}
-
-/// Such as "wait 0: 490 lost writes, kill of n1; wait 1: nothing".
-fn shown(suite: &SuiteRecord, run: &RunRecord, detail: Option<&RunDetail>) -> String {
-    let mut found = match run.expectation.anomaly() {
-        Some(kind) => {
-            let number = words::found(&run.judgements).get(&kind).copied().unwrap_or_default();
-            words::anomalies(number, kind)
-        }
-        None => words::finding(run),
-    };
-    if let Some(fault) = detail.and_then(|detail| violated::fault(run, detail)) {
-        found.push_str(&format!(", {}", words::fault_in_short(fault)));
-    }
-    match words::control(suite, run) {
-        Some(control) => {
-            let (weak, strong) = words::contrast(&run.target, &control.target);
-            format!("{weak}: {found}; {strong}: {}", words::finding(control))
-        }
-        None => found,
-    }
 }
 
 /// The gates that would have been broken by a little more.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_workloads::history::Micros;
 
-use super::{Style, next, table, theme, words};
+use super::{Style, next, page, table, theme, words};
 use crate::record::RunResult;
 use crate::units;
 
@@ -126,10 +126,13 @@ pub fn explored(explored: &Explored<'_>, style: &Style) -> String {
     lines.extend([String::new(), "NEXT".to_string()]);
     if let Some((_, _, path)) = explored.found {
         let path = words::quoted(path);
-        lines.push(format!("  see it        splitbrain check {path}"));
-        lines.push(format!("  how often     splitbrain repro {path} -n 50"));
+        lines.extend(page::command("  see it        ", &format!("splitbrain check {path}")));
+        lines.extend(page::command("  how often     ", &format!("splitbrain repro {path} -n 50")));
     }
-    lines.push(format!("  go on         splitbrain explore --resume {}", explored.folder));
+    lines.extend(page::command(
+        "  go on         ",
+        &format!("splitbrain explore --resume {}", words::quoted(explored.folder)),
+    ));
     lines.extend(next::exit(explored.exit.0, explored.exit.1));
     theme::finish(&lines, style)
 }

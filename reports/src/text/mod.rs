@@ -14,6 +14,7 @@ mod checked;
 mod coverage;
 mod explore;
 mod faults;
+mod findings;
 mod gates;
 mod kept;
 mod lag;
@@ -47,7 +48,7 @@ pub use checked::{Checked, checked};
 pub use explore::{Explored, Ventured, explored, ventured};
 pub use kept::{Kept, kept};
 pub use modelled::{Modelled, modelled};
-pub use page::of_width;
+pub use page::{fitted, of_width};
 pub use regression::{Gated, gated};
 pub use replay::{Replay, ReplayedFault, replay};
 pub use repro::{Repro, repeated, repro};
@@ -59,8 +60,7 @@ pub(crate) use timeline::window as load_and_heal;
 pub use violated::violated;
 pub use words::{anomalies, fault};
 
-/// The columns of a report in a file, whatever the terminal: reports are compared and mailed. Lines to copy
-/// may be longer, for a path that is broken is of no use.
+/// The columns of a report in a file or a pipe. Commands and paths can be longer there.
 pub const WIDTH: usize = 100;
 
 /// What a run's folder holds beside its record, for timeline and counterexample.
@@ -125,6 +125,10 @@ fn written(
         Some(unfinished) => summary::so_far(suite, unfinished),
         None => summary::verdict(suite, detail),
     };
+    let passed = unfinished.is_none() && words::passed(suite);
+    if passed && findings::come_first(suite) {
+        lines.extend(findings::section(suite, detail));
+    }
     lines.extend(verdict.iter().cloned());
     lines.extend(summary::runs(suite));
     lines.extend(summary::canaries(suite));

@@ -3,7 +3,7 @@
 use splitbrain_workloads::verdict::Verdict;
 
 use super::table::wrapped;
-use super::words;
+use super::{page, words};
 use crate::measure::shown::shown;
 use crate::record::{RunRecord, RunResult, SuiteRecord};
 use crate::units;
@@ -12,28 +12,37 @@ use crate::units;
 pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     let folder = words::folder(suite, run);
     let mut lines = vec![String::new(), "NEXT".to_string()];
-    lines.push(format!("  check again   splitbrain check {folder}"));
-    lines.push(format!("  run again     splitbrain replay {folder}"));
+    lines.extend(page::command("  check again   ", &format!("splitbrain check {folder}")));
+    lines.extend(page::command("  run again     ", &format!("splitbrain replay {folder}")));
     // Few operations do not always prove it, and then there is no file of them.
     if let Some(recheck) = run.recheck.as_ref().filter(|recheck| !recheck.file.is_empty()) {
-        lines.push(format!("  check proof   splitbrain check {folder}/{}", recheck.file));
+        lines.extend(page::command(
+            "  check proof   ",
+            &format!("splitbrain check {folder}/{}", recheck.file),
+        ));
     }
     if let Some(shown) = shown(&run.judgements, run.expectation.anomaly()) {
-        lines.push(format!("  what it is    splitbrain explain {}", shown.anomaly.kind));
+        lines.extend(page::command(
+            "  what it is    ",
+            &format!("splitbrain explain {}", shown.anomaly.kind),
+        ));
     }
     if run.result != RunResult::Pass {
         if run.result != RunResult::Environment {
-            lines.push(format!("  how often     splitbrain repro {folder} -n 20"));
+            lines.extend(page::command(
+                "  how often     ",
+                &format!("splitbrain repro {folder} -n 20"),
+            ));
         }
         if run.verdict == Verdict::Fail {
-            lines.push(format!("  shrink plan   splitbrain shrink {folder}"));
+            lines.extend(page::command("  shrink plan   ", &format!("splitbrain shrink {folder}")));
         }
         let mut nodes: Vec<String> =
             run.faults.iter().flat_map(|fault| &fault.victims).map(ToString::to_string).collect();
         nodes.sort();
         nodes.dedup();
-        let nodes = if let [one] = &nodes[..] { one.clone() } else { "n*".to_string() };
-        lines.push(format!("  node logs     {folder}/nodes/{nodes}/*.log"));
+        let node = if let [one] = &nodes[..] { format!("/{one}") } else { String::new() };
+        lines.extend(page::command("  node logs     ", &format!("ls {folder}/nodes{node}")));
     }
     lines
 }
@@ -49,13 +58,15 @@ pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
     let has_seed = command.contains("--seed") || repeats.iter().any(|it| command.starts_with(it));
     let seeded = if has_seed { String::new() } else { format!(" --seed {seed}") };
     let hash = suite.suite_sha256.as_ref().and_then(|hash| hash.get(..HASH_SHOWN));
-    let hash = hash.map_or(String::new(), |hash| format!(", suite sha256 {hash}"));
-    vec![
-        String::new(),
-        format!("ran          {command}{seeded}"),
-        format!("             in {} with splitbrain {version}{hash}", units::duration(*took)),
-        format!("full report  splitbrain report {}", words::quoted(directory)),
+    let build = format!("in {} with splitbrain {version}", units::duration(*took));
+    [
+        vec![String::new()],
+        page::command("ran          ", &format!("{command}{seeded}")),
+        wrapped("             ", &build),
+        hash.map(|hash| format!("             suite sha256 {hash}")).into_iter().collect(),
+        page::command("full report  ", &format!("splitbrain report {}", words::quoted(directory))),
     ]
+    .concat()
 }
 
 /// The exit code and its reason.

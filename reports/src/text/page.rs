@@ -1,29 +1,172 @@
-//! How wide the page is on which a text is laid out: one number for the many small functions that make its
-//! lines.
+//! The width of the page, and how lines that are too long for it are broken.
+//!
+//! The width is a thread-local setting, because nearly every function of `text` needs it.
 
 use std::cell::Cell;
 
-use super::WIDTH;
+use super::{WIDTH, words};
 
-/// No page is narrower: a timeline or a table with fewer columns shows nothing.
+/// A timeline or a table with fewer columns shows nothing.
 const NARROWEST: usize = 60;
 
-/// No page is wider: the eye does not find the next line.
+/// Longer lines are hard to read.
 const WIDEST: usize = 120;
 
+/// How much further than its first line the rest of a broken line is indented.
+const HANGING_INDENT: usize = 4;
+
+/// Ends a line of a command that continues on the next line.
+const CONTINUATION: &str = " \\";
+
 thread_local! {
-    static COLUMNS: Cell<usize> = const { Cell::new(WIDTH) };
+    /// The columns of the screen; `None` for a file or a pipe.
+    static COLUMNS: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// The columns of the page at hand.
+/// The columns for prose, tables and timelines.
 pub(super) fn width() -> usize {
-    COLUMNS.get()
+    COLUMNS.get().map_or(WIDTH, |columns| columns.min(WIDEST))
 }
 
-/// Makes a text for a page of so many columns, as far as that can be read.
-pub fn of_width<T>(columns: usize, lay_out: impl FnOnce() -> T) -> T {
-    let before = COLUMNS.replace(columns.clamp(NARROWEST, WIDEST));
+/// Calls `lay_out` for a screen of so many `columns` (at least 60). No line is then wider.
+///
+/// `None` is for a file or a pipe: the page has [`WIDTH`] columns, and commands and paths stay on
+/// one line, so that `grep` finds them.
+pub fn of_width<T>(columns: Option<usize>, lay_out: impl FnOnce() -> T) -> T {
+    let before = COLUMNS.replace(columns.map(|columns| columns.max(NARROWEST)));
     let text = lay_out();
     COLUMNS.set(before);
     text
+}
+
+/// Breaks every line of `text` that is wider than the screen. `text` must have no escape codes.
+pub fn fitted(text: &str) -> String {
+    text.split('\n').flat_map(fit).collect::<Vec<_>>().join("\n")
+}
+
+/// Breaks a line at blanks, and within a word only if the word alone is wider than the screen.
+pub(super) fn fit(line: &str) -> Vec<String> {
+    let Some(limit) = COLUMNS.get() else { return vec![line.to_string()] };
+    let blanks = |line: &str| line.len() - line.trim_start_matches(' ').len();
+    let indent = (blanks(line) + HANGING_INDENT).min(limit / 2);
+    let mut lines = Vec::new();
+    let mut rest = line.trim_end().to_string();
+    while let Some((end, _)) = rest.char_indices().nth(limit) {
+        let blank = rest.as_bytes()[..=end].iter().rposition(|byte| *byte == b' ');
+        let (head, tail) = rest.split_at(blank.filter(|at| *at > blanks(&rest)).unwrap_or(end));
+        if !head.trim().is_empty() {
+            lines.push(head.trim_end().to_string());
+        }
+        let tail = tail.trim_start();
+        let next_word = tail.split(' ').next().map_or(0, length);
+        rest = " ".repeat(indent.min(limit.saturating_sub(next_word))) + tail;
+    }
+    lines.push(rest);
+    lines
+}
+
+/// A shell command after a label. If it is too long for the screen, it continues after a backslash,
+/// so that it can still be copied.
+pub(super) fn command(label: &str, command: &str) -> Vec<String> {
+    let whole = format!("{label}{command}");
+    let Some(limit) = COLUMNS.get().filter(|limit| length(&whole) > *limit) else {
+        return vec![whole];
+    };
+    let arguments = arguments(command);
+    let mut lines = Vec::new();
+    let mut line = label.to_string();
+    for (index, argument) in arguments.iter().enumerate() {
+        let room = if index + 1 == arguments.len() { limit } else { limit - CONTINUATION.len() };
+        let separator = if index == 0 { "" } else { " " };
+        if index == 0 || length(&line) + separator.len() + length(argument) <= room {
+            line = format!("{line}{separator}{argument}");
+            continue;
+        }
+        lines.push(line + CONTINUATION);
+        line = match room.checked_sub(length(argument)) {
+            Some(spare) => {
+                let indent = if length(label) <= spare { length(label) } else { HANGING_INDENT };
+                " ".repeat(indent.min(spare)) + argument
+            }
+            None => {
+                // The shell joins the pieces only if no blank separates them.
+                let mut pieces = pieces(argument, limit - CONTINUATION.len());
+                let last = pieces.pop().unwrap_or_default();
+                lines.extend(pieces.into_iter().map(|piece| piece + "\\"));
+                last
+            }
+        };
+    }
+    lines.push(line);
+    lines
+}
+
+/// The arguments of a command as they are written, with their quotes.
+fn arguments(command: &str) -> Vec<String> {
+    let mut arguments: Vec<String> = Vec::new();
+    for word in command.split(' ') {
+        match arguments.last_mut() {
+            Some(open) if shlex::split(open).is_none() => *open = format!("{open} {word}"),
+            _ => arguments.push(word.to_string()),
+        }
+    }
+    arguments
+}
+
+/// Cuts one argument into separately quoted pieces of at most `room` columns.
+fn pieces(argument: &str, room: usize) -> Vec<String> {
+    let value = shlex::split(argument).map_or_else(|| argument.to_string(), |words| words.concat());
+    let mut pieces: Vec<String> = Vec::new();
+    for glyph in value.chars() {
+        match pieces.last_mut() {
+            Some(piece) if length(&words::quoted(&format!("{piece}{glyph}"))) <= room => {
+                piece.push(glyph);
+            }
+            _ => pieces.push(glyph.to_string()),
+        }
+    }
+    pieces.iter().map(|piece| words::quoted(piece)).collect()
+}
+
+fn length(text: &str) -> usize {
+    text.chars().count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_broken_command_fits_and_means_the_same_to_a_shell() {
+        for repeats in 0..30 {
+            for directory in ["runs/", "My Projects/", "it's/"] {
+                let path = words::quoted(&format!("{}run", directory.repeat(repeats)));
+                let whole = format!("splitbrain repro {path} -n 20");
+                let lines = of_width(Some(60), || command("  again  ", &whole));
+                assert!(lines.iter().all(|line| length(line) <= 60), "{lines:#?}");
+                // A shell removes a backslash with its newline, but not between single quotes.
+                let is_closed = |line: &String| shlex::split(line.trim_end_matches('\\')).is_some();
+                assert!(lines.iter().all(is_closed), "{lines:#?}");
+                let copied = lines.join("\n").replacen("  again  ", "", 1).replace("\\\n", "");
+                assert_eq!(shlex::split(&copied), shlex::split(&whole), "{copied}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_broken_line_fits_and_loses_only_blanks() {
+        for (indent, word) in [(0, 5), (10, 58), (2, 61), (70, 3), (4, 200)] {
+            let line = format!("{}{}", " ".repeat(indent), vec!["é".repeat(word); 9].join(" "));
+            let lines = of_width(Some(60), || fit(&line));
+            assert!(lines.iter().all(|line| length(line) <= 60), "{lines:#?}");
+            assert_eq!(lines.concat().replace(' ', ""), line.replace(' ', ""));
+        }
+    }
+
+    #[test]
+    fn nothing_is_broken_for_a_file() {
+        let long = format!("splitbrain check {}", "runs/".repeat(40));
+        assert_eq!(command("", &long), [long.as_str()]);
+        assert_eq!(fitted(&long), long);
+    }
 }

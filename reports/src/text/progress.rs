@@ -61,15 +61,15 @@ pub fn frozen(at: Micros, nodes: &[NodeId], style: &Style) -> String {
     one(format!("{}  stopping early, {data}", clock(at)), style)
 }
 
-/// A run ends: `PASS        [  8.1 s]  leader-killed  4 106 operations  3 of 3 faults  nothing`.
+/// A run ends: `PASS        [  8.1 s]  leader-killed  4 106 operations ok  3 of 3 faults  nothing`.
 pub fn run_ends(run: &RunRecord, took: Micros, style: &Style) -> String {
     let (seen, planned) = words::faults_seen(run);
     let line = format!(
-        "{:11} {}  {}  {}  {seen} of {} took effect  found {}",
+        "{:11} {}  {}  {} ok  {seen} of {} took effect  found {}",
         words::result(run.result),
         clock(took),
         run.name,
-        units::counted(words::operations(run), "operation"),
+        units::counted(words::successes(run), "operation"),
         units::counted(planned, "fault"),
         words::finding(run)
     );
@@ -128,7 +128,7 @@ mod tests {
         [   5.0 s]  fault 2  pause  skipped: no node led within 5 s   2 400 operations ok
         [   5.1 s]  violation  stale-read: read r1 saw 5
         [   5.3 s]  stopping early, the data of n1 and n2 is kept as it is
-        PASS        [  11.4 s]  leader-killed  200 operations  1 of 1 fault took effect  found nothing
+        PASS        [  11.4 s]  leader-killed  180 operations ok  1 of 1 fault took effect  found nothing
         ");
     }
 
@@ -137,7 +137,7 @@ mod tests {
         let (suite, _) = samples::lost_write_on_raft();
         let line = run_ends(&suite.runs[0], Micros(9_000_000), &Style::default());
         insta::assert_snapshot!(line, @"
-        FAIL        [   9.0 s]  leader-killed  204 operations  1 of 1 fault took effect  found 1 lost write, 1 more kind
+        FAIL        [   9.0 s]  leader-killed  184 operations ok  1 of 1 fault took effect  found 1 lost write, 1 more kind
                     1 of 125 acknowledged writes lost and 1 stale read, sent at 2.996 s, 7.8 ms before fault 1 (kill of the leader n1)
         ");
         let line = run_ended_badly(&suite.runs[0], &Style::default());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_workloads::history::Micros;
 
-use super::{Style, next, table, theme, words};
+use super::{Style, next, page, table, theme, words};
 use crate::measure::rate::{self, Share, Symptom};
 use crate::record::{RunRecord, RunResult, SuiteRecord};
 use crate::units;
@@ -97,7 +97,8 @@ pub fn repro(repro: &Repro<'_>, style: &Style) -> String {
         row("failed runs", names.join(" "));
     }
     let directory = words::quoted(&repro.suite.directory);
-    lines.extend([String::new(), format!("All runs: splitbrain report {directory}")]);
+    lines.push(String::new());
+    lines.extend(page::command("All runs: ", &format!("splitbrain report {directory}")));
     lines.extend(next::exit(repro.suite.exit_code, &repro.suite.exit_reason));
     theme::finish(&lines, style)
 }

@@ -110,7 +110,7 @@ fn about(run: &RunRecord, depth: Depth) -> Vec<String> {
 }
 
 fn evidence(run: &RunRecord) -> String {
-    let ok: u64 = run.operations.iter().map(|kind| kind.ok).sum();
+    let ok = words::successes(run);
     let enough = run.evidence.iter().filter(|question| question.enough).count();
     let (seen, planned) = words::faults_seen(run);
     let mut parts = vec![

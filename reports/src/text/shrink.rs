@@ -2,7 +2,7 @@
 
 use splitbrain_workloads::history::Micros;
 
-use super::{Style, next, table, theme, words};
+use super::{Style, next, page, table, theme, words};
 use crate::measure::rate::{Share, Symptom};
 use crate::units;
 
@@ -106,11 +106,15 @@ pub fn shrunk(shrunk: &Shrunk<'_>, style: &Style) -> String {
         }
     }
     lines.extend([String::new(), "NEXT".to_string()]);
-    lines.push(format!("  run it        splitbrain run {}", words::quoted(shrunk.file)));
+    lines.extend(page::command(
+        "  run it        ",
+        &format!("splitbrain run {}", words::quoted(shrunk.file)),
+    ));
     if let Some(failed) = shrunk.failed {
         let failed = words::quoted(failed);
-        lines.push(format!("  see it fail   splitbrain check {failed}"));
-        lines.push(format!("  how often     splitbrain repro {failed} -n 50"));
+        lines.extend(page::command("  see it fail   ", &format!("splitbrain check {failed}")));
+        lines
+            .extend(page::command("  how often     ", &format!("splitbrain repro {failed} -n 50")));
     }
     lines.extend(next::exit(shrunk.exit_code, shrunk.exit_reason));
     theme::finish(&lines, style)

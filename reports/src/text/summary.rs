@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::consistency::Level;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 
-use super::{RunDetail, Unfinished, table, violated, words};
+use super::{RunDetail, Unfinished, findings, page, table, violated, words};
 use crate::record::{Expectation, Opinion, Part, RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
@@ -71,7 +71,10 @@ pub(super) fn so_far(suite: &SuiteRecord, unfinished: &Unfinished) -> Vec<String
         } else {
             lines.push(format!("{indent}{run} was cut short; to judge what it has left:"));
             let folder = words::quoted(&format!("{}/{run}", suite.directory));
-            lines.push(format!("{indent}  splitbrain check {folder}"));
+            lines.extend(page::command(
+                &format!("{indent}  "),
+                &format!("splitbrain check {folder}"),
+            ));
         }
     }
     lines
@@ -117,8 +120,8 @@ fn told(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> Vec<
             lines.extend(table::wrapped(&format!("    {question:6}  "), line));
         }
     }
-    // A line to copy is not broken, however long it is.
-    lines.push(format!("    again   splitbrain replay {}", words::folder(suite, run)));
+    let replay = format!("splitbrain replay {}", words::folder(suite, run));
+    lines.extend(page::command("    again   ", &replay));
     lines
 }
 
@@ -137,13 +140,13 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
                 run.name.clone(),
                 words::part(&run.part).to_string(),
                 words::target_and_settings(&run.target, &suite.runs),
-                units::count(words::operations(run)),
+                units::count(words::successes(run)),
                 if planned == 0 { "none".to_string() } else { format!("{seen} of {planned}") },
                 words::finding(run),
             ]
         })
         .collect();
-    let mut header = vec!["result", "run", "part", "target", "ops", "faults", "found"];
+    let mut header = vec!["result", "run", "part", "target", "ops ok", "faults", "found"];
     // Names matter most. The block of each run tells its target and its part again.
     for column in [3, 2] {
         if !table::fits(&header, &rows) {
@@ -384,71 +387,51 @@ fn kept(run: &RunRecord) -> u64 {
     counted("acknowledged").saturating_sub(overwritten)
 }
 
+/// The sentences of a suite that passed. What its canaries lost is in the section FINDINGS.
 fn proven(suite: &SuiteRecord) -> Vec<String> {
-    let proofs: Vec<&RunRecord> = suite.runs.iter().filter(|run| run.part == Part::Test).collect();
-    let canaries: Vec<&RunRecord> =
-        suite.runs.iter().filter(|run| run.part == Part::Canary).collect();
-    let operations: u64 = proofs.iter().map(|run| words::operations(run)).sum();
-    let faults: u64 = proofs.iter().map(|run| words::faults_seen(run).0).sum();
-    let mut sentences = Vec::new();
-    if !proofs.is_empty() {
-        // A green without faults is one, and must not look like more.
-        let faults = match faults {
-            0 => "but no fault took effect, so the store was not tested under faults".to_string(),
-            _ => format!("{} that took effect", units::counted(faults, "fault")),
-        };
-        let lost = match proofs.iter().map(|run| kept(run)).sum::<u64>() {
-            0 => String::new(),
-            all => format!(" None of {} is lost.", units::counted(all, "acknowledged write")),
-        };
-        sentences.push(format!(
-            "{} kept every promise in {}: {}, {faults}.{lost}",
-            words::targets(&proofs),
-            units::counted(proofs.len() as u64, "run"),
-            units::counted(operations, "operation"),
-        ));
+    let tests: Vec<&RunRecord> = suite.runs.iter().filter(|run| run.part == Part::Test).collect();
+    let canaries = suite.runs.iter().filter(|run| run.part == Part::Canary).count();
+    let predicted = match canaries {
+        1 => "1 canary showed its anomaly and its control passed".to_string(),
+        _ => format!("{canaries} canaries showed their anomalies and their controls passed"),
+    };
+    match (&tests[..], canaries) {
+        ([], 0) => vec![suite.exit_reason.clone()],
+        (_, 0) => vec![promises_kept(&tests)],
+        ([], _) => vec![format!("The suite ended as predicted: {predicted}.")],
+        _ if findings::come_first(suite) => vec![
+            format!("The suite ended as predicted: {predicted}."),
+            format!("Apart from the canaries, {}", promises_kept(&tests)),
+        ],
+        _ => vec![promises_kept(&tests), format!("As predicted, {predicted}.")],
     }
-    if let Some(contrast) = contrast(suite, &canaries).filter(|_| proofs.is_empty()) {
-        sentences.push(contrast);
-    } else if !canaries.is_empty() && proofs.is_empty() {
-        sentences.push(format!(
-            "{} broke a promise in {}, as the suite predicts.",
-            words::targets(&canaries),
-            units::counted(canaries.len() as u64, "run")
-        ));
-    } else if !canaries.is_empty() {
-        let canaries = match canaries.len() {
-            1 => "1 canary".to_string(),
-            several => format!("{several} canaries"),
-        };
-        sentences.push(format!(
-            "{canaries} failed as predicted, so the checks can find such violations."
-        ));
-    }
-    if sentences.is_empty() {
-        sentences.push(suite.exit_reason.clone());
-    }
-    sentences
 }
 
-/// What canaries without a test beside them prove together, if one setting sets them all apart from their
-/// controls.
-fn contrast(suite: &SuiteRecord, canaries: &[&RunRecord]) -> Option<String> {
-    let contrast = |canary: &&RunRecord| {
-        let control = words::control(suite, canary)?;
-        Some(words::contrast(&canary.target, &control.target))
+/// What the runs without a predicted anomaly prove, and with how much evidence.
+fn promises_kept(tests: &[&RunRecord]) -> String {
+    let successes: u64 = tests.iter().map(|run| words::successes(run)).sum();
+    let faults = match tests.iter().map(|run| words::faults_seen(run).0).sum() {
+        0 => "but no fault took effect, so the store was not tested under faults".to_string(),
+        faults => format!("{} that took effect", units::counted(faults, "fault")),
     };
-    let first = contrast(canaries.first()?)?;
-    canaries.iter().all(|canary| contrast(canary).as_ref() == Some(&first)).then_some(())?;
-    let (weak, strong) = first;
-    let faults = match canaries.iter().any(|canary| !canary.faults.is_empty()) {
-        true => " under the same faults",
-        false => "",
+    // A run that passes with an anomaly lists it as a known bug.
+    let (with_known_bugs, clean): (Vec<&RunRecord>, Vec<&RunRecord>) =
+        tests.iter().partition(|run| !words::found(&run.judgements).is_empty());
+    let (outcome, known) = match with_known_bugs.len() as u64 {
+        0 => ("kept every promise", String::new()),
+        runs => (
+            "showed no new anomaly",
+            format!(" Known bugs showed in {}.", units::counted(runs, "run")),
+        ),
     };
-    Some(format!(
-        "{} broke a promise in {} with {weak}, as the suite predicts. With {strong} it kept every \
-         promise{faults}.",
-        canaries[0].target.name,
-        units::counted(canaries.len() as u64, "run")
-    ))
+    let lost = match clean.iter().map(|run| kept(run)).sum::<u64>() {
+        all if all == 0 || !with_known_bugs.is_empty() => String::new(),
+        all => format!(" None of {} is lost.", units::counted(all, "acknowledged write")),
+    };
+    format!(
+        "{} {outcome} in {}: {}, {faults}.{lost}{known}",
+        words::targets(tests),
+        units::counted(tests.len() as u64, "run"),
+        units::counted(successes, "successful operation"),
+    )
 }

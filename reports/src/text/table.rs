@@ -44,42 +44,43 @@ fn width(lines: &[String]) -> usize {
     lines.iter().map(|line| line.chars().count()).max().unwrap_or(0)
 }
 
-/// Lays out rows of which the last two columns may be long: what does not fit goes on in the next
-/// line of its column, so that nothing is cut short that somebody has to read.
+/// Lays out rows with long cells. What does not fit continues in the next line of its column, so
+/// that nothing is cut off.
 pub(super) fn folded(header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
-    let widest = |column: usize| {
-        let cells = rows.iter().map(|row| row[column].chars().count());
-        cells.chain([header[column].chars().count()]).max().unwrap_or(0)
+    let cells = with_header(header, rows);
+    let column = |index: usize| cells.iter().map(move |row| row[index].as_str());
+    let longest = |texts: &mut dyn Iterator<Item = &str>| {
+        texts.map(|text| text.chars().count()).max().unwrap_or(0)
     };
-    let columns = header.len();
-    let (left, right) = (columns - 2, columns - 1);
-    let before: usize = 2 + (0..left).map(|column| widest(column) + 2).sum::<usize>() + 2;
-    let room = page::width().saturating_sub(before).max(2 * FOLDED_MIN);
-    // The right one gets what it needs, as far as the left one keeps half.
-    let right_room = widest(right).min((room / 2).max(room.saturating_sub(widest(left))));
-    let left_room = widest(left).min(room - right_room);
-    let mut cells = Vec::new();
-    for row in rows {
-        let fold = |column: usize, room: usize| {
-            wrapped_to("", &row[column], room).into_iter().map(|line| line.trim_end().to_string())
-        };
-        let lefts: Vec<String> = fold(left, left_room).collect();
-        let rights: Vec<String> = fold(right, right_room).collect();
-        for line in 0..lefts.len().max(rights.len()) {
-            let mut cell = match line {
-                0 => row[..left].to_vec(),
-                _ => vec![String::new(); left],
-            };
-            cell.push(lefts.get(line).cloned().unwrap_or_default());
-            cell.push(rights.get(line).cloned().unwrap_or_default());
-            cells.push(cell);
+    let indices = 0..header.len();
+    let mut widths: Vec<usize> = indices.clone().map(|index| longest(&mut column(index))).collect();
+    // A column is as wide as its header and its longest word at least.
+    let least: Vec<usize> = indices
+        .clone()
+        .map(|index| {
+            longest(&mut column(index).flat_map(str::split_whitespace).chain([header[index]]))
+        })
+        .collect();
+    while widths.iter().map(|width| width + GAP).sum::<usize>() > page::width() {
+        let can_shrink = indices.clone().filter(|index| widths[*index] > least[*index]);
+        let Some(widest) = can_shrink.max_by_key(|index| widths[*index]) else { break };
+        widths[widest] -= 1;
+    }
+    let mut lines = Vec::new();
+    for row in &cells {
+        let folded: Vec<Vec<String>> =
+            row.iter().zip(&widths).map(|(cell, width)| wrapped_to("", cell, *width)).collect();
+        for line in 0..folded.iter().map(Vec::len).max().unwrap_or(0) {
+            lines.push(
+                folded.iter().map(|cell| cell.get(line).cloned().unwrap_or_default()).collect(),
+            );
         }
     }
-    blank(header, &cells, &[], left)
+    layout(&lines, &[])
 }
 
-/// The least room for a column that is folded: fewer than two or three words in a line are no text.
-const FOLDED_MIN: usize = 16;
+/// The blanks before each column.
+const GAP: usize = 2;
 
 /// A text in at most `room` columns.
 pub(super) fn shortened(text: &str, room: usize) -> String {

@@ -67,7 +67,7 @@ pub(super) fn rule(head: &str) -> String {
 /// reader can show. Ends with a newline.
 pub(super) fn finish(lines: &[String], style: &Style) -> String {
     let mut text = String::new();
-    for line in lines {
+    for line in lines.iter().flat_map(|line| line.split('\n')).flat_map(page::fit) {
         let line = match style.charset {
             Charset::Unicode => line.trim_end().to_string(),
             Charset::Ascii => line.trim_end().chars().map(ascii).collect(),

@@ -37,6 +37,11 @@ pub(super) fn was_stopped(suite: &SuiteRecord) -> bool {
     matches!(suite.exit_code, 130 | 143) || suite.exit_code != 0 && suite.result == RunResult::Pass
 }
 
+/// Whether every run of a suite took place and ended as expected.
+pub(super) fn passed(suite: &SuiteRecord) -> bool {
+    suite.result == RunResult::Pass && !was_stopped(suite)
+}
+
 /// A path as one word of a command line that people copy.
 pub(crate) fn quoted(path: &str) -> String {
     shlex::try_quote(path).map_or_else(|_| path.to_string(), Into::into)
@@ -263,6 +268,11 @@ pub(super) fn operations(run: &RunRecord) -> u64 {
     run.operations.iter().map(|kind| kind.ok + kind.fail + kind.info).sum()
 }
 
+/// The operations of a run that succeeded, without the final reads. Only these test a promise.
+pub(super) fn successes(run: &RunRecord) -> u64 {
+    run.operations.iter().map(|kind| kind.ok).sum()
+}
+
 /// How many faults of a run took hold, of how many.
 pub(super) fn faults_seen(run: &RunRecord) -> (u64, u64) {
     let seen = run.faults.iter().filter(|fault| matches!(fault.effect, Effect::Seen(_))).count();
@@ -327,8 +337,11 @@ pub fn fault(fault: &FaultRecord) -> String {
     }
 }
 
-/// A fault where there is little room: `partition of n3`.
+/// A fault where there is little room: `kill of leader`, `partition of n2 and n3`.
 pub(super) fn fault_in_short(fault: &FaultRecord) -> String {
+    if fault.victims.len() == 1 && fault.victims == fault.leaders {
+        return format!("{} of leader", fault.kind);
+    }
     let victims = fault.victims.iter().map(|node| called(&fault.beside, *node));
     match &victims.collect::<Vec<_>>()[..] {
         [] => fault.kind.clone(),
