@@ -10,7 +10,8 @@ tests=yes
 if [ "${1:-}" = --no-tests ]; then tests=; fi
 
 clone=$(mktemp -d)
-trap 'rm -rf "$clone" "$clone.log"' EXIT
+log=$(mktemp)
+trap 'rm -rf "$clone" "$log"' EXIT
 git clone --quiet . "$clone"
 cargo fetch --locked --quiet
 cd "$clone"
@@ -24,7 +25,7 @@ row() { # what, measured, bar, unit
 
 timed() { # command...: sets `seconds`
   local began=$SECONDS
-  "$@" >"$clone.log" 2>&1 || { tail -n 40 "$clone.log"; exit 1; }
+  "$@" >"$log" 2>&1 || { tail -n 40 "$log"; exit 1; }
   seconds=$((SECONDS - began))
 }
 

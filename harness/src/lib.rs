@@ -20,6 +20,7 @@ pub mod liveness;
 mod manual;
 pub mod nemesis;
 pub mod network;
+mod nofollow;
 pub mod recorded;
 pub mod result;
 pub mod run;

@@ -29,13 +29,13 @@ pub(super) fn main(command: DriverCommand) -> Ended {
         1,
         || Ok(()),
         async |(), lanes, _| {
-            let folder =
-                std::env::temp_dir().join(format!("splitbrain-driver-{}", std::process::id()));
-            std::fs::create_dir_all(&folder).context("cannot make a folder")?;
+            let temporary = tempfile::TempDir::with_prefix("splitbrain-driver-");
+            let temporary = temporary.context("cannot create a temporary directory")?;
+            let folder = temporary.path();
             // It works in another folder.
             let words: Vec<String> =
                 args.command.iter().map(|word| found_from(word, Path::new(""))).collect();
-            let driver = Driver::start(&lanes[0], &folder, &words).await?;
+            let driver = Driver::start(&lanes[0], folder, &words).await?;
             let tried = match args.node {
                 Some(node) => with_a_node(&driver, node).await,
                 None => without_a_node(&driver).await,
@@ -44,7 +44,6 @@ pub(super) fn main(command: DriverCommand) -> Ended {
             let tried = driver.fault().map_or(tried, Err);
             driver.stop().await;
             let log = std::fs::read_to_string(folder.join("driver.log")).unwrap_or_default();
-            std::fs::remove_dir_all(&folder).ok();
             match tried {
                 Ok(lines) => {
                     print(&(lines.join("\n") + "\n"));

@@ -30,7 +30,7 @@ use crate::explore::{Search, palette};
 use crate::nemesis::AnyFault;
 use crate::result::ExitCode;
 use crate::run::attempt::Origin;
-use crate::run::directory::{self, SuiteDirectory};
+use crate::run::directory::SuiteDirectory;
 use crate::run::examine::read_events;
 use crate::run::recorder::micros;
 use crate::run::series::{Series, Targets, summary, write_summary};
@@ -300,7 +300,7 @@ impl Exploring<'_> {
             free.push(arrived.lane.clone());
             if *end.borrow() {
                 // It was ended in the middle: nothing can be learned from it.
-                directory::remove(arrived.folder.path())?;
+                arrived.folder.remove()?;
             } else if self.arrive(arrived)? {
                 end.send_replace(true);
             }
@@ -319,8 +319,7 @@ impl Exploring<'_> {
         lane: Arc<Processes>,
         interrupt: watch::Receiver<bool>,
     ) -> impl Future<Output = Arrived> + Send + use<> {
-        let folder = self.directory.attempts().join(format!("{number:04}"));
-        let folder = SuiteDirectory::at(&folder);
+        let folder = self.directory.attempts().inner(&format!("{number:04}"));
         let series = Series {
             suite: plan.name.clone(),
             origin: self.origin.clone(),
@@ -400,7 +399,7 @@ impl Exploring<'_> {
             RunResult::Undecided => self.undecided += 1,
             RunResult::Pass => {}
         }
-        directory::remove(folder.path())?;
+        folder.remove()?;
         Ok(false)
     }
 

@@ -52,7 +52,7 @@ pub(super) fn main(args: InitArgs) -> Ended {
     if let Some(status) = status {
         target["status"] = status;
     }
-    if args.file.exists() && !args.force {
+    if args.file.symlink_metadata().is_ok() && !args.force {
         let text = format!("{} exists; --force replaces it", args.file.display());
         return Err(Failure::new(ExitCode::Usage, format!("error: {text}")));
     }
@@ -67,7 +67,7 @@ pub(super) fn main(args: InitArgs) -> Ended {
             at => target[at] = json!(pointer),
         }
     }
-    std::fs::write(&args.file, text(&target))
+    crate::nofollow::write(&args.file, text(&target))
         .with_context(|| format!("cannot write {}", args.file.display()))?;
     let file = args.file.display();
     let lines = found.iter().map(|(at, pointer)| match pointer {
@@ -130,12 +130,13 @@ fn try_out(target: &Json) -> Result<Vec<(&'static str, Option<String>)>, Failure
         Ok((plan, targets))
     };
     clusters::with(1, prepare, async |(plan, targets), lanes, _| {
-        let folder = std::env::temp_dir().join(format!("splitbrain-init-{}", std::process::id()));
+        let folder = tempfile::TempDir::with_prefix("splitbrain-init-");
+        let mut folder = folder.context("cannot create a temporary directory")?;
         let (end, interrupt) = watch::channel(false);
         let surroundings = Surroundings {
             target: targets.of(&plan).0.clone(),
             processes: lanes[0].clone(),
-            directory: SuiteDirectory::at(&folder).run("init"),
+            directory: SuiteDirectory::at(folder.path()).run("init"),
             listener: Box::new(|_, _, _| {}),
             interrupt,
         };
@@ -152,7 +153,8 @@ fn try_out(target: &Json) -> Result<Vec<(&'static str, Option<String>)>, Failure
             looked
         };
         let (stood, looked) = tokio::join!(standing, looking);
-        std::fs::remove_dir_all(&folder).ok();
+        // The error names logs in it.
+        folder.disable_cleanup(stood.is_err());
         stood.context("the store did not start")?;
         *result.lock().expect("no holder of this lock panics") = Some(looked?);
         Ok(ExitCode::Pass)

@@ -14,7 +14,7 @@ use super::{Ended, Failure, MergeArgs, Output, report};
 use crate::result::{self, ExitCode};
 use crate::run::directory::SuiteDirectory;
 use crate::run::series::write_summary;
-use crate::run::sparse::copy;
+use crate::run::sparse::{Links, copy};
 use crate::run::stale::{self, Writer};
 
 /// The length of a SHA-256 in hexadecimal.
@@ -37,7 +37,7 @@ pub(super) fn main(args: &MergeArgs) -> Ended {
             if from.path().exists() {
                 std::fs::create_dir_all(to.path().parent().unwrap_or(directory.path()))
                     .context("cannot make a directory")?;
-                copy(from.path(), to.path())?;
+                copy(from.path(), to.path(), Links::Skip)?;
             }
         }
     }

@@ -8,14 +8,22 @@ use splitbrain_reports::text::Kept;
 use splitbrain_reports::units;
 
 use super::{Ended, PruneArgs, print, runs};
+use crate::nofollow::Dir;
 use crate::result::ExitCode;
-use crate::run::directory::remove;
+use crate::run::directory::{SuiteDirectory, created_at};
+use crate::run::stale;
 
 pub(super) fn main(args: &PruneArgs) -> Ended {
     let all = runs::all(&args.out)?;
     let latest = fs::read_link(args.out.join("latest")).unwrap_or_default();
     let mut old = old(&all, args, Local::now().naive_local());
     old.retain(|kept| latest.file_name() != Some(kept.name.as_ref()));
+    // A copy of results, or those of an older version, are recognized by a summary that we can read.
+    old.retain(|kept| {
+        Dir::open(&args.out.join(&kept.name)).is_ok_and(|dir| {
+            stale::is_ours(&dir) || kept.summary.is_some() && stale::is_owned(dir.as_file())
+        })
+    });
     let (verb, done) = match args.dry_run {
         true => ("would remove", "would remove"),
         false => ("removing", "removed"),
@@ -25,7 +33,7 @@ pub(super) fn main(args: &PruneArgs) -> Ended {
         let path = args.out.join(&kept.name);
         print(&format!("{verb} {}, {}\n", path.display(), units::bytes(kept.bytes)));
         if !args.dry_run
-            && let Err(error) = remove(&path)
+            && let Err(error) = SuiteDirectory::at(&args.out).inner(&kept.name).remove()
         {
             stuck += 1;
             super::say(&format!("error: {error:#}"));
@@ -46,7 +54,7 @@ fn old<'a>(all: &'a [Kept], args: &PruneArgs, now: NaiveDateTime) -> Vec<&'a Kep
         // Whatever has no summary may have found something, as a search does.
         let passed = kept.summary.as_ref().is_some_and(|suite| suite.result == RunResult::Pass);
         let days = if passed { args.keep_days } else { args.keep_days.max(args.keep_failed_days) };
-        let time = runs::time(&kept.name);
+        let time = created_at(&kept.name);
         !kept.running && time.is_some_and(|time| now - time > TimeDelta::days(days.into()))
     };
     before.iter().filter(is_old).collect()
@@ -68,7 +76,7 @@ mod tests {
     fn names(all: &[Kept], keep_last: usize) -> Vec<&str> {
         let (out, dry_run) = (PathBuf::new(), false);
         let args = PruneArgs { out, keep_last, keep_days: 1, keep_failed_days: 30, dry_run };
-        let now = runs::time("20261201-120000-now").unwrap();
+        let now = created_at("20261201-120000-now").unwrap();
         old(all, &args, now).into_iter().map(|kept| kept.name.as_str()).collect()
     }
 

@@ -119,7 +119,17 @@ async fn run(
 ) -> Result<RunResult, Failure> {
     let Prepared { suite, sha256, seed, shard, runs, targets } = prepared;
     let (directory, origin) = args.output.folder(&suite, seed, None)?;
-    directory.be_latest().context("cannot link `latest` to the new directory")?;
+    // Going on would let `splitbrain report runs/latest` show other results than these.
+    if let Err(error) = directory.be_latest() {
+        directory.remove()?;
+        let latest = args.output.out.join("latest");
+        let text = format!(
+            "error: cannot link {} to the new results: {error}\n  = help: move it away, or use \
+             another --out",
+            latest.display()
+        );
+        return Err(Failure::new(ExitCode::Environment, text));
+    }
     let origin = Origin { suite_sha256: Some(sha256), shard, ..origin };
     let series = Series { suite, origin, runs, directory, keep_data: args.keep_data };
     let mut summary = series.run(&targets, lanes, stop.asked(), args.output.progress()).await?;

@@ -4,13 +4,12 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context as _;
-use chrono::NaiveDateTime;
 use splitbrain_reports::text::{self, Kept};
 use splitbrain_reports::verdicts;
 
 use super::{Ended, Failure, RunsArgs, print, report};
 use crate::result::ExitCode;
-use crate::run::directory::SuiteDirectory;
+use crate::run::directory::{SuiteDirectory, created_at};
 use crate::run::sparse::on_disk;
 use crate::run::stale;
 
@@ -41,7 +40,7 @@ pub(super) fn all(out: &Path) -> Result<Vec<Kept>, Failure> {
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
         // A link, such as `latest`, is no folder here.
         let is_folder = entry.file_type().with_context(unreadable)?.is_dir();
-        if !is_folder || time(&name).is_none() || !SuiteDirectory::is_ours(&path) {
+        if !is_folder || created_at(&name).is_none() || !SuiteDirectory::has_results(&path) {
             continue;
         }
         let suite = SuiteDirectory::open(&path);
@@ -56,19 +55,11 @@ pub(super) fn all(out: &Path) -> Result<Vec<Kept>, Failure> {
     Ok(all)
 }
 
-/// The local time at which a folder was made, from its name.
-pub(super) fn time(name: &str) -> Option<NaiveDateTime> {
-    let (stamp, rest) = name.split_at_checked("20261121-095148".len())?;
-    let time = NaiveDateTime::parse_from_str(stamp, "%Y%m%d-%H%M%S").ok();
-    time.filter(|_| rest.starts_with('-'))
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
-    use crate::run::stale::InUse;
 
     #[test]
     fn only_what_splitbrain_made_is_listed_and_what_still_runs_is_known() {
@@ -82,7 +73,7 @@ mod tests {
         make("20261121_095148-release/attempts");
         fs::write(out.path().join("20261121-095150-file"), "").unwrap();
         symlink("20261121-095149-explore", out.path().join("latest")).unwrap();
-        let _in_use = InUse::mark(&out.path().join("20261121-095149-explore")).unwrap();
+        let _in_use = SuiteDirectory::resume(&out.path().join("20261121-095149-explore")).unwrap();
         let all = all(out.path()).unwrap_or_else(|failure| panic!("{}", failure.text));
         let all: Vec<_> = all.iter().map(|kept| (kept.name.as_str(), kept.running)).collect();
         assert_eq!(all, [("20261121-095148-killed", false), ("20261121-095149-explore", true)]);

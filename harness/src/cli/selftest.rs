@@ -13,7 +13,7 @@ use super::clusters::Stop;
 use super::{Ended, Failure, SelftestArgs, clusters, print};
 use crate::result::ExitCode;
 use crate::run::attempt::Origin;
-use crate::run::directory::{RunDirectory, SuiteDirectory, remove};
+use crate::run::directory::RunDirectory;
 use crate::run::examine::read_history;
 use crate::run::series::{Targets, summary, write_summary};
 use crate::run::trials::Bench;
@@ -57,7 +57,7 @@ pub(super) fn main(args: &SelftestArgs) -> Ended {
         let summarized = |runs| summary("selftest", &origin, &directory, runs, pairs.len(), began);
         // What is left if somebody kills this process.
         write_summary(&directory, &summarized(Vec::new()))?;
-        let attempts = SuiteDirectory::at(directory.path());
+        let attempts = directory.clone();
         let bench = Bench {
             targets: &targets,
             lanes,
@@ -215,7 +215,7 @@ async fn times(
     let may_start = || numbers.next().is_some();
     let watched = |record: &RunRecord, directory: &RunDirectory| {
         if !watch(record, directory) && record.result == RunResult::Pass {
-            remove(directory.path())?;
+            directory.remove()?;
         }
         Ok(false)
     };

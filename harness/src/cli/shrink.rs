@@ -60,7 +60,7 @@ pub(super) fn main(args: &ShrinkArgs) -> Ended {
             let name = format!("{}-shrink", plan.name);
             let (directory, origin) =
                 args.output.folder(&name, plan.seed, args.resume.as_deref())?;
-            let attempts = SuiteDirectory::at(&directory.attempts());
+            let attempts = directory.attempts();
             let interrupt = stop.asked();
             let bench = Bench { targets: &targets, lanes, directory: attempts, origin, interrupt };
             let mut shrinking = Shrinking {
@@ -287,10 +287,10 @@ impl Shrinking<'_> {
             if fails {
                 // What is kept is a run of the smallest plan.
                 if let Some(old) = std::mem::replace(&mut self.failed, seen.failed) {
-                    directory::remove(old.path())?;
+                    old.remove()?;
                 }
             } else if let Some(failed) = seen.failed {
-                directory::remove(failed.path())?;
+                failed.remove()?;
             }
         }
         let best = if answer == Some(true) { candidate.plan.clone() } else { search.best() };
@@ -326,7 +326,7 @@ impl Shrinking<'_> {
                 if shows == Some(true) && seen.failed.is_none() {
                     seen.failed = Some(directory.clone());
                 } else {
-                    directory::remove(directory.path())?;
+                    directory.remove()?;
                 }
                 Ok(match shows {
                     None => {
@@ -367,7 +367,7 @@ impl Shrinking<'_> {
             if seen.failed.is_some()
                 && let Some(old) = std::mem::replace(&mut self.failed, seen.failed)
             {
-                directory::remove(old.path())?;
+                old.remove()?;
             }
             if after.hits > 0 || after.of == 0 {
                 break best;

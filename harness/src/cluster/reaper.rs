@@ -9,7 +9,7 @@
 //! forked it (prctl(2), PR_SET_PDEATHSIG).
 
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
@@ -31,6 +31,7 @@ use super::launch;
 use super::leftovers;
 use super::message::{ExitStatus, LINE_LIMIT, ProcessSpec, Report, Request};
 use super::namespace;
+use crate::nofollow::{self, Access};
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__reaper";
@@ -328,9 +329,6 @@ fn group_is_empty(group: u32) -> bool {
 }
 
 fn append(path: &Path) -> Result<File, String> {
-    OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(path)
+    nofollow::open(path, Access::Append)
         .map_err(|error| format!("open {}: {error}", path.display()))
 }

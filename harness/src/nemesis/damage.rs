@@ -21,7 +21,8 @@ use super::files::{FilePattern, FileRole, Files, files_of};
 use super::replaced::Replaced;
 use super::stored_byte::{Bytes, LEAST, StoredByte};
 use super::{Action, Evidence, Problem, Selector, Site};
-use crate::run::sparse;
+use crate::nofollow::{self, Dir};
+use crate::run::sparse::{self, Links};
 
 /// How long a node may take to start on its damaged data or to end of it, beyond its time in force.
 const STARTS_WITHIN: Duration = Duration::from_secs(10);
@@ -102,7 +103,10 @@ impl Damaging {
         let place = found.ok().flatten();
         let (damage, at) = (self.damage.clone(), place.clone());
         let change = move |data: &Path| {
-            sparse::copy(data, &undamaged(data))?;
+            if !data.exists() {
+                return Ok(());
+            }
+            sparse::copy(data, &undamaged(data), Links::Keep)?;
             match (damage, at) {
                 (Damage::Rollback(_), _) => put_back(&older, data, files.as_ref())?,
                 (Damage::Flip(Bytes::Any, seed), Some(at)) => {
@@ -183,7 +187,7 @@ impl Action for Damaging {
             site.change_data(node, Box::new(restore)).await?;
         }
         for copy in [undamaged(&site.data(node)), older(&site.data(node))] {
-            aside(move || fs::remove_dir_all(copy)).await?.or_else(unless_missing)?;
+            aside(move || nofollow::remove(&copy)).await??;
         }
         site.revive(node).await
     }
@@ -233,14 +237,10 @@ async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> 
     Ok(tokio::task::spawn_blocking(work).await?)
 }
 
-fn unless_missing(error: io::Error) -> io::Result<()> {
-    if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) }
-}
-
 /// Gives a node the data that it had before the damage, if it came to that.
 fn restore(data: &Path) -> anyhow::Result<()> {
     if undamaged(data).exists() {
-        fs::remove_dir_all(data)?;
+        nofollow::remove(data)?;
         fs::rename(undamaged(data), data)?;
     }
     Ok(())
@@ -248,11 +248,12 @@ fn restore(data: &Path) -> anyhow::Result<()> {
 
 /// Makes some files of a data directory what they are in an older copy of it.
 fn put_back(older: &Path, data: &Path, pattern: Option<&FilePattern>) -> anyhow::Result<()> {
+    let (from, to) = (Dir::open(older)?, Dir::open(data)?);
     for file in files_of(data, pattern)? {
-        fs::remove_file(data.join(file))?;
+        to.remove(file)?;
     }
     for file in files_of(older, pattern)? {
-        sparse::copy_into(older, data, &file)?;
+        sparse::copy_into(&from, &to, &file)?;
     }
     Ok(())
 }
@@ -316,13 +317,13 @@ mod tests {
             fs::write(data.join(file), text).unwrap();
         }
         assert!(changes(&undamaged(&data), &data).unwrap().is_empty(), "there is no copy");
-        sparse::copy(&data, &older(&data)).unwrap();
+        sparse::copy(&data, &older(&data), Links::Keep).unwrap();
         fs::write(data.join("log/1"), "1234567").unwrap();
         fs::write(data.join("log/2"), "abd").unwrap();
         fs::write(data.join("log/3"), "new").unwrap();
         fs::write(data.join("same"), "other").unwrap();
         fs::remove_file(data.join("old")).unwrap();
-        sparse::copy(&data, &undamaged(&data)).unwrap();
+        sparse::copy(&data, &undamaged(&data), Links::Keep).unwrap();
         assert!(changes(&undamaged(&data), &data).unwrap().is_empty(), "nothing was done");
         let log = FilePattern::try_from("log/*".to_string()).unwrap();
         put_back(&older(&data), &data, Some(&log)).unwrap();

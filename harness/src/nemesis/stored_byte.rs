@@ -14,6 +14,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::files::{FilePattern, files_of};
+use crate::nofollow::Dir;
+use crate::run::sparse::open_unshared;
 
 /// With fewer bytes than this a half of a log is still being written.
 pub(super) const LEAST: usize = 1024;
@@ -115,7 +117,7 @@ impl StoredByte {
     ///
     /// When the file cannot be written.
     pub(super) fn write(&self, data: &Path, byte: u8) -> io::Result<()> {
-        let file = fs::File::options().write(true).open(data.join(&self.file))?;
+        let file = open_unshared(&Dir::open(data)?, &self.file)?;
         file.write_all_at(&[byte], self.at)
     }
 
@@ -125,7 +127,7 @@ impl StoredByte {
     ///
     /// When the file cannot be written.
     pub(super) fn end_file(&self, data: &Path) -> io::Result<()> {
-        fs::File::options().write(true).open(data.join(&self.file))?.set_len(self.at)
+        open_unshared(&Dir::open(data)?, &self.file)?.set_len(self.at)
     }
 }
 

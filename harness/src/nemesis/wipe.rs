@@ -1,6 +1,6 @@
 //! The `wipe` fault: a node loses its disk, and rejoins with an empty one.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use async_trait::async_trait;
@@ -11,6 +11,7 @@ use splitbrain_workloads::seed::Stream;
 use super::replaced::Replaced;
 use super::testbed::DataDirectory;
 use super::{Action, Evidence, Fault, Problem, Resolved, Selector, Site, Skip, View};
+use crate::nofollow;
 
 /// Parameters of a `wipe`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +46,7 @@ impl Fault for Wipe {
         }
         let node = self.node.pick_one(view, rng)?;
         let before = Replaced::default();
-        let wiping = Wiping { node, before, data: None, while_down: None };
+        let wiping = Wiping { node, before, data: None, while_down: None, outside: None };
         // All nodes: another fault could take the majority that the wiped node is to learn from.
         Ok(Resolved { reserves: view.nodes.clone(), ..Resolved::new(vec![node], wiping) })
     }
@@ -56,12 +57,28 @@ struct Wiping {
     before: Replaced,
     data: Option<DataDirectory>,
     while_down: Option<DataDirectory>,
+    /// A link in the old data to something outside of it, and its target.
+    outside: Option<(PathBuf, PathBuf)>,
+}
+
+/// Finds a link below `folder` whose target exists outside of `data`.
+fn link_to_outside(data: &Path, folder: &Path) -> Option<(PathBuf, PathBuf)> {
+    std::fs::read_dir(folder).ok()?.flatten().find_map(|entry| {
+        let (kind, path) = (entry.file_type().ok()?, entry.path());
+        if kind.is_dir() {
+            return link_to_outside(data, &path);
+        }
+        let target = kind.is_symlink().then(|| path.canonicalize().ok())??;
+        let is_stored = target.is_dir() || target.is_file();
+        let is_outside = !target.starts_with(data.canonicalize().ok()?);
+        (is_stored && is_outside).then_some((path, target))
+    })
 }
 
 /// Removes the data of a node that is down.
 pub(super) async fn remove_data(site: &Site<'_>, node: NodeId) -> anyhow::Result<()> {
     let remove = |data: &Path| {
-        std::fs::remove_dir_all(data).with_context(|| format!("cannot remove {}", data.display()))
+        nofollow::remove(data).with_context(|| format!("cannot remove {}", data.display()))
     };
     site.change_data(node, Box::new(remove)).await
 }
@@ -72,6 +89,8 @@ impl Action for Wiping {
         self.before = Replaced::look(site, site.victims);
         self.data = DataDirectory::of(&site.data(self.node));
         site.kill(self.node).await?;
+        let data = site.data(self.node);
+        self.outside = link_to_outside(&data, &data);
         remove_data(site, self.node).await?;
         self.while_down = DataDirectory::of(&site.data(self.node));
         Ok(())
@@ -87,9 +106,17 @@ impl Action for Wiping {
         let (Some(old), None) = (self.data, self.while_down) else {
             return Err(match self.data {
                 Some(_) => format!("the data of {node} was still there while it was down"),
-                None => format!("{node} had no data to delete"),
+                None => format!("{node} had no data to delete: it has not created `{{data}}`"),
             });
         };
+        if let Some((link, target)) = &self.outside
+            && link.canonicalize().is_ok_and(|now| now == *target)
+        {
+            let (link, target) = (link.file_name().unwrap_or_default().display(), target.display());
+            return Err(format!(
+                "{node} kept `{link}`: it is a link to {target}, and links are not followed"
+            ));
+        }
         match DataDirectory::of(&site.data(node)) {
             Some(new) if new.identity == old.identity => {
                 Err(format!("{node} still has its old data directory"))

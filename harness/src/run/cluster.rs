@@ -256,7 +256,7 @@ impl Cluster {
             anyhow::ensure!(status == 0, "`{line}` failed for {node} ({status}): {log}");
             let file = endpoints.folder.join("stdout.log");
             let before = std::fs::read_to_string(&file).unwrap_or_default();
-            std::fs::write(&file, log.strip_prefix(&before).unwrap_or(&log))?;
+            crate::nofollow::write(&file, log.strip_prefix(&before).unwrap_or(&log))?;
         }
         Ok(())
     }

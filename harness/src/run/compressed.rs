@@ -9,6 +9,8 @@ use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 
+use crate::nofollow::{self, Access};
+
 /// How a compressed file begins.
 const MAGIC: &[u8] = b"\x1f\x8b";
 
@@ -30,7 +32,9 @@ fn name(path: &Path) -> PathBuf {
 ///
 /// When one of them cannot be read, written or removed.
 pub fn compress(path: &Path) -> io::Result<()> {
-    let mut compressed = GzEncoder::new(File::create(name(path))?, Compression::default());
+    nofollow::remove(&name(path))?;
+    let file = nofollow::open(&name(path), Access::Create)?;
+    let mut compressed = GzEncoder::new(file, Compression::default());
     io::copy(&mut File::open(path)?, &mut compressed)?;
     compressed.finish()?.flush()?;
     fs::remove_file(path)

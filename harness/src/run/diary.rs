@@ -1,13 +1,15 @@
 //! The diary of a search: every plan that was tried and what came of it, one line each, so that a
 //! search that was ended goes on where it was. What a line holds is the search's own affair.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::Context as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+use crate::nofollow::{self, Access};
 
 /// Reads the diary of an earlier search.
 ///
@@ -37,7 +39,7 @@ pub fn read<E: DeserializeOwned>(text: &str) -> Result<Vec<E>, String> {
 ///
 /// When the file cannot be written.
 pub fn note(path: &Path, entry: &impl Serialize) -> anyhow::Result<()> {
-    let file = OpenOptions::new().create(true).append(true).open(path);
+    let file = nofollow::open(path, Access::Append);
     file.and_then(|mut file| file.write_all(line(entry).as_bytes()))
         .with_context(|| format!("cannot write {}", path.display()))
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! runs/20261121-095148-release/       runs/latest -> ...
 //!   report.txt  summary.json
+//!   .splitbrain                                shows that Splitbrain created this directory
 //!   running                                    while a harness writes here
 //!   leader-killed/
 //!     plan.yaml  history.jsonl  events.jsonl
@@ -23,11 +24,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use chrono::NaiveDateTime;
 use splitbrain_workloads::operation::NodeId;
 
 use super::compressed;
 use super::sparse::shrink;
-use super::stale::InUse;
+use super::stale::{self, InUse};
+use crate::nofollow::{self, Dir};
 
 /// The folder of the nodes' folders in that of a run.
 const NODES: &str = "nodes";
@@ -37,6 +40,8 @@ const DATA: &str = "data";
 const FROZEN: &str = "frozen";
 /// What the layer below a node's files reports and is told.
 const DISK: &str = "disk";
+/// Copies of programs that nodes were upgraded to.
+const PROGRAMS: &str = "programs";
 
 /// Writes a whole file.
 ///
@@ -44,25 +49,48 @@ const DISK: &str = "disk";
 ///
 /// When it cannot be written.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> anyhow::Result<()> {
-    fs::write(path, contents).with_context(|| format!("cannot write {}", path.display()))
+    nofollow::write(path, contents).with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// Removes a folder of runs or of one.
-///
-/// # Errors
-///
-/// When it is there and cannot be removed.
-pub fn remove(path: &Path) -> anyhow::Result<()> {
-    if path.exists() {
-        fs::remove_dir_all(path).with_context(|| format!("cannot remove {}", path.display()))?;
+/// The local time at which a suite directory was created, from its name.
+pub fn created_at(name: &str) -> Option<NaiveDateTime> {
+    let (stamp, rest) = name.split_at_checked("20261121-095148".len())?;
+    let time = NaiveDateTime::parse_from_str(stamp, "%Y%m%d-%H%M%S").ok();
+    time.filter(|_| rest.starts_with('-'))
+}
+
+/// A path whose first part the user named. No link is followed in the rest of it.
+#[derive(Clone, Debug)]
+struct Location {
+    trusted: PathBuf,
+    below: PathBuf,
+}
+
+impl Location {
+    fn trusted(path: &Path) -> Location {
+        Location { trusted: path.to_path_buf(), below: PathBuf::new() }
     }
-    Ok(())
+
+    fn join(&self, name: &str) -> Location {
+        Location { trusted: self.trusted.clone(), below: self.below.join(name) }
+    }
+
+    fn open(&self) -> io::Result<Dir> {
+        Dir::trusted(&self.trusted)?.dir(&self.below)
+    }
+
+    fn remove(&self) -> anyhow::Result<()> {
+        let removed = Dir::trusted(&self.trusted).and_then(|dir| dir.remove(&self.below));
+        let path = self.trusted.join(&self.below);
+        removed.with_context(|| format!("cannot remove {}", path.display()))
+    }
 }
 
 /// The folder of a suite.
 #[derive(Clone, Debug)]
 pub struct SuiteDirectory {
     path: PathBuf,
+    location: Location,
     /// Of a folder that was made by this harness: that it is in use.
     _in_use: Option<Arc<InUse>>,
 }
@@ -85,9 +113,10 @@ impl SuiteDirectory {
             name = format!("{stamp}-{suite}-{attempt}");
             attempt += 1;
         }
-        let path = out.join(&name);
-        let in_use = InUse::mark(&path)?.map(Arc::new);
-        Ok(SuiteDirectory { path, _in_use: in_use })
+        let directory = SuiteDirectory::at(out).inner(&name);
+        let dir = directory.location.open()?;
+        stale::claim(&dir)?;
+        Ok(SuiteDirectory { _in_use: InUse::mark(dir)?.map(Arc::new), ..directory })
     }
 
     /// The folder of an earlier search that goes on.
@@ -96,21 +125,26 @@ impl SuiteDirectory {
     ///
     /// When it cannot be written.
     pub fn resume(path: &Path) -> io::Result<SuiteDirectory> {
-        let in_use = InUse::mark(path)?.map(Arc::new);
-        Ok(SuiteDirectory { path: path.to_path_buf(), _in_use: in_use })
+        let in_use = InUse::mark(Dir::trusted(path)?)?.map(Arc::new);
+        Ok(SuiteDirectory { _in_use: in_use, ..SuiteDirectory::at(path) })
     }
 
-    /// Points `latest` beside it at this folder, which is that of the latest `splitbrain run`.
+    /// Points the link `latest` in the parent directory at this one.
     ///
     /// # Errors
     ///
-    /// When the link cannot be made.
+    /// When the link cannot be made, or when `latest` exists and is not one of our links.
     pub fn be_latest(&self) -> io::Result<()> {
-        let name = self.path.file_name().unwrap_or_default();
+        let latest = self.path.with_file_name("latest");
+        let is_ours = |target: PathBuf| target.to_str().and_then(created_at).is_some();
+        if latest.symlink_metadata().is_ok() && !fs::read_link(&latest).is_ok_and(is_ours) {
+            return Err(io::Error::other("it exists, and Splitbrain did not create it"));
+        }
         // Replaced by a rename, so that there is always one; the loser of a race is as recent.
-        let fresh = self.path.with_file_name(format!(".latest-{}", std::process::id()));
-        symlink(name, &fresh)?;
-        fs::rename(&fresh, self.path.with_file_name("latest"))
+        let name = self.path.file_name().unwrap_or_default();
+        let link = |path: &Path| symlink(name, path);
+        let fresh = tempfile::Builder::new().make_in(&self.location.trusted, link)?;
+        fresh.persist(latest).map_err(|failed| failed.error)
     }
 
     /// The folder of a suite that was run before: it has a summary.
@@ -119,20 +153,36 @@ impl SuiteDirectory {
         directory.summary().is_file().then_some(directory)
     }
 
-    /// Whether a command of ours has made a folder, even if it was killed before it wrote a summary.
-    pub fn is_ours(path: &Path) -> bool {
+    /// Whether a directory holds results, even without a summary. Not enough to delete anything.
+    pub fn has_results(path: &Path) -> bool {
         let directory = SuiteDirectory::at(path);
         let is_run = |path: PathBuf| RunDirectory::with_nodes(&path).is_some();
         let inner = fs::read_dir(path).into_iter().flatten().flatten();
         directory.summary().is_file()
             || directory.report().is_file()
-            || directory.attempts().is_dir()
+            || directory.attempts().path().is_dir()
             || inner.map(|entry| entry.path()).any(is_run)
     }
 
     /// A folder that need not be a suite's.
     pub fn at(path: &Path) -> SuiteDirectory {
-        SuiteDirectory { path: path.to_path_buf(), _in_use: None }
+        let location = Location::trusted(path);
+        SuiteDirectory { path: path.to_path_buf(), location, _in_use: None }
+    }
+
+    /// A directory of runs inside this one, which need not exist.
+    pub fn inner(&self, name: &str) -> SuiteDirectory {
+        let (path, location) = (self.path.join(name), self.location.join(name));
+        SuiteDirectory { path, location, _in_use: None }
+    }
+
+    /// Removes a directory that [`SuiteDirectory::inner`] named, without following a link.
+    ///
+    /// # Errors
+    ///
+    /// When it exists and cannot be removed.
+    pub fn remove(&self) -> anyhow::Result<()> {
+        self.location.remove()
     }
 
     /// The folder itself.
@@ -151,8 +201,8 @@ impl SuiteDirectory {
     }
 
     /// What a search for plans has tried.
-    pub fn attempts(&self) -> PathBuf {
-        self.path.join("attempts")
+    pub fn attempts(&self) -> SuiteDirectory {
+        self.inner("attempts")
     }
 
     /// What CI reads.
@@ -162,7 +212,7 @@ impl SuiteDirectory {
 
     /// The folder of a run, which need not exist.
     pub fn run(&self, name: &str) -> RunDirectory {
-        RunDirectory { path: self.path.join(name) }
+        RunDirectory { path: self.path.join(name), location: self.location.join(name) }
     }
 }
 
@@ -170,18 +220,19 @@ impl SuiteDirectory {
 #[derive(Clone, Debug)]
 pub struct RunDirectory {
     path: PathBuf,
+    location: Location,
 }
 
 impl RunDirectory {
     /// The folder of a run that was run before: it has a history.
     pub fn open(path: &Path) -> Option<RunDirectory> {
-        let directory = RunDirectory { path: path.to_path_buf() };
+        let directory = RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
         directory.history().is_file().then_some(directory)
     }
 
     /// The folder of a run that got at least as far as to have nodes.
     pub fn with_nodes(path: &Path) -> Option<RunDirectory> {
-        let directory = RunDirectory { path: path.to_path_buf() };
+        let directory = RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
         path.join(NODES).is_dir().then_some(directory)
     }
 
@@ -196,10 +247,26 @@ impl RunDirectory {
     ///
     /// When a folder cannot be made.
     pub fn create(&self, nodes: u16) -> io::Result<()> {
+        fs::create_dir_all(&self.location.trusted)?;
+        let run = Dir::trusted(&self.location.trusted)?.create_dir_all(&self.location.below)?;
         for node in NodeId::first(nodes) {
-            fs::create_dir_all(self.node(node))?;
+            run.create_dir_all(&Path::new(NODES).join(node.to_string()))?;
         }
         Ok(())
+    }
+
+    /// Removes the whole directory, without following a link.
+    ///
+    /// # Errors
+    ///
+    /// When it exists and cannot be removed.
+    pub fn remove(&self) -> anyhow::Result<()> {
+        self.location.remove()
+    }
+
+    /// Opens the directory of a node, without following a link.
+    pub(crate) fn open_node(&self, node: NodeId) -> io::Result<Dir> {
+        self.location.join(NODES).join(&node.to_string()).open()
     }
 
     /// Gives the folder of a process that is no node a second name.
@@ -208,7 +275,8 @@ impl RunDirectory {
     ///
     /// When a link cannot be made.
     pub fn call(&self, process: NodeId, name: &str) -> io::Result<()> {
-        let link = self.path.join(NODES).join(name);
+        let entry = self.location.join(NODES).open()?.entry(name)?;
+        let link = entry.path();
         if link.is_symlink() { Ok(()) } else { symlink(process.to_string(), link) }
     }
 
@@ -266,7 +334,7 @@ impl RunDirectory {
     /// Programs that nodes ran beside the target's own; there is none unless a fault asked for a
     /// copy.
     pub fn programs(&self) -> PathBuf {
-        self.path.join("programs")
+        self.path.join(PROGRAMS)
     }
 
     /// A copy of the target's program.
@@ -293,8 +361,7 @@ impl RunDirectory {
     ///
     /// When a folder that exists cannot be removed.
     pub fn remove_data(&self) -> io::Result<()> {
-        let programs = Some(self.programs()).filter(|programs| programs.exists());
-        self.all_data()?.iter().chain(&programs).try_for_each(fs::remove_dir_all)
+        remove_data(&self.location.open()?)
     }
 
     /// Makes the same small that [`RunDirectory::remove_data`] removes: a copy of a program is no
@@ -304,31 +371,33 @@ impl RunDirectory {
     ///
     /// When something cannot be read or removed, or when the file system cannot do this.
     pub fn shrink_data(&self) -> io::Result<()> {
-        if self.programs().exists() {
-            fs::remove_dir_all(self.programs())?;
-        }
-        self.all_data()?.iter().try_for_each(|data| shrink(data))
+        let run = self.location.open()?;
+        run.remove(PROGRAMS)?;
+        all_data(&run)?.iter().try_for_each(|data| shrink(&run.dir(data)?))
     }
+}
 
-    /// The data of every node there is, and copies of it: a target may make some in folders of its own. What is
-    /// known of a node's disk is none.
-    fn all_data(&self) -> io::Result<Vec<PathBuf>> {
-        let mut all = Vec::new();
-        for node in fs::read_dir(self.path.join(NODES))? {
-            let node = node?.path();
-            // A second name of a folder is none of its own.
-            if node.is_symlink() {
-                continue;
-            }
-            for entry in fs::read_dir(node)? {
-                let entry = entry?;
-                if entry.file_type()?.is_dir() && entry.file_name() != DISK {
-                    all.push(entry.path());
-                }
-            }
-        }
-        Ok(all)
+/// Whether a directory is that of a run that has nodes.
+pub(super) fn has_nodes(run: &Dir) -> bool {
+    run.dir(NODES).is_ok()
+}
+
+/// [`RunDirectory::remove_data`] for a directory that is open.
+pub(super) fn remove_data(run: &Dir) -> io::Result<()> {
+    run.remove(PROGRAMS)?;
+    all_data(run)?.iter().try_for_each(|data| run.remove(data))
+}
+
+/// Every subdirectory of every node, because a target may keep copies of its data in directories of
+/// its own. The reports of the file layer are not data.
+fn all_data(run: &Dir) -> io::Result<Vec<PathBuf>> {
+    let mut all = Vec::new();
+    for node in run.dir(NODES)?.subdirectories()? {
+        let node = Path::new(NODES).join(node);
+        let inner = run.dir(&node)?.subdirectories()?.into_iter();
+        all.extend(inner.filter(|name| name != DISK).map(|name| node.join(name)));
     }
+    Ok(all)
 }
 
 #[cfg(test)]

@@ -369,12 +369,9 @@ pub fn summary(
 pub fn write_summary(directory: &SuiteDirectory, summary: &SuiteRecord) -> anyhow::Result<()> {
     let path = directory.summary();
     let failed = || format!("cannot write {}", path.display());
-    // Whole or not at all: a reader never sees half a summary.
-    let fresh = path.with_extension("json.new");
-    let file = File::create(&fresh).with_context(failed)?;
-    splitbrain_reports::json::write_suite(summary, io::BufWriter::new(file))
-        .with_context(failed)?;
-    std::fs::rename(&fresh, &path).with_context(failed)
+    let mut bytes = Vec::new();
+    splitbrain_reports::json::write_suite(summary, &mut bytes).with_context(failed)?;
+    crate::nofollow::write(&path, bytes).with_context(failed)
 }
 
 fn hold_against_twins(runs: Vec<RunRecord>) -> Vec<RunRecord> {

@@ -4,14 +4,16 @@
 //! `attempt` gives the space of kept data back. `freeze`, `splitbrain merge` and the faults that damage
 //! files copy folders.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, chown};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, fchown, symlink};
 use std::path::Path;
 
 use anyhow::Context as _;
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
+
+use crate::nofollow::{Access, Dir};
 
 /// How much of a file is looked at at a time: several blocks of any file system.
 const BLOCK: usize = 64 << 10;
@@ -19,71 +21,83 @@ const BLOCK: usize = 64 << 10;
 /// In what the kernel counts the space of a file, whatever the file system.
 const BLOCK_UNIT: u64 = 512;
 
-/// Copies a folder to one that must not exist yet. It takes folders and files; nothing else is data.
+/// What a copy does with symbolic links. They are never followed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Links {
+    /// They are copied as links: the copy may have to replace the original.
+    Keep,
+    /// They are left out: the original comes from another machine.
+    Skip,
+}
+
+/// Copies a directory to one that must not exist yet. Sockets, FIFOs and devices are left out.
 ///
 /// # Errors
 ///
-/// When something cannot be read or written, and when the new folder exists.
-pub fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
-    fs::create_dir(to).with_context(|| format!("cannot make {}", to.display()))?;
-    let entries = fs::read_dir(from).with_context(|| format!("cannot read {}", from.display()))?;
-    for entry in entries {
-        let entry = entry?;
-        let (path, target) = (entry.path(), to.join(entry.file_name()));
-        let kind = entry.file_type()?;
+/// When something cannot be read or written, when `from` is a link, and when `to` exists.
+pub fn copy(from: &Path, to: &Path, links: Links) -> anyhow::Result<()> {
+    let copied = Dir::open(from).and_then(|source| {
+        fs::create_dir(to)?;
+        copy_tree(&source, &Dir::open(to)?, links)
+    });
+    copied.with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))
+}
+
+fn copy_tree(from: &Dir, to: &Dir, links: Links) -> io::Result<()> {
+    for (name, kind) in from.list()? {
+        let name = Path::new(&name);
         if kind.is_dir() {
-            copy(&path, &target)?;
+            copy_tree(&from.dir(name)?, &to.create_dir_all(name)?, links)?;
         } else if kind.is_file() {
-            copy_file(&path, &target).with_context(|| format!("cannot copy {}", path.display()))?;
+            copy_file(&from.file(name, Access::Read)?, &to.file(name, Access::Create)?)?;
+        } else if kind.is_symlink() && links == Links::Keep {
+            symlink(fs::read_link(from.entry(name)?.path())?, to.entry(name)?.path())?;
         }
     }
-    like(from, to).with_context(|| format!("cannot change {}", to.display()))
+    copy_attributes(from.as_file(), to.as_file())
 }
 
-/// Copies one file of a folder to the same place in another one, with the folders that it needs.
-///
-/// # Errors
-///
-/// When something cannot be read or written.
-pub fn copy_into(from: &Path, to: &Path, file: &Path) -> io::Result<()> {
+/// Copies one file of a directory to the same place in another one, with the directories that it needs.
+pub(crate) fn copy_into(from: &Dir, to: &Dir, file: &Path) -> io::Result<()> {
     let folders: Vec<&Path> = file.ancestors().skip(1).collect();
-    for folder in folders.into_iter().rev().filter(|folder| !to.join(folder).exists()) {
-        fs::create_dir(to.join(folder))?;
-        like(&from.join(folder), &to.join(folder))?;
+    for folder in folders.into_iter().rev().filter(|folder| to.dir(folder).is_err()) {
+        copy_attributes(from.dir(folder)?.as_file(), to.create_dir_all(folder)?.as_file())?;
     }
-    copy_file(&from.join(file), &to.join(file))
+    let source = from.file(file, Access::Read)?;
+    to.replace(file, |copy| copy_file(&source, copy))
 }
 
-fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
-    let (source, copy) = (File::open(from)?, File::create(to)?);
+/// Opens a file in order to damage it. One with other hard links is first replaced by a copy of its
+/// own, because the other names may be outside of the run.
+pub(crate) fn open_unshared(dir: &Dir, file: &Path) -> io::Result<File> {
+    if dir.entry(file)?.metadata()?.nlink() > 1 {
+        copy_into(dir, dir, file)?;
+    }
+    dir.file(file, Access::Update)
+}
+
+fn copy_file(source: &File, copy: &File) -> io::Result<()> {
     copy.set_len(source.metadata()?.len())?;
-    written(&source, |place, bytes| copy.write_all_at(bytes, place))?;
-    like(from, to)
+    written(source, |place, bytes| copy.write_all_at(bytes, place))?;
+    copy_attributes(source, copy)
 }
 
-/// Gives a copy the permissions and the owner of what it was copied from: a store may run as another
-/// user.
-fn like(from: &Path, to: &Path) -> io::Result<()> {
-    let metadata = fs::metadata(from)?;
-    fs::set_permissions(to, metadata.permissions())?;
-    // Only root may give a file away; the files of everybody else are their own.
-    chown(to, Some(metadata.uid()), Some(metadata.gid())).ok();
-    Ok(())
+/// Gives a copy the owner and the permissions of the original, because a store may run as another
+/// user. Set-user-ID and set-group-ID are dropped.
+fn copy_attributes(from: &File, to: &File) -> io::Result<()> {
+    let metadata = from.metadata()?;
+    // Only root may give a file away; other users copy only their own files.
+    fchown(to, Some(metadata.uid()), Some(metadata.gid())).ok();
+    to.set_permissions(Permissions::from_mode(metadata.mode() & 0o1777))
 }
 
-/// Gives the space back that zeros take in the files of a folder. Their contents stay the same.
-///
-/// # Errors
-///
-/// When a file cannot be read, or when the file system cannot do this.
-pub fn shrink(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        let kind = entry.file_type()?;
+/// Frees the space that zeros take in the files of a directory. Their contents stay the same.
+pub(crate) fn shrink(dir: &Dir) -> io::Result<()> {
+    for (name, kind) in dir.list()? {
         if kind.is_dir() {
-            shrink(&entry.path())?;
-        } else if kind.is_file() {
-            shrink_file(&OpenOptions::new().read(true).write(true).open(entry.path())?)?;
+            shrink(&dir.dir(name)?)?;
+        } else if kind.is_file() && dir.entry(&name)?.metadata()?.nlink() == 1 {
+            shrink_file(&dir.file(name, Access::Update)?)?;
         }
     }
     Ok(())
@@ -172,9 +186,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (from, bytes) = reserved(folder.path());
         let to = folder.path().join("to");
-        copy(&from, &to).unwrap();
+        copy(&from, &to, Links::Keep).unwrap();
         assert_small(&to, &bytes);
-        assert!(copy(&from, &to).is_err(), "nothing is mixed with what is there");
+        assert!(copy(&from, &to, Links::Keep).is_err(), "nothing is mixed with what is there");
     }
 
     #[test]
@@ -184,7 +198,7 @@ mod tests {
         // Reserved and never written, as other stores do it.
         let more = File::create(from.join("log/2")).unwrap();
         fallocate(&more, FallocateFlags::empty(), 0, LENGTH as u64).unwrap();
-        shrink(&from).unwrap();
+        shrink(&Dir::open(&from).unwrap()).unwrap();
         assert_small(&from, &bytes);
         let more = more.metadata().unwrap();
         assert_eq!((more.len(), more.blocks()), (LENGTH as u64, 0));

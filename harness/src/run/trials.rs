@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::attempt::Origin;
-use super::directory::{RunDirectory, SuiteDirectory, remove};
+use super::directory::{RunDirectory, SuiteDirectory};
 use super::series::Targets;
 use crate::cluster::process::Processes;
 use crate::suite::plan::PlannedRun;
@@ -76,7 +76,7 @@ impl Bench<'_> {
             let (record, _) = done?;
             free.push(lane);
             if *end.borrow() {
-                remove(directory.path())?;
+                directory.remove()?;
             } else if watch(&record, &directory)? {
                 end.send_replace(true);
             }

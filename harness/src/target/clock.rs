@@ -54,9 +54,7 @@ impl ClockControl {
 /// When it cannot be written.
 pub fn tell(file: &Path, words: &str) -> io::Result<()> {
     // As a whole: it is read at any moment.
-    let unfinished = file.with_extension("tmp");
-    fs::write(&unfinished, words)?;
-    fs::rename(unfinished, file)
+    crate::nofollow::write(file, words)
 }
 
 /// What the clocks of a node show, as it says itself.

@@ -512,6 +512,13 @@ pub(crate) fn problems(description: &Description) -> Vec<(Vec<String>, String)> 
             add("run", what);
         }
     }
+    let names = description.files.keys().map(|name| ("files", name));
+    let names = names.chain(beside.keys().map(|name| ("beside", name)));
+    for (key, name) in names.chain(shared.keys().map(|name| ("shared", name))) {
+        if !crate::nofollow::stays_below(std::path::Path::new(name)) {
+            add(key, format!("`{name}` leads out of the node's directory; use a plain name"));
+        }
+    }
     let is_apart = description.links == Links::Namespaces;
     if is_apart && !addresses.is_empty() {
         let what = "nodes that somebody else starts cannot be put into namespaces";

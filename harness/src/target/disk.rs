@@ -16,6 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use super::description::Description;
 
+use crate::nofollow::{Access, Dir};
+
 /// Why a fault cannot be injected on this machine: some need a file system of ours under the data of a store
 /// that has no layer of its own.
 pub fn cannot_inject(kind: &str, form: &str, into: &Description) -> Option<&'static str> {
@@ -74,15 +76,16 @@ pub fn is_of_the_layer(file: &Path) -> bool {
 ///
 /// When the layer's own files cannot be changed.
 pub fn settle(data: &Path) -> io::Result<()> {
-    let [unsynced, kept] = UNSYNCED.map(|own| data.join(own));
-    let unsynced = match fs::File::options().write(true).open(unsynced) {
+    let [unsynced, kept] = UNSYNCED;
+    let opened = Dir::open(data).and_then(|data| Ok((data.file(unsynced, Access::Update)?, data)));
+    let (unsynced, data) = match opened {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         file => file?,
     };
     // The layer holds the lock while it lives.
     let unsynced = Flock::lock(unsynced, FlockArg::LockExclusive).map_err(|(_, error)| error)?;
     unsynced.set_len(0)?;
-    fs::remove_dir_all(kept)
+    data.remove(kept)
 }
 
 /// What is to go wrong with a disk from the next call on. Nothing by default.
@@ -158,9 +161,7 @@ impl DiskOrders {
     /// When the folder cannot be written.
     pub fn give(&self, folder: &Path) -> io::Result<()> {
         // Put in place as a whole: they are read at any moment.
-        let unfinished = folder.join("orders.tmp");
-        fs::write(&unfinished, serde_json::to_vec(self)?)?;
-        fs::rename(unfinished, folder.join("orders"))
+        Dir::open(folder)?.write("orders", &serde_json::to_vec(self)?)
     }
 }
 

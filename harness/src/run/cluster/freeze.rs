@@ -18,7 +18,7 @@ use super::Cluster;
 use crate::cluster::census::Entry;
 use crate::cluster::process::{ClusterError, Process};
 use crate::nemesis::DataDirectory;
-use crate::run::sparse::copy;
+use crate::run::sparse::{Links, copy};
 
 /// How much data of a node is copied at most. The copy stays in memory until the kernel writes it,
 /// and the nodes stand still for as long: a quarter of a second for this much.
@@ -93,5 +93,5 @@ fn copy_data(from: &Path, to: &Path) -> anyhow::Result<()> {
         "there are {bytes} bytes of data, but at most {BYTES_MAX} are copied while the nodes are \
          paused"
     );
-    copy(from, to)
+    copy(from, to, Links::Keep)
 }

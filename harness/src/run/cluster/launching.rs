@@ -16,6 +16,7 @@ use super::{ASK_BOUND, Cluster};
 use crate::cluster::census::Root;
 use crate::cluster::process::{Owner, ProcessSpec};
 use crate::nemesis::{Instrument, TargetFailed, Testbed};
+use crate::nofollow::{self, Access};
 use crate::target::clock::{self, ClockControl};
 use crate::target::disk;
 
@@ -92,9 +93,8 @@ impl Cluster {
         let _may = self.stillness.read().await;
         let folder = &self.wiring.nodes[&node].folder;
         for (name, text) in self.target.files(node, &self.wiring) {
-            let path = folder.join(name);
-            std::fs::write(&path, text)
-                .with_context(|| format!("cannot write {}", path.display()))?;
+            let written = self.directory.open_node(node).and_then(|dir| dir.write(&name, text.as_bytes()));
+            written.with_context(|| format!("cannot write `{name}` in {}", folder.display()))?;
         }
         for line in &self.target.description().before {
             let words = self.target.words(line, node, &self.wiring)?;
@@ -249,7 +249,7 @@ impl Cluster {
 
 /// Keeps what a step said, for whoever wonders later.
 fn note(log: &Path, text: &str) -> anyhow::Result<()> {
-    let file = std::fs::OpenOptions::new().create(true).append(true).open(log);
+    let file = nofollow::open(log, Access::Append);
     file.and_then(|mut file| writeln!(file, "{text}"))
         .with_context(|| format!("cannot write {}", log.display()))
 }

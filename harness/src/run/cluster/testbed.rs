@@ -188,7 +188,8 @@ impl Testbed for Cluster {
     async fn copy_data(&self, node: NodeId, to: PathBuf) -> anyhow::Result<()> {
         let data = self.data_directory(node);
         self.pause(node).await?;
-        let copied = tokio::task::spawn_blocking(move || sparse::copy(&data, &to)).await;
+        let copy = move || sparse::copy(&data, &to, sparse::Links::Keep);
+        let copied = tokio::task::spawn_blocking(copy).await;
         self.resume(node).await?;
         copied?
     }
@@ -396,7 +397,15 @@ impl Cluster {
         if Testbed::process(self, node).is_some() {
             bail!("{node} still runs, but its data can only be changed while it is down");
         }
-        Ok(self.data_directory(node))
+        let data = self.data_directory(node);
+        match self.directory.open_node(node).and_then(|folder| folder.dir("data")) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => bail!(
+                "cannot change {}: {error}\n  = help: let the store keep its files in `{{data}}` \
+                 itself",
+                data.display()
+            ),
+            _ => Ok(data),
+        }
     }
 
     pub(super) fn data_directory(&self, node: NodeId) -> PathBuf {
