@@ -129,7 +129,8 @@ impl Dir {
     /// The names in this directory, each with its type. A link has the type of a link.
     pub(crate) fn list(&self) -> io::Result<Vec<(OsString, fs::FileType)>> {
         let entries = fs::read_dir(self.path())?;
-        let entries = entries.map(|entry| entry.and_then(|at| Ok((at.file_name(), at.file_type()?))));
+        let entries =
+            entries.map(|entry| entry.and_then(|at| Ok((at.file_name(), at.file_type()?))));
         entries.collect()
     }
 

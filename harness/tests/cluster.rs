@@ -235,7 +235,7 @@ async fn an_exit_is_told_apart_by_who_caused_it() {
     assert_eq!(exit.status.to_string(), "signal SIGABRT");
 
     let polite = shell(&processes, &dir, "exec sleep 1000").await;
-    polite.terminate(Signal::SIGTERM, BOUND).await.unwrap();
+    polite.terminate(Signal::SIGTERM, &[], BOUND).await.unwrap();
     assert_eq!(next().await.cause, Cause::Asked);
     processes.shutdown().await.unwrap();
 }
@@ -276,7 +276,7 @@ async fn signals_to_the_reaper_itself_change_nothing() {
     }
     // The calls after the signals are answered, and nodes themselves can be terminated.
     let other = shell(&processes, &dir, "exec sleep 1000").await;
-    let ended = other.terminate(Signal::SIGTERM, BOUND).await.unwrap();
+    let ended = other.terminate(Signal::SIGTERM, &[], BOUND).await.unwrap();
     assert_eq!(ended, ExitStatus::Signal(Signal::SIGTERM as i32));
     assert!(process.exit_status().is_none());
     processes.shutdown().await.unwrap();

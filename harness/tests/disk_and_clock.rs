@@ -292,11 +292,17 @@ impl Testbed for Store {
         unreachable!()
     }
 
-    async fn promote(&self, _node: NodeId) -> Result<(), String> {
+    async fn promote(&self, _node: NodeId) -> anyhow::Result<Option<String>> {
         unreachable!()
     }
 
-    async fn change_members(&self, _via: NodeId, _change: splitbrain::target::MemberChange) {}
+    async fn change_members(
+        &self,
+        _via: NodeId,
+        _change: splitbrain::target::MemberChange,
+    ) -> anyhow::Result<()> {
+        Ok(())
+    }
 
     fn spares(&self) -> Vec<NodeId> {
         Vec::new()

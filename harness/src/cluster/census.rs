@@ -2,15 +2,16 @@
 //!
 //! A reading of the whole machine, one file per process, some milliseconds on a busy host; nothing
 //! on a hot path calls it. Used to find all processes of a node, whatever sessions and parents they
-//! have, and to see that all of them are stopped. It signals nobody.
+//! have, and to see that all of them are stopped.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use nix::sys::signal::Signal;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 /// The environment variable that holds the folder of a node, in each of its processes. Other processes that
 /// the harness starts have it without a folder.
@@ -49,6 +50,20 @@ impl Entry {
             || self.state == 'D' && stops_next(self.pid)
     }
 
+    /// Whether it catches, ignores or blocks a signal (proc_pid_status(5)).
+    pub(super) fn handles(&self, signal: Signal) -> bool {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap_or_default();
+        ["SigCgt:", "SigIgn:", "SigBlk:"].iter().any(|mask| has_signal(&status, mask, signal))
+    }
+
+    /// Sends a signal, unless the process has ended since the census and its id names another one.
+    pub(super) fn signal(&self, signal: Signal) {
+        if Entry::of(self.pid).is_some_and(|now| now.started == self.started) {
+            // It may end at any moment.
+            let _ = kill(Pid::from_raw(self.pid as i32), signal);
+        }
+    }
+
     /// Whether it is dead and at most waits for its parent to notice.
     pub fn is_dead(&self) -> bool {
         matches!(self.state, 'Z' | 'X' | 'x')
@@ -59,10 +74,18 @@ impl Entry {
 /// proc(5)).
 fn stops_next(pid: u32) -> bool {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
-    let pending = field("ShdPnd:").and_then(|bits| u64::from_str_radix(bits, 16).ok());
-    field("State:").is_some_and(|state| state.starts_with('T'))
-        || pending.is_some_and(|bits| bits >> (Signal::SIGSTOP as i32 - 1) & 1 == 1)
+    field(&status, "State:").is_some_and(|state| state.starts_with('T'))
+        || has_signal(&status, "ShdPnd:", Signal::SIGSTOP)
+}
+
+fn field<'s>(status: &'s str, name: &str) -> Option<&'s str> {
+    status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim)
+}
+
+/// Whether a signal is in one of the masks of `/proc/<pid>/status`.
+fn has_signal(status: &str, mask: &str, signal: Signal) -> bool {
+    let bits = field(status, mask).and_then(|bits| u64::from_str_radix(bits, 16).ok());
+    bits.is_some_and(|bits| bits >> (signal as i32 - 1) & 1 == 1)
 }
 
 /// Whether one of the descriptors of a process is the socket with this inode.
@@ -74,20 +97,29 @@ pub(crate) fn holds(pid: u32, inode: u32) -> bool {
     })
 }
 
-/// The process that listens at an address, as far as we may look (proc_net(5)).
+/// An address of `/proc/net/tcp` or `tcp6`: 32-bit words in host byte order, then the port.
+fn parse_address(text: &str) -> Option<SocketAddr> {
+    let (ip, port) = text.split_once(':')?;
+    let word = |at| Some(u32::from_str_radix(ip.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
+    let bytes = (0..ip.len()).step_by(8).map(word).collect::<Option<Vec<_>>>()?.concat();
+    let v4 = <[u8; 4]>::try_from(&bytes[..]).map(IpAddr::from);
+    let ip = v4.or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from)).ok()?;
+    Some(SocketAddr::new(ip.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+}
+
+/// The process that listens at an address, as far as we may look (proc_net(5)). Commands of the user
+/// may kill it, so a local process with the same port is never taken for a node on another machine.
 pub fn listening_at(address: SocketAddr) -> Option<Entry> {
     const LISTENS: &str = "0A";
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string);
-    let own = match address.ip() {
-        IpAddr::V4(ip) => format!("{:08X}", u32::from_ne_bytes(ip.octets())),
-        IpAddr::V6(_) => String::new(),
-    };
+    let is_local = UdpSocket::bind((address.ip(), 0)).is_ok();
     let inodes = tables.iter().flatten().flat_map(|table| table.lines()).filter_map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        let (ip, port) = fields.get(1)?.split_once(':')?;
-        let is_here = ip == own || ip.len() > 8 || ip.bytes().all(|digit| digit == b'0');
-        let is_it = is_here && u16::from_str_radix(port, 16).ok()? == address.port();
-        (is_it && fields.get(3) == Some(&LISTENS)).then_some(fields.get(9)?.parse::<u32>().ok()?)
+        let bound = parse_address(fields.get(1)?)?;
+        let is_here = bound.ip() == address.ip() || is_local && bound.ip().is_unspecified();
+        let is_wanted = is_here && bound.port() == address.port();
+        (is_wanted && fields.get(3) == Some(&LISTENS))
+            .then_some(fields.get(9)?.parse::<u32>().ok()?)
     });
     let inodes: Vec<u32> = inodes.collect();
     let mut processes = Census::take().entries;
@@ -221,6 +253,18 @@ mod tests {
         let expected =
             Entry { pid: 7, parent: 1, group: 7, state: 'T', started: 4711, ticks: 5 + 6 + 7 + 8 };
         assert_eq!(entry, expected);
+    }
+
+    #[test]
+    fn a_listener_is_found_only_at_an_address_that_leads_to_it() {
+        let pid_at = |ip: [u8; 4], port| listening_at((ip, port).into()).map(|entry| entry.pid);
+        // It accepts nothing, and lives for a moment.
+        let any = std::net::TcpListener::bind("0.0.0.0:0").unwrap();
+        let port = any.local_addr().unwrap().port();
+        assert_eq!(pid_at([127, 0, 0, 1], port), Some(std::process::id()));
+        assert_eq!(pid_at([203, 0, 113, 9], port), None, "that is another machine");
+        let mapped = parse_address("0000000000000000FFFF00000100007F:0050");
+        assert!(cfg!(target_endian = "big") || mapped == "127.0.0.1:80".parse().ok());
     }
 
     #[test]

@@ -170,6 +170,14 @@ fn note(shared: &Shared, report: Report) {
             }
             lock(&shared.table).update(pid, |state| state.exit = Some(status));
         }
+        Report::Crashed { pid, member, status } => {
+            let owner = table.processes.get(&pid).map(|(owner, _)| *owner);
+            drop(table);
+            if let Some(owner) = owner {
+                tracing::info!("{owner}: process {member} has crashed ({status})");
+                lock(&shared.on_exit)(Exit { owner, pid: member, status, cause: Cause::Crash });
+            }
+        }
         Report::Gone { pid } => {
             table.update(pid, |state| state.gone = true);
             table.processes.remove(&pid);

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
 use super::census::Root;
+use super::stopping::Stop;
 
 /// Longest line either side accepts: a command line and an environment fit many times over, and a
 /// peer that is out of step cannot fill the memory.
@@ -27,6 +28,8 @@ pub(crate) enum Request {
     Run { call: u64, pid: u32 },
     /// Send a signal to a child, and to what belongs to it. Answered by `Done` or `Failed`.
     Signal { call: u64, pid: u32, signal: i32 },
+    /// Ask the process group of a child to end. Answered by `Done` or `Failed`.
+    Stop { call: u64, pid: u32, stop: Stop },
     /// Kill everything and end. Answered by `Empty`.
     Shutdown,
 }
@@ -45,6 +48,8 @@ pub(crate) enum Report {
     Continued { pid: u32 },
     /// The process is gone. `asked` is whether the reaper had sent a signal that explains it.
     Exited { pid: u32, status: ExitStatus, asked: bool },
+    /// Another process of the group `pid` has crashed after its parent had ended.
+    Crashed { pid: u32, member: u32, status: ExitStatus },
     /// The process is gone and nothing is left of its process group, or of all that belongs to it
     /// if it was killed.
     Gone { pid: u32 },

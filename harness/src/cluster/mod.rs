@@ -21,6 +21,7 @@ pub mod namespace;
 pub mod process;
 pub mod processor_time;
 pub mod reaper;
+pub(crate) mod stopping;
 
 pub use address::RunAddress;
 pub use message::ExitStatus;

@@ -21,6 +21,7 @@ use super::conversation::{Last, Shared, State, lock};
 use super::message::{ExitStatus, Request};
 pub use super::message::{Owner, ProcessSpec};
 use super::reaper;
+use super::stopping::Stop;
 
 /// How long the reaper and the kernel may take for what they usually do in a millisecond. Long
 /// enough for a machine whose every core is busy; reaching it is an error of the environment.
@@ -312,19 +313,33 @@ impl Process {
         self.alive(state, "resume")
     }
 
-    /// Sends a signal that asks the process group to end, and waits for the process to end.
+    /// Sends a signal that asks the process group to end, and waits until all of it has. `exits` are
+    /// the exit codes of an orderly end, or empty. If the first process ends in time and others of its
+    /// group do not, they are left running.
     ///
     /// # Errors
     /// [`ClusterError::Unconfirmed`] if it does not end within the given time; it is not killed.
     pub async fn terminate(
         &self,
         signal: Signal,
+        exits: &[i32],
         within: Duration,
     ) -> Result<ExitStatus, ClusterError> {
         if self.exit_status().is_none() {
-            self.signal(signal, "terminate").await?;
+            let (owner, pid, what) = (self.owner, self.root.pid, "terminate");
+            tracing::info!("{owner}: {what} process {pid}: {signal}");
+            let stop = Stop { signal: signal as i32, exits: exits.to_vec(), within };
+            let sent =
+                self.shared.call(owner, what, None, |call| Request::Stop { call, pid, stop });
+            // It may have ended by itself meanwhile.
+            sent.await.map(drop).or_else(|error| self.exit_status().map(drop).ok_or(error))?;
         }
-        self.wait(within).await
+        let gone = self.until("terminate", within, |state| state.gone).await;
+        match (self.exit_status(), gone) {
+            (Some(status), _) => Ok(status),
+            (None, Err(error)) => Err(error),
+            (None, Ok(_)) => unreachable!("the reaper reports an exit before the end of its group"),
+        }
     }
 
     /// Waits for the process to end, for whatever reason.

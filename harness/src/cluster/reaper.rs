@@ -16,7 +16,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant, SystemTime};
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -26,15 +26,19 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::{Pid, setsid};
 
-use super::census::{Census, MARK, Root};
+use super::census::{Census, Entry, MARK, Root};
 use super::launch;
 use super::leftovers;
 use super::message::{ExitStatus, LINE_LIMIT, ProcessSpec, Report, Request};
 use super::namespace;
+use super::stopping::{Stop, is_by_kill, is_program_error};
 use crate::nofollow::{self, Access};
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__reaper";
+
+/// How long a wrapper may take to die of a signal that it does not handle.
+const WRAPPER_DIES: Duration = Duration::from_secs(1);
 
 /// Runs the reaper, the launcher or a part of `namespace` if that is what this process was started as, else returns
 /// `None`. Must be the first thing `main` does: before any thread, runtime or open file.
@@ -80,7 +84,7 @@ fn reap(socket: UnixStream) -> io::Result<()> {
     signals.thread_block()?;
     let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
     let reports = socket.try_clone()?;
-    let mut owner = Owner { reports, children: BTreeMap::new() };
+    let mut owner = Owner { reports, children: BTreeMap::new(), since: SystemTime::now() };
     owner.serve(&mut BufReader::new(socket), &signals);
     owner.kill_all();
     // The harness may be gone; then nobody needs to know.
@@ -92,6 +96,8 @@ fn reap(socket: UnixStream) -> io::Result<()> {
 struct Owner {
     reports: UnixStream,
     children: BTreeMap<u32, Child>,
+    /// When the reaper started. None of its processes is older.
+    since: SystemTime,
 }
 
 /// One process that the harness asked for. What nodes fork is not listed.
@@ -100,11 +106,36 @@ struct Child {
     root: Root,
     /// Lets the prepared process go; `None` once it runs.
     gate: Option<UnixStream>,
-    /// Signals were sent that explain an exit: SIGKILL, or any other that may end a process.
+    /// When it was forked.
+    since: SystemTime,
+    /// Whether it was sent SIGKILL.
     killed: bool,
-    terminated: bool,
-    /// It was collected; its process group may live on.
-    exited: bool,
+    /// The latest request to stop, and when it was sent.
+    stop: Option<(Stop, Instant)>,
+    /// How it ended, once it was collected. Its process group may live on.
+    exit: Option<ExitStatus>,
+}
+
+impl Child {
+    /// Whether a signal of ours explains its end.
+    fn was_asked(&self, exit: ExitStatus) -> bool {
+        self.killed && is_by_kill(exit)
+            || self.stop.as_ref().is_some_and(|(stop, sent)| stop.explains(exit, sent.elapsed()))
+    }
+
+    /// Whether the end of an orphan of its process group is a crash. A wrapper such as `sh start.sh`
+    /// leaves the server itself as an orphan when it ends first.
+    fn is_crash_of_member(&self, exit: ExitStatus) -> bool {
+        match (&self.stop, exit) {
+            // Helpers may abort when their server is killed.
+            _ if self.killed => false,
+            (Some((stop, sent)), _) if self.exit == Some(ExitStatus::Signal(stop.signal)) => {
+                stop.is_crash_behind_wrapper(exit, sent.elapsed())
+            }
+            (_, ExitStatus::Signal(signal)) => is_program_error(signal),
+            (_, ExitStatus::Code(_)) => false,
+        }
+    }
 }
 
 impl Owner {
@@ -152,6 +183,7 @@ impl Owner {
             Request::Prepare { call, spec } => (call, self.prepare(&spec)),
             Request::Run { call, pid } => (call, self.run(pid)),
             Request::Signal { call, pid, signal } => (call, self.signal(pid, signal)),
+            Request::Stop { call, pid, stop } => (call, self.stop(pid, stop)),
             Request::Shutdown => return Ok(()),
         };
         match result {
@@ -162,6 +194,7 @@ impl Owner {
 
     fn prepare(&mut self, spec: &ProcessSpec) -> Result<u32, String> {
         let (gate, far) = UnixStream::pair().map_err(|error| format!("make a socket: {error}"))?;
+        let since = SystemTime::now();
         // The running program itself, even if its file has been replaced since.
         let child = Command::new("/proc/self/exe")
             .arg0("splitbrain")
@@ -181,8 +214,7 @@ impl Owner {
         // Dropping the standard library's handle neither kills nor waits.
         let pid = child.id();
         let root = spec.root(pid, std::process::id());
-        let child =
-            Child { gate: Some(gate), root, killed: false, terminated: false, exited: false };
+        let child = Child { gate: Some(gate), root, since, killed: false, stop: None, exit: None };
         self.children.insert(pid, child);
         Ok(pid)
     }
@@ -211,20 +243,19 @@ impl Owner {
         let signal = Signal::try_from(signal).map_err(|_| format!("no signal {signal}"))?;
         let started = self.started();
         let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
-        match signal {
-            Signal::SIGKILL | Signal::SIGSTOP | Signal::SIGCONT => {
-                child.killed |= signal == Signal::SIGKILL;
-                signal_all(&child.root, &started, signal);
-            }
-            // How the rest of a node is asked to end is for its first process to know.
-            _ => child.terminated = true,
-        }
-        match killpg(Pid::from_raw(pid as i32), signal) {
-            Ok(()) => Ok(pid),
-            // The process is dead and not yet collected; its exit is reported in a moment.
-            Err(Errno::ESRCH) => Ok(pid),
-            Err(error) => Err(format!("send {signal} to process group {pid}: {error}")),
-        }
+        child.killed |= signal == Signal::SIGKILL;
+        signal_all(&child.root, &started, signal);
+        signal_group(pid, signal)
+    }
+
+    /// Asks a process group to end. Stopping what has left the group is up to the node.
+    fn stop(&mut self, pid: u32, stop: Stop) -> Result<u32, String> {
+        let signal =
+            Signal::try_from(stop.signal).map_err(|_| format!("no signal {}", stop.signal))?;
+        let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
+        end_wrappers(&Census::take(), pid, signal);
+        child.stop = Some((stop, Instant::now()));
+        signal_group(pid, signal)
     }
 
     /// Collects every change of state that the kernel has for us, and reports those of nodes.
@@ -234,46 +265,62 @@ impl Owner {
             | WaitPidFlag::WCONTINUED
             | WaitPidFlag::WNOHANG;
         loop {
-            match waitid(Id::All, all) {
-                Ok(WaitStatus::StillAlive) | Err(Errno::ECHILD) => break,
-                Err(Errno::EINTR) => {}
+            // Only look at first: the group of a process can be read until it is collected.
+            let pid = match waitid(Id::All, all | WaitPidFlag::WNOWAIT).map(|status| status.pid()) {
+                Ok(None) | Err(Errno::ECHILD) => break,
+                Err(Errno::EINTR) => continue,
                 Err(error) => return Err(error.into()),
-                Ok(status) => self.note(status)?,
-            }
+                Ok(Some(pid)) => pid,
+            };
+            let group = Entry::of(pid.as_raw() as u32).map(|entry| entry.group);
+            self.note(waitid(Id::Pid(pid), all)?, group)?;
         }
         let started = self.started();
         let is_left = |child: &Child| signal_all(&child.root, &started, Signal::SIGKILL) > 0;
         let gone: Vec<u32> = self
             .children
             .iter()
-            .filter(|(pid, child)| child.exited && group_is_empty(**pid))
+            .filter(|(pid, child)| child.exit.is_some() && group_is_empty(**pid))
             // What was forked while its parent was killed comes to us, and dies now.
             .filter(|(_, child)| !(child.killed && is_left(child)))
             .map(|(pid, _)| *pid)
             .collect();
-        leftovers::remove_segments(&gone);
         for pid in gone {
+            leftovers::remove_segments(&[(pid, self.since(pid))]);
             self.children.remove(&pid);
             self.report(&Report::Gone { pid })?;
         }
         Ok(())
     }
 
-    fn note(&mut self, status: WaitStatus) -> io::Result<()> {
+    /// A time before which the process with this id was not one of ours.
+    fn since(&self, pid: u32) -> SystemTime {
+        self.children.get(&pid).map_or(self.since, |child| child.since)
+    }
+
+    fn note(&mut self, status: WaitStatus, group: Option<u32>) -> io::Result<()> {
         let Some(pid) = status.pid().map(|pid| pid.as_raw() as u32) else { return Ok(()) };
-        let Some(child) = self.children.get_mut(&pid) else { return Ok(()) };
+        let is_child = self.children.contains_key(&pid);
         let exit = match status {
             WaitStatus::Exited(_, code) => ExitStatus::Code(code),
             WaitStatus::Signaled(_, signal, _) => ExitStatus::Signal(signal as i32),
-            WaitStatus::Stopped(..) => return self.report(&Report::Stopped { pid }),
-            WaitStatus::Continued(_) => return self.report(&Report::Continued { pid }),
+            WaitStatus::Stopped(..) if is_child => return self.report(&Report::Stopped { pid }),
+            WaitStatus::Continued(_) if is_child => return self.report(&Report::Continued { pid }),
             _ => return Ok(()),
         };
-        child.exited = true;
-        leftovers::remove(pid);
-        let by_kill = child.killed && exit == ExitStatus::Signal(Signal::SIGKILL as i32);
-        let asked = by_kill || child.terminated;
-        self.report(&Report::Exited { pid, status: exit, asked })
+        if let Some(child) = self.children.get_mut(&pid) {
+            child.exit = Some(exit);
+            leftovers::remove(pid, child.since);
+            let asked = child.was_asked(exit);
+            return self.report(&Report::Exited { pid, status: exit, asked });
+        }
+        let has_crashed = |group: &u32| {
+            self.children.get(group).is_some_and(|first| first.is_crash_of_member(exit))
+        };
+        match group.filter(has_crashed) {
+            Some(group) => self.report(&Report::Crashed { pid: group, member: pid, status: exit }),
+            None => Ok(()),
+        }
     }
 
     fn report(&mut self, report: &Report) -> io::Result<()> {
@@ -297,8 +344,9 @@ impl Owner {
                     Err(Errno::ECHILD) => return leftovers::remove_segments(&collected),
                     Ok(status) => {
                         if let Some(pid) = status.pid() {
-                            leftovers::remove(pid.as_raw() as u32);
-                            collected.push(pid.as_raw() as u32);
+                            let pid = pid.as_raw() as u32;
+                            leftovers::remove(pid, self.since(pid));
+                            collected.push((pid, self.since(pid)));
                         }
                     }
                     Err(_) => {}
@@ -310,15 +358,36 @@ impl Owner {
     }
 }
 
-/// Signals every living process of a node, and says how many there were. They descend from us, so
-/// that none of their ids can be used again before we have collected it or its parent has.
+fn signal_group(group: u32, signal: Signal) -> Result<u32, String> {
+    match killpg(Pid::from_raw(group as i32), signal) {
+        // ESRCH: the process is dead and not yet collected; its exit is reported in a moment.
+        Ok(()) | Err(Errno::ESRCH) => Ok(group),
+        Err(error) => Err(format!("send {signal} to process group {group}: {error}")),
+    }
+}
+
+/// Signals, from the top down, the parents in a group that will die of the signal, and waits for
+/// each. Otherwise such a wrapper could collect its child just before it dies itself, and the exit
+/// status of the real server would be lost.
+fn end_wrappers(census: &Census, pid: u32, signal: Signal) {
+    let Some(wrapper) = Entry::of(pid) else { return };
+    let children = || census.children(pid).filter(|child| child.group == wrapper.group);
+    if children().next().is_none() || wrapper.is_still() || wrapper.handles(signal) {
+        return;
+    }
+    wrapper.signal(signal);
+    let deadline = Instant::now() + WRAPPER_DIES;
+    while Entry::of(pid).is_some_and(|now| !now.is_dead()) && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    children().for_each(|child| end_wrappers(census, child.pid, signal));
+}
+
+/// Signals every living process of a node, and says how many there were.
 fn signal_all(root: &Root, started: &[u32], signal: Signal) -> usize {
     let mut living = Census::take().node(root, started);
     living.retain(|entry| !entry.is_dead());
-    for entry in &living {
-        // One that has died since is no trouble.
-        let _ = kill(Pid::from_raw(entry.pid as i32), signal);
-    }
+    living.iter().for_each(|entry| entry.signal(signal));
     living.len()
 }
 

@@ -89,8 +89,8 @@ pub trait Action: Send {
         Ok(())
     }
 
-    /// Makes the cluster whole again; returns when it is. Nothing, where it mends itself. Called as well when the target failed
-    /// while the fault began or was in force.
+    /// Makes the cluster whole again; returns when it is. Also called after an error of `inject` or
+    /// `sustain`.
     ///
     /// # Errors
     ///

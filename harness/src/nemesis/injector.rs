@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use anyhow::Context as _;
 use splitbrain_reports::record::{Effect, Event, FaultRecord, FaultStep};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
@@ -240,7 +241,8 @@ impl Task {
             self.shared.release(self.lane(), &self.reserved);
         }
         let done = done.or_else(|error| {
-            let TargetFailed(what) = error.downcast()?;
+            let name = || format!("fault {} ({})", record.id.0, record.kind);
+            let TargetFailed(what) = error.downcast().with_context(name)?;
             self.note(format!("met a failure: {what}"));
             record.failure = Some(what);
             Ok(())
@@ -380,14 +382,20 @@ impl Task {
             let ended = self.inject_and_hold(&mut fault, record, &mut since).await;
             let moved = matches!(ended, Ok(Ended::Moved));
             let failed = ended.map(drop);
-            if failed.as_ref().is_err_and(|error| !error.is::<TargetFailed>()) {
-                return failed;
-            }
             if !moved {
                 self.heal_requested(record);
             }
+            // Also after an error: a part of the fault may be in force, on nodes that outlive the run.
             let (action, site) = fault.on(testbed);
             let undone = action.undo(&site).await;
+            if let Err(error) = &failed
+                && !error.is::<TargetFailed>()
+            {
+                let why = format!("{error:#}");
+                let why = why.lines().next().unwrap_or_default().to_string();
+                self.healed(record, vec![Err(why)], undone).ok();
+                return failed;
+            }
             effects.push(action.effect(&site));
             if !moved || undone.is_err() {
                 return self.healed(record, effects, undone).and(failed);

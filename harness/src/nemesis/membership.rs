@@ -116,7 +116,8 @@ impl Fault for Membership {
         // Whoever is added changes what a majority is, for all.
         let victims = victim.map_or_else(|| view.nodes.clone(), |victim| vec![victim]);
         let (before, change) = (BTreeSet::new(), self.change);
-        let changing = Changing { change, victim, spare, before, seen: None, last: None };
+        let changing =
+            Changing { change, victim, spare, before, seen: None, last: None, failed: None };
         let reserves = victim.into_iter().chain(spare).collect();
         Ok(Resolved { reserves, ..Resolved::new(victims, changing) })
     }
@@ -132,6 +133,8 @@ struct Changing {
     seen: Option<String>,
     /// Who was last seen to vote.
     last: Option<BTreeSet<NodeId>>,
+    /// Why the latest command failed, if it did. Commands are repeated, as a busy store refuses them.
+    failed: Option<anyhow::Error>,
 }
 
 impl Changing {
@@ -159,11 +162,11 @@ impl Changing {
         }
         if let Some(node) = wanted.difference(&voters).find(|node| !status.learners.contains(node))
         {
-            site.change_members(leader, MemberChange::Add(*node)).await;
+            self.failed = site.change_members(leader, MemberChange::Add(*node)).await.err();
         } else if wanted.is_subset(&voters)
             && let Some(node) = voters.difference(wanted).next()
         {
-            site.change_members(leader, MemberChange::Remove(*node)).await;
+            self.failed = site.change_members(leader, MemberChange::Remove(*node)).await.err();
         }
         false
     }
@@ -218,7 +221,8 @@ impl Action for Changing {
                 }
                 _ => self.pursue(site, &wanted).await,
             };
-            if done {
+            // Removing a node that is no voter is done at once, and changes nothing.
+            if done && self.last.as_ref() != Some(&self.before) {
                 self.seen = Some(self.evidence(site));
                 force.end().await;
                 return Ok(());
@@ -239,6 +243,9 @@ impl Action for Changing {
         };
         let back = tokio::time::timeout(BACK_BOUND, back).await;
         self.last = last;
+        if let Some(failed) = self.failed.take().filter(|_| back.is_err()) {
+            return Err(failed.context("the original members could not be restored"));
+        }
         back.map_err(|_| {
             let before: Vec<String> = before.iter().map(NodeId::to_string).collect();
             TargetFailed(format!(

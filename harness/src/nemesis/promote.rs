@@ -59,7 +59,7 @@ impl Action for Promoting {
         self.led_already = leader_of(&self.before, latest_epoch(&self.before));
         for node in site.victims {
             // An answer can be lost, so only the statuses decide whether a node was promoted.
-            self.refusal = site.promote(*node).await.err();
+            self.refusal = site.promote(*node).await?;
         }
         Ok(())
     }
@@ -93,6 +93,10 @@ impl Action for Promoting {
             }
             return Err(why);
         };
+        if let Some(refusal) = self.refusal.as_ref().filter(|_| !site.victims.contains(&leader)) {
+            let refusal = refusal.trim();
+            return Err(format!("{leader} took over by itself; `promote` ended with {refusal}"));
+        }
         let mut seen = format!("{leader} leads");
         if epoch > 0 {
             seen.push_str(&format!(" epoch {epoch}"));

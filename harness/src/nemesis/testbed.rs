@@ -24,7 +24,7 @@ use crate::target::disk::{DiskOrders, DiskReport};
 use crate::target::{MemberChange, NodeStatus};
 
 /// What the target failed to do, such as to answer after a restart, in words. It is a finding about
-/// the target; every other error of [`Testbed`] is trouble of the machine.
+/// the target; every other error of [`Testbed`] is trouble of the machine or of a user's command.
 #[derive(Debug, Error)]
 #[error("{0}")]
 pub struct TargetFailed(pub String);
@@ -103,17 +103,12 @@ pub trait Testbed: Send + Sync {
     /// What a node says of its clocks, beside ours; `None` when it does not answer.
     async fn clock(&self, node: NodeId) -> Option<ClockReading>;
 
-    /// Tells a node to lead, by the target's own administrative interface. Whether it came to that
-    /// is for the statuses to say.
-    ///
-    /// # Errors
-    ///
-    /// The answer of a target that refused, or why no answer came.
-    async fn promote(&self, node: NodeId) -> Result<(), String>;
+    /// Tells a node to lead. Returns the store's refusal, if any; a command that fails is an error.
+    async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>>;
 
-    /// Asks a node for a change of the members, by the target's own administrative interface.
-    /// Whether it came to that is for the statuses to say.
-    async fn change_members(&self, via: NodeId, change: MemberChange);
+    /// Asks a node for a change of the members. The store's answer is ignored, because it can be lost;
+    /// a command that fails is an error.
+    async fn change_members(&self, via: NodeId, change: MemberChange) -> anyhow::Result<()>;
 
     /// The nodes that may be started and added to the cluster, and are no members at first.
     fn spares(&self) -> Vec<NodeId>;

@@ -70,7 +70,8 @@ impl Attempt {
     ) -> anyhow::Result<(RunRecord, Micros)> {
         let began = Instant::now();
         let Attempt { plan, target, record, directory, origin, keep_data } = self;
-        directory.create(0)
+        directory
+            .create(0)
             .with_context(|| format!("cannot make {}", directory.path().display()))?;
         let text = suite::write(&plan.to_suite(&plan.name), &header(&record, &origin));
         write(&directory.plan(), text)?;

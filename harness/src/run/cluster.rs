@@ -106,8 +106,7 @@ impl Cluster {
         }
         let ends = Arc::new(watch::Sender::new(Vec::new()));
         let tolerance = Arc::new(Tolerance::default());
-        let exits = target.description().exits.clone();
-        let at_end = ends::write_down(journal.clone(), ends.clone(), tolerance.clone(), exits);
+        let at_end = ends::write_down(journal.clone(), ends.clone(), tolerance.clone());
         processes.on_exit(at_end);
         let cluster = Cluster {
             target,

@@ -226,13 +226,15 @@ pub struct RunDirectory {
 impl RunDirectory {
     /// The folder of a run that was run before: it has a history.
     pub fn open(path: &Path) -> Option<RunDirectory> {
-        let directory = RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
+        let directory =
+            RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
         directory.history().is_file().then_some(directory)
     }
 
     /// The folder of a run that got at least as far as to have nodes.
     pub fn with_nodes(path: &Path) -> Option<RunDirectory> {
-        let directory = RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
+        let directory =
+            RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
         path.join(NODES).is_dir().then_some(directory)
     }
 

@@ -217,7 +217,9 @@ mod tests {
     fn who_writes_in_a_folder_is_known_and_whether_it_still_does() {
         let out = tempfile::tempdir().unwrap();
         assert_eq!(writer(out.path()), None);
-        let mark = InUse::mark(Dir::open(out.path()).unwrap()).unwrap().expect("locks on this file system");
+        let mark = InUse::mark(Dir::open(out.path()).unwrap())
+            .unwrap()
+            .expect("locks on this file system");
         let process = Some(std::process::id());
         assert_eq!(writer(out.path()), Some(Writer { process, alive: true }));
         drop(mark);
@@ -230,7 +232,8 @@ mod tests {
     fn a_folder_in_use_and_one_that_was_finished_are_left_alone() {
         let out = tempfile::tempdir().unwrap();
         let (in_use, data) = suite(out.path(), "in-use");
-        let mark = InUse::mark(Dir::open(&in_use).unwrap()).unwrap().expect("locks on this file system");
+        let mark =
+            InUse::mark(Dir::open(&in_use).unwrap()).unwrap().expect("locks on this file system");
         let (_, kept) = suite(out.path(), "finished");
         assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
         assert!(data.exists() && kept.exists());

@@ -11,9 +11,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use crate::cluster::ExitStatus;
 use crate::cluster::process::{Cause, Exit};
-
-/// The exit code of a panic of Rust: a bug, whatever the disk did.
-const PANIC: i32 = 101;
+use crate::cluster::stopping::PANIC;
 
 /// What the C library says of the errors that a failing disk has (strerror(3)).
 const DISK_FAILED: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];

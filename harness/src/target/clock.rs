@@ -4,7 +4,6 @@
 //!
 //! No type is shared with the store. A target whose clocks cannot be told has none of this.
 
-use std::fs;
 use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

@@ -395,14 +395,13 @@ impl Target for Described {
         via: NodeId,
         change: MemberChange,
         limit: Duration,
-    ) {
+    ) -> Result<(), String> {
         let (request, node) = match change {
             MemberChange::Add(node) => (&self.description.add, node),
             MemberChange::Remove(node) => (&self.description.remove, node),
         };
-        if let Some(request) = request {
-            self.ask(request, wiring, via, Some(node), limit).await.ok();
-        }
+        let request = request.as_ref().ok_or("the target cannot change its members")?;
+        self.ask(request, wiring, via, Some(node), limit).await.map(drop)
     }
 
     async fn join(

@@ -376,15 +376,15 @@ pub trait Target: Send + Sync {
         Err("the target has no `promote`".to_string())
     }
 
-    /// Asks one node for a change of the members, at its real port. Nothing by default: a target that
-    /// cannot refuses the fault.
+    /// Asks one node for a change of the members, at its real port. The error is its answer.
     async fn change_members(
         &self,
         _wiring: &Wiring,
         _via: NodeId,
         _change: MemberChange,
         _limit: Duration,
-    ) {
+    ) -> Result<(), String> {
+        Err("the target cannot change its members".to_string())
     }
 
     /// A client that talks to one node through the given address, a proxy, and gives up after

@@ -127,7 +127,7 @@ impl Testbed for Sleepers {
 
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
         if self.acts {
-            self.running(node).terminate(nix::sys::signal::Signal::SIGTERM, LOAD_MAX).await?;
+            self.running(node).terminate(nix::sys::signal::Signal::SIGTERM, &[], LOAD_MAX).await?;
         }
         Ok(())
     }
@@ -212,17 +212,17 @@ impl Testbed for Sleepers {
         None
     }
 
-    async fn promote(&self, node: NodeId) -> Result<(), String> {
+    async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
         if !self.acts {
-            return Err("status 503: busy".to_string());
+            return Ok(Some("status 503: busy".to_string()));
         }
         let mut leads = self.leads.lock().unwrap();
         // It stands in for a store whose n3 must not lead: n2 does instead.
         *leads = (node.min(NodeId(2)), leads.1 + 1);
-        Ok(())
+        Ok(None)
     }
 
-    async fn change_members(&self, _via: NodeId, change: MemberChange) {
+    async fn change_members(&self, _via: NodeId, change: MemberChange) -> anyhow::Result<()> {
         if self.acts {
             let mut voters = self.voters.lock().unwrap();
             match change {
@@ -230,6 +230,7 @@ impl Testbed for Sleepers {
                 MemberChange::Remove(node) => voters.remove(&node),
             };
         }
+        Ok(())
     }
 
     fn spares(&self) -> Vec<NodeId> {

@@ -75,17 +75,11 @@ pub(super) fn write_down(
     journal: Arc<Journal>,
     ends: Arc<watch::Sender<Vec<Exit>>>,
     tolerance: Arc<Tolerance>,
-    exits: Vec<i32>,
 ) -> impl FnMut(Exit) + Send + 'static {
     move |exit| {
         // Whoever ran a command waits for its end.
         let Owner::Node(node) = exit.owner else { return };
-        let mut exit = tolerance.judge(exit);
-        if let (Cause::Asked, ExitStatus::Code(code)) = (exit.cause, exit.status)
-            && !(exits.is_empty() || exits.contains(&code))
-        {
-            exit.cause = Cause::Crash;
-        }
+        let exit = tolerance.judge(exit);
         let by_us = exit.cause == Cause::Asked;
         let change = ProcessChange::Exited { status: exit.status.to_string(), by_us };
         journal.report(Event::Process { node, pid: exit.pid, change });

@@ -93,7 +93,8 @@ impl Cluster {
         let _may = self.stillness.read().await;
         let folder = &self.wiring.nodes[&node].folder;
         for (name, text) in self.target.files(node, &self.wiring) {
-            let written = self.directory.open_node(node).and_then(|dir| dir.write(&name, text.as_bytes()));
+            let written =
+                self.directory.open_node(node).and_then(|dir| dir.write(&name, text.as_bytes()));
             written.with_context(|| format!("cannot write `{name}` in {}", folder.display()))?;
         }
         for line in &self.target.description().before {

@@ -25,6 +25,7 @@ use crate::network::{Dials, HalfOpen, LinkEvidence, Shape};
 use crate::run::sparse;
 use crate::target::clock::ClockReading;
 use crate::target::disk::{self, DiskOrders, DiskReport};
+use crate::target::request::Request;
 use crate::target::{MemberChange, NodeStatus};
 
 /// How long a node whose disk failed may take to end by itself: it was told of the failure before the
@@ -62,14 +63,32 @@ impl Testbed for Cluster {
 
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
         let signal = self.target.description().stop.as_deref().unwrap_or("SIGTERM");
-        let signal = signal.parse().with_context(|| format!("there is no signal {signal}"))?;
-        let all = self.all_of(node)?;
-        for ended in join_all(all.iter().map(|it| it.terminate(signal, END_BOUND))).await {
+        let signal: nix::sys::signal::Signal =
+            signal.parse().with_context(|| format!("there is no signal {signal}"))?;
+        let (all, exits) = (self.all_of(node)?, &self.target.description().exits);
+        let stopped = all.iter().map(|process| process.terminate(signal, exits, END_BOUND));
+        for ended in join_all(stopped).await {
             match ended {
-                // Somebody else ended it, or it will not end: the evidence tells.
-                Ok(_) | Err(ClusterError::Ended { .. } | ClusterError::Unconfirmed { .. }) => {}
+                Ok(_) => {}
+                // It does not end, and the evidence will say so.
+                Err(ClusterError::Unconfirmed { .. }) if self.exit(node).is_none() => return Ok(()),
+                Err(ClusterError::Unconfirmed { owner, .. }) => bail!(
+                    "{node} was only partly stopped: {owner}, which runs beside it, did not end \
+                     within {} s of {signal}",
+                    END_BOUND.as_secs()
+                ),
                 Err(error) => return Err(error.into()),
             }
+        }
+        // A second server beside the old one would fail to start, through no fault of the store.
+        if let Some(left) = Testbed::processes(self, node).first()
+            && self.target.is_ready(&self.wiring, node, ASK_BOUND).await
+        {
+            bail!(
+                "{node} still answers after {signal} ended its first process; process {} is left\n  \
+                 = help: run the server in the foreground, with `exec` in a script",
+                left.pid
+            );
         }
         Ok(())
     }
@@ -165,7 +184,11 @@ impl Testbed for Cluster {
         let _may = self.stillness.read().await;
         if self.is_elsewhere() {
             let goes_on = |process: Option<Entry>| process.is_some_and(|it| !it.is_still());
-            return self.operate(node, &self.target.description().resume, goes_on).await;
+            self.operate(node, &self.target.description().resume, goes_on).await?;
+            if Testbed::process(self, node).is_some_and(|process| process.is_still()) {
+                bail!("{node} is still stopped after the command `resume`");
+            }
+            return Ok(());
         }
         for process in self.all_of(node)? {
             process.resume().await.map_err(of_the_target)?;
@@ -194,12 +217,19 @@ impl Testbed for Cluster {
         copied?
     }
 
-    async fn promote(&self, node: NodeId) -> Result<(), String> {
-        self.target.promote(&self.wiring, node, PROMOTE_BOUND).await
+    async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
+        let asked = self.target.promote(&self.wiring, node, PROMOTE_BOUND).await;
+        refusal("promote", self.target.description().promote.as_ref(), node, asked)
     }
 
-    async fn change_members(&self, via: NodeId, change: MemberChange) {
-        self.target.change_members(&self.wiring, via, change, ASK_BOUND).await;
+    async fn change_members(&self, via: NodeId, change: MemberChange) -> anyhow::Result<()> {
+        let description = self.target.description();
+        let (key, request) = match change {
+            MemberChange::Add(_) => ("add", &description.add),
+            MemberChange::Remove(_) => ("remove", &description.remove),
+        };
+        let asked = self.target.change_members(&self.wiring, via, change, ASK_BOUND).await;
+        refusal(key, request.as_ref(), via, asked).map(drop)
     }
 
     fn spares(&self) -> Vec<NodeId> {
@@ -379,10 +409,13 @@ impl Cluster {
         is_done: impl Fn(Option<Entry>) -> bool + Send,
     ) -> anyhow::Result<()> {
         let line = line.as_deref().context("the description has no command for that")?;
+        if line.contains("{pid}") && Testbed::process(self, node).is_none() {
+            // `kill 0` would signal the command's own process group.
+            bail!("`{line}` needs `{{pid}}`, but no process of {node} was found on this machine");
+        }
         let (status, text) = Testbed::run(self, node, line).await?;
         if status != 0 {
-            let what = format!("`{line}` failed for {node} with exit code {status}: {text}");
-            return Err(TargetFailed(what).into());
+            bail!("`{line}` failed for {node} with exit code {status}: {text}");
         }
         let deadline = tokio::time::Instant::now() + END_BOUND;
         // Whoever may not look at the process finds no effect, and says so.
@@ -419,6 +452,20 @@ impl Cluster {
             Some((other, self.target.status(&self.wiring, other, ASK_BOUND).await?))
         });
         join_all(asked).await.into_iter().collect()
+    }
+}
+
+/// The store's refusal of an operator's request, if any. A command that fails is an error instead,
+/// because we cannot tell a refusal by the store from a mistake in the command.
+fn refusal(
+    key: &str,
+    request: Option<&Request>,
+    node: NodeId,
+    asked: Result<(), String>,
+) -> anyhow::Result<Option<String>> {
+    match (asked, request.and_then(|request| request.command.as_ref())) {
+        (Err(said), Some(_)) => bail!("the command of `{key}` failed for {node}: {}", said.trim()),
+        (asked, _) => Ok(asked.err()),
     }
 }
 

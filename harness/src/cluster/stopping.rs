@@ -1,0 +1,115 @@
+//! Decides whether the end of a process is an orderly answer to a request to stop, or a crash.
+
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use serde::{Deserialize, Serialize};
+
+use super::ExitStatus;
+
+/// A shell reports a child that died of signal N as exit code 128 + N (POSIX, "Exit Status for
+/// Commands").
+const BY_SIGNAL: i32 = 128;
+
+/// The exit code of a Rust panic.
+pub(crate) const PANIC: i32 = 101;
+
+/// Signals that report a program error (glibc manual, "Program Error Signals").
+const PROGRAM_ERRORS: [Signal; 7] = [
+    Signal::SIGABRT,
+    Signal::SIGBUS,
+    Signal::SIGFPE,
+    Signal::SIGILL,
+    Signal::SIGSEGV,
+    Signal::SIGSYS,
+    Signal::SIGTRAP,
+];
+
+/// A request to stop.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stop {
+    /// The number of the signal that is sent to the process group.
+    pub(crate) signal: i32,
+    /// The exit codes of an orderly end; empty if the description lists none.
+    pub(crate) exits: Vec<i32>,
+    /// How long the process may take.
+    pub(crate) within: Duration,
+}
+
+impl Stop {
+    /// Whether this request explains how the first process of a node ended, `after` it was sent.
+    pub(super) fn explains(&self, status: ExitStatus, after: Duration) -> bool {
+        match status {
+            ExitStatus::Signal(signal) => signal == self.signal,
+            ExitStatus::Code(code) if !self.exits.is_empty() => self.exits.contains(&code),
+            // It ignored the request, or is very slow. Only a plain success can still be its answer.
+            ExitStatus::Code(code) if after > self.within => {
+                code == 0 || code == BY_SIGNAL + self.signal
+            }
+            ExitStatus::Code(code) => code != PANIC && !is_program_error(code - BY_SIGNAL),
+        }
+    }
+
+    /// Whether a process crashed that was behind a wrapper which died of this request. It may be the
+    /// server or any helper, so the code of a shell that got the same signal is accepted too.
+    pub(super) fn is_crash_behind_wrapper(&self, status: ExitStatus, after: Duration) -> bool {
+        match status {
+            ExitStatus::Signal(signal) => is_program_error(signal),
+            ExitStatus::Code(code) => {
+                code != 0 && code != BY_SIGNAL + self.signal && !self.explains(status, after)
+            }
+        }
+    }
+}
+
+/// Whether a signal reports a program error, such as SIGSEGV.
+pub(super) fn is_program_error(signal: i32) -> bool {
+    PROGRAM_ERRORS.iter().any(|error| *error as i32 == signal)
+}
+
+/// Whether SIGKILL explains an end. A shell may see its child die before it dies itself.
+pub(super) fn is_by_kill(status: ExitStatus) -> bool {
+    const KILL: i32 = Signal::SIGKILL as i32;
+    [ExitStatus::Signal(KILL), ExitStatus::Code(BY_SIGNAL + KILL)].contains(&status)
+}
+
+#[cfg(test)]
+mod tests {
+    use ExitStatus::{Code, Signal};
+
+    use super::*;
+
+    const SOON: Duration = Duration::from_secs(1);
+    const LATE: Duration = Duration::from_secs(11);
+
+    fn sigterm(exits: &[i32]) -> Stop {
+        Stop { signal: 15, exits: exits.to_vec(), within: Duration::from_secs(10) }
+    }
+
+    #[test]
+    fn only_the_signal_that_was_sent_and_an_orderly_exit_code_are_explained() {
+        for (exits, status, after, explained) in [
+            (&[][..], Signal(15), SOON, true),
+            (&[], Signal(11), SOON, false),
+            (&[], Signal(13), SOON, false),
+            (&[], Code(1), SOON, true),
+            (&[], Code(143), SOON, true),
+            (&[], Code(139), SOON, false),
+            (&[], Code(101), SOON, false),
+            (&[], Code(1), LATE, false),
+            (&[], Code(0), LATE, true),
+            (&[0], Code(1), SOON, false),
+            (&[0], Signal(6), LATE, false),
+            (&[134], Code(134), SOON, true),
+        ] {
+            assert_eq!(sigterm(exits).explains(status, after), explained, "{exits:?} {status}");
+        }
+    }
+
+    #[test]
+    fn helpers_that_end_with_their_wrapper_have_not_crashed() {
+        let is_crash = |status| sigterm(&[2]).is_crash_behind_wrapper(status, SOON);
+        assert!([Code(0), Code(2), Code(143), Signal(15), Signal(13)].map(is_crash) == [false; 5]);
+        assert!([Code(3), Code(139), Signal(11)].map(is_crash) == [true; 3]);
+    }
+}
