@@ -6,8 +6,11 @@
 use std::fs;
 use std::process::Command;
 
-const PASS: i32 = 0;
-const FAIL: i32 = 1;
+pub(crate) const PASS: i32 = 0;
+pub(crate) const FAIL: i32 = 1;
+pub(crate) const USAGE: i32 = 2;
+pub(crate) const UNDECIDED: i32 = 3;
+pub(crate) const ENVIRONMENT: i32 = 4;
 
 /// The operations of the toy store, as a target description.
 const HTTP: &str = r#"
@@ -29,6 +32,10 @@ const HTTP: &str = r#"
   consistency: { linearizable: false, local: true }
   fails: [{ status: 503 }]"#;
 
+/// The command line of a node of the toy store.
+pub(crate) const COMMAND: &str =
+    "python3 toy_store.py {node} {client} {peer} [{others.node}={others.dial}...]";
+
 /// A suite with one run of the toy store.
 pub(crate) struct Toy {
     nodes: u16,
@@ -36,13 +43,21 @@ pub(crate) struct Toy {
     target: Vec<String>,
     run: Vec<String>,
     workload: String,
+    command: String,
 }
 
 impl Toy {
     /// One correct node, under reads and writes of two registers for two seconds.
     pub(crate) fn new() -> Toy {
         let workload = "{ register: { keys: 2, compare-and-sets: 0 } }".to_string();
-        Toy { nodes: 1, flaws: Vec::new(), target: Vec::new(), run: Vec::new(), workload }
+        Toy {
+            nodes: 1,
+            flaws: Vec::new(),
+            target: Vec::new(),
+            run: Vec::new(),
+            workload,
+            command: COMMAND.to_string(),
+        }
     }
 
     pub(crate) fn nodes(self, nodes: u16) -> Toy {
@@ -51,6 +66,11 @@ impl Toy {
 
     pub(crate) fn workload(self, workload: &str) -> Toy {
         Toy { workload: workload.to_string(), ..self }
+    }
+
+    /// Replaces [`COMMAND`].
+    pub(crate) fn command(self, command: &str) -> Toy {
+        Toy { command: command.to_string(), ..self }
     }
 
     /// Adds a flaw of `toy_store.py`: `NAME` or `NAME=ARGUMENT`.
@@ -82,10 +102,9 @@ impl Toy {
         let script = format!("import sys; sys.argv += {flaws}\n{}", include_str!("toy_store.py"));
         fs::write(folder.path().join("toy_store.py"), script).unwrap();
         let (target, run) = (self.target.concat(), self.run.concat());
-        let Toy { nodes, workload, .. } = self;
+        let Toy { nodes, workload, command, .. } = self;
         let suite = format!(
-            "suite: toy\ntarget:\n  nodes: {nodes}\n  run: python3 toy_store.py {{node}} {{client}} \
-             {{peer}} [{{others.node}}={{others.dial}}...]{HTTP}{target}\n\
+            "suite: toy\ntarget:\n  nodes: {nodes}\n  run: {command}{HTTP}{target}\n\
              defaults: {{ clients: 3, rate: 80, duration: 2s, timeout: 1s }}\n\
              runs:\n- name: only\n  workload: {workload}{run}\n"
         );

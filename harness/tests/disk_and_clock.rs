@@ -222,7 +222,7 @@ impl Testbed for Store {
     async fn copy_data(&self, _node: NodeId, to: PathBuf) -> anyhow::Result<()> {
         if self.acts {
             self.running().pause().await?;
-            let copied = sparse::copy(&self.data_directory(), &to);
+            let copied = sparse::copy(&self.data_directory(), &to, sparse::Links::Keep);
             self.running().resume().await?;
             copied?;
         }

@@ -138,6 +138,10 @@ def replicate():
         time.sleep(0.05)
 
 
+def end(how):
+    os._exit(int(how)) if how.isdigit() else os.kill(os.getpid(), signal.Signals[how])
+
+
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
@@ -180,6 +184,7 @@ if WAS_RESTARTED:
         for line in lines:
             apply(*json.loads(line))
 log_file = open("log.jsonl", "a")
-signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+# on-stop=END: answers SIGTERM by ending with that exit code, or of that signal.
+signal.signal(signal.SIGTERM, lambda *_: end(FLAWS.get("on-stop", "0")))
 threading.Thread(target=Server(args.peer).serve_forever if IS_LEADER else replicate, daemon=True).start()
 Server(args.client).serve_forever()

@@ -57,7 +57,7 @@ impl Entry {
     }
 
     /// Sends a signal, unless the process has ended since the census and its id names another one.
-    pub(super) fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         if Entry::of(self.pid).is_some_and(|now| now.started == self.started) {
             // It may end at any moment.
             let _ = kill(Pid::from_raw(self.pid as i32), signal);

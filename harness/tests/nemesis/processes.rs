@@ -75,7 +75,7 @@ const OF_PROCESSES: [(&str, &str, &str); 11] = [
     ),
     (
         "command: { node: n1, inject: touch broken, heal: rm broken, proof: test -e broken, at: 100ms, for: 200ms }",
-        "`test -e broken` failed before the fault and succeeded during it",
+        "`test -e broken` failed before the fault, succeeded during it",
         "`test -e broken` failed on n1 with exit code 1",
     ),
     (

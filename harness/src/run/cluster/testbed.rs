@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use async_trait::async_trait;
 use futures_util::future::join_all;
+use nix::sys::signal::Signal;
 use splitbrain_reports::record::{ProcessChange, Role};
 use splitbrain_workloads::operation::NodeId;
 
@@ -63,7 +64,7 @@ impl Testbed for Cluster {
 
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
         let signal = self.target.description().stop.as_deref().unwrap_or("SIGTERM");
-        let signal: nix::sys::signal::Signal =
+        let signal: Signal =
             signal.parse().with_context(|| format!("there is no signal {signal}"))?;
         let (all, exits) = (self.all_of(node)?, &self.target.description().exits);
         let stopped = all.iter().map(|process| process.terminate(signal, exits, END_BOUND));
@@ -81,13 +82,13 @@ impl Testbed for Cluster {
             }
         }
         // A second server beside the old one would fail to start, through no fault of the store.
-        if let Some(left) = Testbed::processes(self, node).first()
-            && self.target.is_ready(&self.wiring, node, ASK_BOUND).await
-        {
+        let left = Testbed::processes(self, node);
+        if !left.is_empty() && self.target.is_ready(&self.wiring, node, ASK_BOUND).await {
+            left.iter().for_each(|process| process.signal(Signal::SIGKILL));
             bail!(
-                "{node} still answers after {signal} ended its first process; process {} is left\n  \
+                "{node} still answers after {signal} ended its first process; process {} had to be killed\n  \
                  = help: run the server in the foreground, with `exec` in a script",
-                left.pid
+                left[0].pid
             );
         }
         Ok(())

@@ -1,0 +1,81 @@
+//! Nothing outside of our own results is deleted or changed, whatever a store or a suite does.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::broken_stores::{ENVIRONMENT, PASS, Toy, USAGE};
+
+/// Large enough to be the file that a disk fault chooses.
+const PRECIOUS: [u8; 100_000] = [b'7'; 100_000];
+
+/// Runs `test` with a directory that holds one file, and asserts that the file is unchanged afterwards.
+fn leaves_alone(test: impl FnOnce(&str)) {
+    let theirs = tempfile::tempdir().unwrap();
+    let file = theirs.path().join("file");
+    fs::write(&file, PRECIOUS).unwrap();
+    test(theirs.path().to_str().unwrap());
+    assert!(fs::read(&file).unwrap() == PRECIOUS, "{} was changed", file.display());
+}
+
+const FLIP: &str = "faults: [{ disk-flip: { node: n1, at: 700ms, for: 100ms } }]";
+
+#[test]
+fn a_data_directory_that_is_a_link_is_not_damaged() {
+    leaves_alone(|theirs| {
+        Toy::new()
+            .target(&format!("before: ['ln -s {theirs} {{data}}']"))
+            .run(FLIP)
+            .ends(ENVIRONMENT, &["`data` is a symbolic link"]);
+    });
+}
+
+#[test]
+fn damage_does_not_reach_a_file_through_links_in_the_data() {
+    leaves_alone(|theirs| {
+        let links = format!("'ln -s {theirs} {{data}}/a', 'ln {theirs}/file {{data}}/hard'");
+        Toy::new()
+            .target(&format!("before: ['mkdir {{data}}', {links}]"))
+            .run("duration: 3s")
+            .run(FLIP)
+            .ends(PASS, &["of hard was 37"]);
+    });
+}
+
+#[test]
+fn a_log_is_not_written_through_a_link() {
+    leaves_alone(|theirs| {
+        Toy::new()
+            .target(&format!("before: ['ln -s {theirs}/file {{folder}}/stderr.log']"))
+            .ends(ENVIRONMENT, &["`stderr.log` is a symbolic link"]);
+    });
+}
+
+#[test]
+fn names_in_a_description_do_not_lead_out_of_the_directory_of_a_node() {
+    leaves_alone(|theirs| {
+        for key in [format!("files: {{ {theirs}/file: x }}"), "files: { ../x: x }".to_string()] {
+            Toy::new().target(&key).ends(USAGE, &["leads out of the node's directory"]);
+        }
+        Toy::new().target("beside: { ../../x: sleep 9 }").ends(USAGE, &["../../x"]);
+    });
+}
+
+fn splitbrain(out: &Path, arguments: &[&str]) -> Option<i32> {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    command.args(arguments).arg("--out").arg(out).output().unwrap().status.code()
+}
+
+#[test]
+fn what_only_looks_like_our_results_is_neither_pruned_nor_replaced() {
+    let out = tempfile::tempdir().unwrap();
+    let folder = out.path().join("20200101-000000-audit");
+    fs::create_dir_all(folder.join("x/nodes/n1/data")).unwrap();
+    let files = ["report.txt", "summary.json", "running", "x/nodes/n1/data/rows", "../latest"];
+    let files = files.map(|name| folder.join(name));
+    files.iter().for_each(|file| fs::write(file, "theirs").unwrap());
+    assert_eq!(splitbrain(out.path(), &["prune", "--keep-last", "0"]), Some(PASS));
+    let smoke = concat!(env!("CARGO_MANIFEST_DIR"), "/../workloads/suites/smoke.yaml");
+    assert_eq!(splitbrain(out.path(), &["run", smoke]), Some(ENVIRONMENT));
+    assert!(files.iter().all(|file| fs::read_to_string(file).unwrap() == "theirs"));
+}

@@ -1,0 +1,54 @@
+//! A command of the user that fails is never charged to the store, and is never evidence.
+
+use std::fs;
+
+use crate::broken_stores::{ENVIRONMENT, PASS, Toy, UNDECIDED};
+
+const SET: &str = "touch {folder}/flag";
+const CLEAR: &str = "rm -f {folder}/flag";
+const IS_SET: &str = "test -e {folder}/flag";
+
+fn with_fault(inject: &str, heal: &str, proof: &str) -> Toy {
+    Toy::new().run(&format!(
+        "faults: [{{ command: {{ node: n1, inject: '{inject}', heal: '{heal}', proof: '{proof}', \
+         at: 500ms, for: 500ms }} }}]"
+    ))
+}
+
+#[test]
+fn a_command_fault_is_proven_before_during_and_after() {
+    with_fault(SET, CLEAR, IS_SET).ends(PASS, &["failed after the heal"]);
+}
+
+#[test]
+fn a_failing_injection_is_no_evidence_and_is_healed() {
+    let outside = tempfile::tempdir().unwrap();
+    let flag = outside.path().join("flag").display().to_string();
+    let inject = format!("sh -c \"touch {flag}; iptabels -F\"");
+    let report = with_fault(&inject, &format!("mv {flag} {flag}.healed"), "false")
+        .ends(ENVIRONMENT, &["fault 1 (command)", "exit code 127"]);
+    assert!(!report.contains("succeeded during it"), "{report}");
+    assert!(fs::exists(format!("{flag}.healed")).unwrap());
+}
+
+#[test]
+fn a_heal_that_fails_or_heals_nothing_is_not_the_fault_of_the_store() {
+    with_fault(SET, "false", IS_SET).ends(ENVIRONMENT, &["`heal: false` failed for n1"]);
+    with_fault(SET, "true", IS_SET).ends(ENVIRONMENT, &["still succeeds"]);
+}
+
+#[test]
+fn a_fault_that_is_over_before_its_heal_had_no_effect() {
+    // The proof consumes the flag, so it succeeds once.
+    with_fault(SET, CLEAR, "rm {folder}/flag").ends(UNDECIDED, &["before the heal"]);
+}
+
+#[test]
+fn a_failing_promote_command_is_not_the_fault_of_the_store() {
+    Toy::new()
+        .nodes(2)
+        .target("role: /role")
+        .target("promote: { command: sh -c promoet }")
+        .run("faults: [{ promote: { node: n2, at: 500ms, for: 500ms } }]")
+        .ends(ENVIRONMENT, &["the command of `promote` failed for n2"]);
+}
