@@ -22,7 +22,7 @@ use crate::protocol::{Claim, Entry, Gtid};
 use crate::state::Change;
 
 /// The folder.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Archive {
     disk: Disk,
     dir: PathBuf,

@@ -14,10 +14,11 @@ use crate::disk::{self, EXIT_DISK_FAILED};
 use crate::lock_service::Kind;
 use crate::log::Identity;
 use crate::peer::Peer;
-use crate::protocol::{Bug, Bugs, MEMBERS_MAX, NodeId, Point};
+use crate::protocol::{Bug, Bugs, NodeId, Point};
 use crate::recording;
 use crate::replay::replay;
 use crate::runtime::{NodeConfig, cluster_number, serve};
+use crate::state::MEMBERS_MAX;
 
 const EXAMPLE: &str = "\
 Example: a cluster of one node

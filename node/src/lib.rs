@@ -8,6 +8,7 @@ mod api;
 mod archive;
 mod args;
 mod clock;
+mod codec;
 pub mod config;
 mod disk;
 mod fnv;

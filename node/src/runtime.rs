@@ -24,7 +24,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_blocking, yield_now};
 use tokio::time::sleep;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use crate::api::{self, Job, Shared};
 use crate::archive::Archive;
@@ -34,7 +34,7 @@ use crate::disk::{self, Disk};
 use crate::fnv::fnv1a;
 use crate::lock_service::{Kind, LockService};
 use crate::log::{self, Identity, Options, Record, Writer};
-use crate::peer::{Directions, Hello, Introductions, Links, Peer, Pulses, listen};
+use crate::peer::{Delivery, Directions, Hello, Inbox, Introductions, Links, Peer, Pulses, listen};
 use crate::protocol::{
     Core, Effect, Input, LockAsk, NodeId, Note, Outcome, Remembered, Report, RequestId, Saved,
     Token,
@@ -114,7 +114,6 @@ async fn serve_locally(config: NodeConfig) -> Result<()> {
         introductions,
         pulses,
     ));
-    let api = axum::serve(NoDelay(api_listener), api::router(shared));
     info!(
         "{} serves clients at {} with profile {}",
         config.id, config.client_listen, config.profile
@@ -123,7 +122,7 @@ async fn serve_locally(config: NodeConfig) -> Result<()> {
         warn!("SEEDED BUG {}: {}; this node is broken on purpose", row.name, row.meaning);
     }
     let told = tokio::select! {
-        result = api.into_future() => return result.context("the client API ended"),
+        never = api::serve(api_listener, shared) => match never {},
         result = node.run() => return result,
         _ = terminate.recv() => "SIGTERM",
         _ = interrupt.recv() => "SIGINT",
@@ -141,34 +140,16 @@ async fn bind(what: &str, address: std::net::SocketAddr) -> Result<TcpListener> 
     })
 }
 
-/// Answers are small and somebody waits for each, so they are never held back to be gathered.
-struct NoDelay(TcpListener);
-
-impl axum::serve::Listener for NoDelay {
-    type Io = tokio::net::TcpStream;
-    type Addr = std::net::SocketAddr;
-
-    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
-        let (stream, address) = axum::serve::Listener::accept(&mut self.0).await;
-        // A connection that is closed already refuses; its next read says so.
-        let _ = stream.set_nodelay(true);
-        (stream, address)
-    }
-
-    fn local_addr(&self) -> io::Result<Self::Addr> {
-        self.0.local_addr()
-    }
-}
-
 /// The core with everything it acts on.
 struct Node {
     core: Recorded,
     clock: Arc<Clock>,
+    /// Dropped before the writer, which may wait for a snapshot that is retried on a full disk.
+    snapshots: SnapshotFile,
     writer: Writer,
     written: Marks,
     /// What was submitted to the log and is not on disk yet.
     unflushed: usize,
-    snapshots: SnapshotFile,
     archive: Archive,
     links: Links,
     pulses: Pulses,
@@ -177,8 +158,8 @@ struct Node {
     /// Clients that wait, by the number the core knows them by.
     clients: FxHashMap<RequestId, oneshot::Sender<Outcome>>,
     next_client: RequestId,
-    inbox: mpsc::Sender<Input>,
-    inputs: mpsc::Receiver<Input>,
+    inbox: Inbox,
+    inputs: mpsc::Receiver<Delivery>,
     jobs: mpsc::UnboundedReceiver<Job>,
     flushed: mpsc::UnboundedReceiver<Token>,
     saved: mpsc::UnboundedReceiver<Written>,
@@ -240,6 +221,7 @@ impl Node {
             archived_before: archive.entries(),
             jobs: job_sender,
             in_flight: Default::default(),
+            budget: Default::default(),
         });
         let node = Node {
             core,
@@ -284,14 +266,14 @@ impl Node {
                 }
                 saved = self.saved.recv() => {
                     let saved = saved.context("the thread that saves snapshots has ended")?;
-                    inputs.push(what_was_saved(saved)?);
+                    inputs.push(what_was_saved(saved)?.into());
                 }
                 () = timer => {}
             }
             gather(&mut self.inputs, &mut inputs);
             // There may always be something else to do, and a failure ends the node at once.
             while let Ok(saved) = self.saved.try_recv() {
-                inputs.push(what_was_saved(saved)?);
+                inputs.push(what_was_saved(saved)?.into());
             }
             while flushed.len() < BATCH
                 && let Ok(token) = self.flushed.try_recv()
@@ -326,7 +308,7 @@ impl Node {
 
     fn handle(
         &mut self,
-        inputs: &mut Vec<Input>,
+        inputs: &mut Vec<Delivery>,
         jobs: &mut Vec<Job>,
         flushed: &mut Vec<Token>,
     ) -> Result<()> {
@@ -334,8 +316,8 @@ impl Node {
         // while each request in the batch was waiting (`protocol/read_lease.rs`).
         let now = self.clock.now()?;
         self.core.step(now, Input::Clock(self.clock.wall()));
-        for input in inputs.drain(..) {
-            self.core.step(now, input);
+        for delivery in inputs.drain(..) {
+            self.core.step(now, delivery.input);
         }
         self.unflushed -= flushed.len();
         self.shared.flushes.fetch_add(flushed.len() as u64, Relaxed);
@@ -371,7 +353,7 @@ impl Node {
         tokio::task::spawn_local(async move {
             let answer = service.ask(ask).await;
             // When the core is gone the process is ending.
-            let _ = inbox.send(Input::Lock { number, answer }).await;
+            let _ = inbox.send(Input::Lock { number, answer }.into()).await;
         });
     }
 
@@ -390,25 +372,21 @@ impl Node {
                     self.unflushed += 1;
                 }
                 Effect::Archive { entries, committed, upstream } => {
-                    let kept = self.archive.keep(&entries, committed, upstream);
-                    kept.context(disk::Failed("keep what is cut"))?;
+                    let archive = self.archive.clone();
+                    self.writer.run(move || archive.keep(&entries, committed, upstream));
                 }
                 Effect::Save { number, snapshot, received, at_once } => {
-                    let taken = self.snapshots.save(number, snapshot, received, at_once);
-                    if taken.is_err() {
-                        // What ended the thread says more than that it has ended.
-                        while let Ok(earlier) = self.saved.try_recv() {
-                            what_was_saved(earlier)?;
-                        }
+                    let saving = self.snapshots.save(number, snapshot, received);
+                    if at_once {
+                        self.writer.run(move || saving.wait());
                     }
-                    taken?;
                 }
                 Effect::Encode(_) | Effect::Decode { .. } | Effect::Free(_) => {
                     let inbox = self.inbox.clone();
                     drop(spawn_blocking(move || {
                         if let Some(done) = effect.done_beside() {
                             // When the core is gone the process is ending.
-                            let _ = inbox.blocking_send(done);
+                            let _ = inbox.blocking_send(done.into());
                         }
                     }));
                 }
@@ -432,7 +410,7 @@ impl Node {
     }
 }
 
-fn gather(receiver: &mut mpsc::Receiver<Input>, inputs: &mut Vec<Input>) {
+fn gather(receiver: &mut mpsc::Receiver<Delivery>, inputs: &mut Vec<Delivery>) {
     while inputs.len() < BATCH
         && let Ok(input) = receiver.try_recv()
     {
@@ -543,7 +521,7 @@ fn links(
     config: &NodeConfig,
     cluster: u64,
     (introductions, pulses): (&Arc<Introductions>, &Pulses),
-    inbox: &mpsc::Sender<Input>,
+    inbox: &Inbox,
 ) -> Links {
     let hello = Hello::of(cluster, config.id, config.client_advertise, config.peer_advertise);
     let by_node = |peers: &[Peer]| peers.iter().map(|peer| (peer.node, peer.address)).collect();
@@ -551,6 +529,7 @@ fn links(
         dial: by_node(&config.dial),
         peers: by_node(&config.peers),
         introductions: Arc::clone(introductions),
+        allow_remote: config.allow_remote,
     };
     Links::new(hello, directions, inbox.clone(), pulses.clone())
 }
@@ -639,8 +618,8 @@ fn print(report: &Report) {
         Report::Seats(node) => info!("{node} has caught up and becomes a voter"),
         Report::Removed(index) => warn!("was removed from the cluster by entry {index}"),
         Report::Damaged(last) => warn!("got a damaged snapshot up to {last}: asks for it again"),
-        Report::TooLarge { last, bytes } => {
-            warn!("refuses a snapshot of {bytes} bytes up to {last}: it is too large");
+        Report::Rejected { from, why, count } => {
+            error!("REJECTED a message from {from} ({count} so far): {why}");
         }
     }
 }

@@ -19,7 +19,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Sender};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ use anyhow::{Context, Result, bail, ensure};
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::warn;
 
-use crate::disk::{self, Disk};
+use crate::disk::Disk;
 use crate::log::Identity;
 use crate::protocol::{Saved, Snapshot};
 
@@ -38,8 +38,6 @@ const HEADER_BYTES: usize = 32;
 
 /// How long a node waits before it tries again to save a snapshot on a full disk.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
-
-const ENDED: &str = "the thread that saves snapshots has ended";
 
 /// What became of a snapshot that was to be saved: its number, and how many bytes it takes.
 pub(crate) type Written = io::Result<(u64, u64)>;
@@ -53,8 +51,20 @@ struct Job {
     number: u64,
     snapshot: Arc<Snapshot>,
     received: bool,
-    /// Somebody who waits.
-    done: Option<Sender<io::Result<()>>>,
+    done: Sender<Result<(), String>>,
+}
+
+/// A snapshot that is queued or being written.
+pub(crate) struct Saving(Receiver<Result<(), String>>);
+
+impl Saving {
+    /// Blocks until this snapshot, or a later one, is on disk.
+    pub(crate) fn wait(self) -> Result<()> {
+        let outcome = self.0.recv().unwrap_or_else(|_| Err("an earlier snapshot failed".into()));
+        outcome
+            .map_err(anyhow::Error::msg)
+            .context("cannot save a snapshot that the log depends on")
+    }
 }
 
 impl SnapshotFile {
@@ -74,59 +84,46 @@ impl SnapshotFile {
         let (sender, jobs) = mpsc::channel::<Job>();
         let disk = disk.clone();
         let body = move || {
-            for Job { number, snapshot, received, done } in jobs {
+            let mut waiting = Vec::new();
+            let mut next = jobs.recv().ok();
+            while let Some(Job { number, snapshot, received, done }) = next.take() {
+                waiting.push(done);
                 let image = snapshot.encode();
-                let mut result = write(&disk, &path, identity, received, &image);
-                while let Err(error) = &result
-                    && done.is_none()
-                    && is_full(error)
-                {
-                    warn!(
-                        "cannot save a snapshot: {error}; the log is kept, and the node tries again"
-                    );
-                    thread::sleep(AGAIN_AFTER);
-                    result = write(&disk, &path, identity, received, &image);
+                let result = loop {
+                    match write(&disk, &path, identity, received, &image) {
+                        Err(error) if is_full(&error) => warn!(
+                            "cannot save a snapshot: {error}; the log is kept, and the node tries again"
+                        ),
+                        result => break Some(result),
+                    }
+                    match jobs.recv_timeout(AGAIN_AFTER) {
+                        // A later snapshot would overwrite this one anyway.
+                        Ok(job) => next = Some(job),
+                        Err(RecvTimeoutError::Timeout) => continue,
+                        Err(RecvTimeoutError::Disconnected) => return,
+                    }
+                    break None;
+                };
+                let Some(result) = result else { continue };
+                let outcome = result.as_ref().copied().map_err(ToString::to_string);
+                // The receivers are gone if no caller waits, or if the process is ending.
+                let _ = written.send(result.map(|()| (number, image.len() as u64)));
+                for done in waiting.drain(..) {
+                    let _ = done.send(outcome.clone());
                 }
-                // Who waits, or else the core, hears of a failure and ends the node with it. When
-                // the core is gone the process is ending.
-                match (result, done) {
-                    (Ok(()), done) => {
-                        let _ = written.send(Ok((number, image.len() as u64)));
-                        let _ = done.map(|done| done.send(Ok(())));
-                    }
-                    (Err(error), Some(done)) => {
-                        let _ = done.send(Err(error));
-                        return;
-                    }
-                    (Err(error), None) => {
-                        let _ = written.send(Err(error));
-                        return;
-                    }
-                }
+                next = outcome.ok().and_then(|()| jobs.recv().ok());
             }
         };
         thread::Builder::new().name("snapshot".into()).spawn(body).context("cannot start")?;
         Ok((SnapshotFile { sender }, saved))
     }
 
-    /// Saves a snapshot, after those before it; if `at_once` it is on disk when this returns. The
-    /// thread ends early only when the disk has failed it; what the system said is told to whoever
-    /// waited for that snapshot, or else in `written`.
-    pub(crate) fn save(
-        &self,
-        number: u64,
-        snapshot: Arc<Snapshot>,
-        received: bool,
-        at_once: bool,
-    ) -> Result<()> {
-        let (done, wait) = mpsc::channel();
-        let job = Job { number, snapshot, received, done: at_once.then_some(done) };
-        self.sender.send(job).ok().context(ENDED).context(disk::Failed("save a snapshot"))?;
-        if at_once {
-            let saved = wait.recv().context(ENDED).context(disk::Failed("save a snapshot"))?;
-            saved.context(disk::Failed("save a snapshot that the log depends on"))?;
-        }
-        Ok(())
+    /// Queues a snapshot and returns at once. After a disk failure, which `written` reports, no
+    /// further snapshot is saved.
+    pub(crate) fn save(&self, number: u64, snapshot: Arc<Snapshot>, received: bool) -> Saving {
+        let (done, saving) = mpsc::channel();
+        let _ = self.sender.send(Job { number, snapshot, received, done });
+        Saving(saving)
     }
 }
 
@@ -218,8 +215,8 @@ mod tests {
         let (file, before) =
             SnapshotFile::open(&Disk::default(), dir.path(), US, sender).expect("it opens");
         assert_eq!(*before.snapshot, Snapshot::default());
-        file.save(1, snapshot(3), false, false).expect("it is taken");
-        file.save(2, snapshot(5), true, true).expect("it is saved");
+        file.save(1, snapshot(3), false);
+        file.save(2, snapshot(5), true).wait().expect("it is saved");
         let saved = open(dir.path(), US).expect("it opens");
         assert_eq!((&saved.snapshot, saved.received), (&snapshot(5), true));
         assert_eq!(saved.snapshot.state.idempotency_keys(), 5);
@@ -234,11 +231,10 @@ mod tests {
         let (file, _) =
             SnapshotFile::open(&Disk::default(), dir.path(), US, sender).expect("it opens");
         fs::create_dir(dir.path().join("snapshot.tmp")).expect("a folder where the file should be");
-        file.save(1, snapshot(3), false, false).expect("it is taken");
+        file.save(1, snapshot(3), false);
         // The first of them may still be taken, or meet a thread that has ended.
         for number in [2, 3] {
-            let error = file.save(number, snapshot(5), true, true).expect_err("nothing is saved");
-            assert!(error.is::<disk::Failed>(), "{error:#}");
+            file.save(number, snapshot(5), true).wait().expect_err("nothing is saved");
         }
         written.try_recv().expect("it is told before the thread ends").expect_err("the reason");
     }

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::redirect::LeaderAddress;
 use crate::peer::Introductions;
 use crate::protocol::{Failure, FailureKind, NodeId};
-use crate::state::{LOCKS_MAX, RESULTS_BYTES_MAX, Refusal, VALUE_BYTES_MAX};
+use crate::state::{LOCKS_MAX, QUOTA_BYTES, RESULTS_BYTES_MAX, Refusal, VALUE_BYTES_MAX};
 
 /// A request that did not end well.
 #[derive(Debug)]
@@ -28,11 +28,12 @@ pub(super) struct ApiError {
 impl ApiError {
     /// The client sent something that cannot be carried out.
     pub(super) fn bad_request(message: impl Into<String>) -> Self {
-        let status = StatusCode::BAD_REQUEST;
+        // The message may quote a large body, and errors are not charged to the memory budget.
+        let message = message.into().chars().take(1024).collect();
         ApiError {
-            status,
+            status: StatusCode::BAD_REQUEST,
             error: "bad-request",
-            message: message.into(),
+            message,
             definite: true,
             leader: None,
         }
@@ -55,6 +56,11 @@ impl ApiError {
         let message = "the request timed out before its outcome was known".to_string();
         let status = StatusCode::GATEWAY_TIMEOUT;
         ApiError { status, error: "timeout", message, definite: !is_write, leader: None }
+    }
+
+    /// The same error for a request that has taken effect, if it is a write.
+    pub(super) fn after_execution(self, is_write: bool) -> Self {
+        ApiError { definite: !is_write, ..self }
     }
 
     /// The node is ending.
@@ -136,6 +142,13 @@ impl From<Refusal> for ApiError {
                      until one expires"
                 );
                 (StatusCode::SERVICE_UNAVAILABLE, "too-many-locks", message)
+            }
+            Refusal::QuotaExceeded => {
+                let message = format!(
+                    "the store holds its maximum of {} MiB; help: delete keys",
+                    QUOTA_BYTES >> 20
+                );
+                (StatusCode::INSUFFICIENT_STORAGE, "quota-exceeded", message)
             }
             Refusal::StaleToken { token, greatest } => {
                 let message = format!(

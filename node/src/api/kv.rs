@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, Query as Parameters, State};
-use axum::http::HeaderMap;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, HeaderValue};
+use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -17,10 +18,8 @@ use super::answer::Body;
 use super::consistency::ReadParameters;
 use super::error::ApiError;
 use super::{IN_FLIGHT_MAX, Job, Shared};
-use crate::protocol::{Outcome, Request};
-use crate::state::{
-    Change, Command, IDEMPOTENCY_KEY_BYTES_MAX, KEY_BYTES_MAX, Query, VALUE_BYTES_MAX,
-};
+use crate::protocol::{Outcome, Request, TIMEOUT_MAX};
+use crate::state::{Change, Command, IDEMPOTENCY_KEY_BYTES_MAX, Query};
 
 /// The header with a client's deadline, in milliseconds from now.
 const TIMEOUT_HEADER: &str = "splitbrain-timeout-ms";
@@ -31,10 +30,7 @@ const IDEMPOTENCY_HEADER: &str = "idempotency-key";
 /// The deadline of a client that gives none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
-/// The longest deadline, so that a request cannot wait for ever.
-const TIMEOUT_MAX: Duration = Duration::from_secs(60);
-
-pub(super) type Answered = Result<Json<Body>, ApiError>;
+pub(super) type Answered = Result<Response, ApiError>;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -61,7 +57,7 @@ pub(super) async fn get(
     parameters: Checked<ReadParameters>,
     headers: HeaderMap,
 ) -> Answered {
-    let key = checked_key(key)?;
+    let key = path_key(key)?;
     read(&shared, &headers, Query::Get { key }, parameters).await
 }
 
@@ -72,8 +68,7 @@ pub(super) async fn list(
     headers: HeaderMap,
 ) -> Answered {
     let Parameters(parameters) = parameters.map_err(|e| ApiError::bad_request(e.body_text()))?;
-    let prefix = parameters.prefix.clone().unwrap_or_default();
-    let prefix = checked("prefix", prefix, KEY_BYTES_MAX)?;
+    let prefix = parameters.prefix.clone().unwrap_or_default().into();
     ask(&shared, &headers, parameters.request(Query::List { prefix })?).await
 }
 
@@ -84,9 +79,9 @@ pub(super) async fn put(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Answered {
-    let key = checked_key(key)?;
+    let key = path_key(key)?;
     let body: PutBody = parse(body, r#"{"value":"7"}"#)?;
-    let value = checked("value", body.value, VALUE_BYTES_MAX)?;
+    let value = body.value.into();
     write(&shared, &headers, Command::Put { key, value }).await
 }
 
@@ -96,7 +91,7 @@ pub(super) async fn delete(
     key: Key,
     headers: HeaderMap,
 ) -> Answered {
-    let key = checked_key(key)?;
+    let key = path_key(key)?;
     write(&shared, &headers, Command::Delete { key }).await
 }
 
@@ -107,13 +102,10 @@ pub(super) async fn compare_and_set(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Answered {
-    let key = checked_key(key)?;
+    let key = path_key(key)?;
     let body: CompareAndSetBody = parse(body, r#"{"expect":"3","value":"7"}"#)?;
-    let value = checked("value", body.value, VALUE_BYTES_MAX)?;
-    let expect = match body.expect {
-        Some(expect) => Some(checked("expect", expect, VALUE_BYTES_MAX)?),
-        None => None,
-    };
+    let value = body.value.into();
+    let expect = body.expect.map(Arc::from);
     write(&shared, &headers, Command::CompareAndSet { key, expect, value }).await
 }
 
@@ -144,6 +136,7 @@ pub(super) async fn read(
 
 /// Hands a request to the core and waits for its outcome, or for the deadline.
 pub(super) async fn ask(shared: &Shared, headers: &HeaderMap, request: Request) -> Answered {
+    request.validate().map_err(ApiError::bad_request)?;
     let patience = patience(headers)?;
     let is_write = request.is_write();
     let _place = Place::take(shared)?;
@@ -152,7 +145,13 @@ pub(super) async fn ask(shared: &Shared, headers: &HeaderMap, request: Request) 
         return Err(ApiError::stopping(false));
     }
     match timeout(patience, answer).await {
-        Ok(Ok(Outcome::Done { answer, source })) => Ok(Json(Body::new(answer, source)?)),
+        Ok(Ok(Outcome::Done { answer, source })) => {
+            let body = serde_json::to_vec(&Body::new(answer, source)?).expect("an answer is JSON");
+            let body =
+                shared.budget.charge(body).map_err(|error| error.after_execution(is_write))?;
+            Ok(([(CONTENT_TYPE, HeaderValue::from_static("application/json"))], body)
+                .into_response())
+        }
         Ok(Ok(Outcome::Failed(failure))) => Err(ApiError::failed(failure, &shared.introductions)),
         Ok(Err(_)) => Err(ApiError::stopping(is_write)),
         Err(_) => Err(ApiError::timeout(is_write)),
@@ -183,22 +182,9 @@ impl Drop for Place<'_> {
     }
 }
 
-pub(super) fn checked_key(key: Key) -> Result<Arc<str>, ApiError> {
+pub(super) fn path_key(key: Key) -> Result<Arc<str>, ApiError> {
     let Path(key) = key.map_err(|error| ApiError::bad_request(error.body_text()))?;
-    checked("key", key, KEY_BYTES_MAX)
-}
-
-pub(super) fn checked(what: &str, text: String, bytes_max: usize) -> Result<Arc<str>, ApiError> {
-    check(what, &text, bytes_max)?;
-    Ok(Arc::from(text))
-}
-
-pub(super) fn check(what: &str, text: &str, bytes_max: usize) -> Result<(), ApiError> {
-    if text.len() > bytes_max {
-        let message = format!("{what}: expected at most {bytes_max} bytes, got {}", text.len());
-        return Err(ApiError::bad_request(message));
-    }
-    Ok(())
+    Ok(key.into())
 }
 
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<Arc<str>>, ApiError> {

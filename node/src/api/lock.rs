@@ -11,10 +11,8 @@ use serde::Deserialize;
 use super::Shared;
 use super::consistency::ReadParameters;
 use super::error::ApiError;
-use super::kv::{Answered, Checked, Key, checked, parse, read, write};
-use crate::state::{
-    Command, LockCommand, NAME_BYTES_MAX, Query, ResourceWrite, TTL_MAX, TTL_MIN, VALUE_BYTES_MAX,
-};
+use super::kv::{Answered, Checked, Key, parse, path_key, read, write};
+use crate::state::{Command, LockCommand, Query, ResourceWrite, checked_ttl};
 
 /// The header with the token of the lock under which a resource is written.
 const TOKEN_HEADER: &str = "fencing-token";
@@ -47,7 +45,7 @@ pub(super) async fn look(
     parameters: Checked<ReadParameters>,
     headers: HeaderMap,
 ) -> Answered {
-    let name = checked_name(name)?;
+    let name = path_key(name)?;
     read(&shared, &headers, Query::Lock { name }, parameters).await
 }
 
@@ -58,10 +56,10 @@ pub(super) async fn acquire(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Answered {
-    let name = checked_name(name)?;
+    let name = path_key(name)?;
     let body: AcquireBody = parse(body, r#"{"holder":"a","ttl_ms":10000}"#)?;
-    let holder = checked_holder(body.holder)?;
-    let ttl_ms = checked_ttl(body.ttl_ms)?;
+    let holder = body.holder.into();
+    let ttl_ms = checked_ttl(body.ttl_ms).map_err(ApiError::bad_request)?;
     write(&shared, &headers, Command::Lock(LockCommand::Acquire { name, holder, ttl_ms })).await
 }
 
@@ -72,9 +70,9 @@ pub(super) async fn renew(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Answered {
-    let name = checked_name(name)?;
+    let name = path_key(name)?;
     let Holder { holder, token } = parse(body, r#"{"holder":"a","token":12}"#)?;
-    let holder = checked_holder(holder)?;
+    let holder = holder.into();
     write(&shared, &headers, Command::Lock(LockCommand::Renew { name, holder, token })).await
 }
 
@@ -85,10 +83,10 @@ pub(super) async fn release(
     parameters: Checked<Holder>,
     headers: HeaderMap,
 ) -> Answered {
-    let name = checked_name(name)?;
+    let name = path_key(name)?;
     let Parameters(Holder { holder, token }) =
         parameters.map_err(|error| ApiError::bad_request(error.body_text()))?;
-    let holder = checked_holder(holder)?;
+    let holder = holder.into();
     write(&shared, &headers, Command::Lock(LockCommand::Release { name, holder, token })).await
 }
 
@@ -99,7 +97,7 @@ pub(super) async fn read_resource(
     parameters: Checked<ReadParameters>,
     headers: HeaderMap,
 ) -> Answered {
-    let name = checked_name(name)?;
+    let name = path_key(name)?;
     read(&shared, &headers, Query::Resource { name }, parameters).await
 }
 
@@ -110,35 +108,11 @@ pub(super) async fn write_resource(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Answered {
-    let name = checked_name(name)?;
+    let name = path_key(name)?;
     let token = Some(fencing_token(&headers)?);
     let ResourceBody { value } = parse(body, r#"{"value":"7"}"#)?;
-    let value = checked("value", value, VALUE_BYTES_MAX)?;
+    let value = value.into();
     write(&shared, &headers, Command::Resource(ResourceWrite { name, value, token })).await
-}
-
-fn checked_name(name: Key) -> Result<Arc<str>, ApiError> {
-    let axum::extract::Path(name) =
-        name.map_err(|error| ApiError::bad_request(error.body_text()))?;
-    checked("name", name, NAME_BYTES_MAX)
-}
-
-fn checked_holder(holder: String) -> Result<Arc<str>, ApiError> {
-    if holder.is_empty() {
-        return Err(ApiError::bad_request("holder: expected a name, got nothing"));
-    }
-    checked("holder", holder, NAME_BYTES_MAX)
-}
-
-fn checked_ttl(millis: u64) -> Result<u32, ApiError> {
-    let (least, most) = (TTL_MIN.as_millis(), TTL_MAX.as_millis());
-    match u32::try_from(millis) {
-        Ok(millis) if (least..=most).contains(&u128::from(millis)) => Ok(millis),
-        _ => {
-            let message = format!("ttl_ms: expected {least} to {most} milliseconds, got {millis}");
-            Err(ApiError::bad_request(message))
-        }
-    }
 }
 
 fn fencing_token(headers: &HeaderMap) -> Result<u64, ApiError> {

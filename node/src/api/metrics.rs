@@ -55,6 +55,11 @@ fn render(shared: &Shared) -> String {
             counters.redirected,
         ),
         ("requests_rejected_total", "requests refused before they were tried", counters.rejected),
+        (
+            "messages_rejected_total",
+            "messages from other nodes that were invalid",
+            counters.messages_rejected,
+        ),
     ] {
         metric(&mut text, name, "counter", help, count);
     }

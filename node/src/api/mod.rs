@@ -12,6 +12,7 @@ mod members;
 mod metrics;
 mod operations;
 mod redirect;
+mod server;
 mod status;
 
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -34,7 +35,7 @@ use crate::protocol::{Bugs, Outcome, Request, View};
 const IN_FLIGHT_MAX: usize = 4096;
 
 /// Largest body: a value and an expectation of the largest size, every byte escaped.
-const BODY_BYTES_MAX: usize = 1 << 20;
+const BODY_BYTES_MAX: usize = crate::state::TRANSACTION_BYTES_MAX;
 
 /// A request on its way to the core.
 #[derive(Debug)]
@@ -76,6 +77,7 @@ pub(crate) struct Shared {
     pub(crate) jobs: mpsc::UnboundedSender<Job>,
     /// Requests that are being worked on.
     pub(crate) in_flight: AtomicUsize,
+    pub(crate) budget: server::Budget,
 }
 
 impl Shared {
@@ -85,8 +87,16 @@ impl Shared {
     }
 }
 
-/// All routes.
-pub(crate) fn router(shared: Arc<Shared>) -> Router {
+/// Serves clients until the process ends.
+pub(crate) async fn serve(
+    listener: tokio::net::TcpListener,
+    shared: Arc<Shared>,
+) -> std::convert::Infallible {
+    let budget = shared.budget.clone();
+    server::serve(listener, router(shared), budget).await
+}
+
+fn router(shared: Arc<Shared>) -> Router {
     let redirects = shared.settings.get("routing").is_some_and(|routing| routing == "redirect");
     let router = Router::new()
         .route("/kv", get(kv::list))

@@ -10,11 +10,8 @@ use serde::Deserialize;
 
 use super::Shared;
 use super::error::ApiError;
-use super::kv::{Answered, Key, check, checked, checked_key, parse, write};
-use crate::state::{
-    Command, Expression, KEY_BYTES_MAX, Operation, Statement, TRANSACTION_MAX, Transaction,
-    VALUE_BYTES_MAX,
-};
+use super::kv::{Answered, Key, parse, path_key, write};
+use crate::state::{Command, Statement, Transaction};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -41,7 +38,7 @@ pub(super) async fn increment(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Answered {
-    let key = checked_key(key)?;
+    let key = path_key(key)?;
     let IncrementBody { by } = parse(body, r#"{"by":1}"#)?;
     write(&shared, &headers, Command::Increment { key, by }).await
 }
@@ -53,9 +50,9 @@ pub(super) async fn append(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Answered {
-    let key = checked_key(key)?;
+    let key = path_key(key)?;
     let body: AppendBody = parse(body, r#"{"value":"7"}"#)?;
-    let value = checked("value", body.value, VALUE_BYTES_MAX)?;
+    let value = body.value.into();
     write(&shared, &headers, Command::Append { key, value }).await
 }
 
@@ -67,7 +64,6 @@ pub(super) async fn transaction(
 ) -> Answered {
     let example = r#"{"compare":[{"key":"a","value":"1"}],"success":[{"get":{"key":"a"}}]}"#;
     let transaction: Transaction = parse(body, example)?;
-    check_transaction(&transaction)?;
     write(&shared, &headers, Command::Transaction(transaction)).await
 }
 
@@ -78,42 +74,7 @@ pub(super) async fn statement(
     body: Result<Bytes, BytesRejection>,
 ) -> Answered {
     let StatementBody { statement } = parse(body, r#"{"statement":"set k = now()"}"#)?;
-    // A key and the longest literal, every character of it doubled.
-    check("statement", &statement, KEY_BYTES_MAX + 2 * VALUE_BYTES_MAX)?;
     let statement: Statement =
         statement.parse().map_err(|error| ApiError::bad_request(format!("statement: {error}")))?;
-    if let Expression::Literal(text) = &statement.value {
-        check("value", text, VALUE_BYTES_MAX)?;
-    }
     write(&shared, &headers, Command::Statement(statement)).await
-}
-
-fn check_transaction(transaction: &Transaction) -> Result<(), ApiError> {
-    let Transaction { compare, success, failure } = transaction;
-    for (what, count) in
-        [("compare", compare.len()), ("success", success.len()), ("failure", failure.len())]
-    {
-        if count > TRANSACTION_MAX {
-            let message = format!("{what}: expected at most {TRANSACTION_MAX}, got {count}");
-            return Err(ApiError::bad_request(message));
-        }
-    }
-    for comparison in compare {
-        check("key", &comparison.key, KEY_BYTES_MAX)?;
-        if let Some(value) = &comparison.value {
-            check("value", value, VALUE_BYTES_MAX)?;
-        }
-    }
-    for operation in success.iter().chain(failure) {
-        match operation {
-            Operation::Get { key }
-            | Operation::Delete { key }
-            | Operation::Increment { key, .. } => check("key", key, KEY_BYTES_MAX)?,
-            Operation::Put { key, value } | Operation::Append { key, value } => {
-                check("key", key, KEY_BYTES_MAX)?;
-                check("value", value, VALUE_BYTES_MAX)?;
-            }
-        }
-    }
-    Ok(())
 }

@@ -36,7 +36,7 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
         let (switches, without_faults) = (switches.to_vec(), false);
         found.push(Prediction { anomaly, switches, why, without_faults });
     };
-    if holders + compared <= nodes {
+    if holders.saturating_add(compared) <= nodes {
         may(
             "lost-write",
             &["replication", "election", "majority", "completeness"],
@@ -126,7 +126,9 @@ fn holders(settings: &Settings, nodes: u16) -> u16 {
     match settings.replication {
         Replication::Async => 1,
         Replication::Quorum => nodes / 2 + 1,
-        Replication::SemiSync if settings.fallback == Fallback::Never => settings.replicas + 1,
+        Replication::SemiSync if settings.fallback == Fallback::Never => {
+            settings.replicas.saturating_add(1)
+        }
         Replication::SemiSync => 1,
         Replication::Sync => match &settings.standbys {
             Standbys::All => nodes,
@@ -147,7 +149,7 @@ fn compared(settings: &Settings, nodes: u16) -> u16 {
     }
     let majority = nodes / 2 + 1;
     if settings.replication == Replication::Isr && !settings.unclean_election {
-        majority.max(nodes + 1 - settings.min_in_sync.min(nodes))
+        majority.max(nodes.saturating_sub(settings.min_in_sync) + 1)
     } else {
         majority
     }
@@ -239,6 +241,13 @@ fn reads(
             "a follower whose clock runs slightly faster can vote for a new leader before the \
              lease of the old one is over"
                 .to_string(),
+        );
+    }
+    if settings.reads == Reads::Any && nodes == 1 {
+        may(
+            "stale-read",
+            &["reads"],
+            "a node that was restarted answers before it has applied its log again".to_string(),
         );
     }
     if settings.wait_point == WaitPoint::AfterCommit {

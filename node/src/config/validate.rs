@@ -283,7 +283,7 @@ impl Settings {
                 self.snapshot_entries == 0,
                 &["snapshot-entries"],
                 "the node would save a snapshot all the time",
-                "set snapshot-after above 0",
+                "set snapshot-entries above 0",
             ),
             (
                 self.heartbeat.is_zero() || self.election_timeout.is_zero(),
@@ -401,6 +401,17 @@ mod tests {
         for (profile, overrides, begin) in cases {
             let refusal = refusal(profile, overrides);
             assert!(refusal.starts_with(begin), "expected \"{begin}...\", got \"{refusal}\"");
+        }
+    }
+
+    #[test]
+    fn refusals_name_only_switches_that_exist() {
+        for (_, switches, _, help) in Settings::profile("raft").expect("it exists").rules() {
+            let advised = help.strip_prefix("set ").and_then(|rest| rest.split([' ', '=']).next());
+            let advised = advised.filter(|word| !["it", "both"].contains(word));
+            for name in switches.iter().copied().chain(advised) {
+                Switch::named(name).expect(help);
+            }
         }
     }
 

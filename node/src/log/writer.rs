@@ -29,6 +29,7 @@ pub struct Writer {
 enum Work {
     Write { records: Vec<Record>, token: Token },
     Purge { records: u64 },
+    Run(Box<dyn FnOnce() -> anyhow::Result<()> + Send>),
 }
 
 impl Writer {
@@ -97,6 +98,12 @@ impl Writer {
         self.send(Work::Purge { records });
     }
 
+    /// Runs a job in the writer's thread, after earlier submissions are on disk and before later
+    /// ones are written. Returns at once. An error of the job is handled like one of the log.
+    pub(crate) fn run(&self, job: impl FnOnce() -> anyhow::Result<()> + Send + 'static) {
+        self.send(Work::Run(Box::new(job)));
+    }
+
     fn send(&self, work: Work) {
         self.sender
             .as_ref()
@@ -142,7 +149,7 @@ fn write_all(
         let Some(first) = first else { return Ok(()) };
         let mut next = Some(first);
         let mut bytes = 0;
-        let mut purge = None;
+        let mut then = None;
         while let Some(work) = next.take() {
             match work {
                 Work::Write { records, token } => {
@@ -153,7 +160,7 @@ fn write_all(
                         next = receiver.try_recv().ok();
                     }
                 }
-                Work::Purge { records } => purge = Some(records),
+                other => then = Some(other),
             }
         }
         log.write()?;
@@ -161,8 +168,12 @@ fn write_all(
         for token in tokens.drain(..) {
             flushed(token);
         }
-        if let Some(records) = purge {
-            log.purge(records)?;
+        match then {
+            Some(Work::Purge { records }) => log.purge(records)?,
+            Some(Work::Run(job)) => {
+                job().map_err(|error| io::Error::other(format!("{error:#}")))?
+            }
+            Some(Work::Write { .. }) | None => {}
         }
     }
 }
@@ -235,6 +246,22 @@ mod tests {
             let own = reported.iter().filter(|&&token| token / EACH == thread);
             assert!(own.is_sorted(), "the submissions of one thread keep their order");
         }
+    }
+
+    #[test]
+    fn a_job_runs_between_earlier_and_later_submissions_without_blocking_the_caller() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, _) = open(dir.path(), US, &OPTIONS).unwrap();
+        let (events, order) = mpsc::channel();
+        let flushes = events.clone();
+        let writer = Writer::spawn(log, move |Token(token)| flushes.send(token).unwrap());
+        let (resume, paused) = mpsc::channel();
+        writer.submit(numbered(1), Token(1));
+        writer.run(move || Ok(events.send(paused.recv()?)?));
+        writer.submit(numbered(3), Token(3));
+        resume.send(2).unwrap();
+        drop(writer);
+        assert_eq!(order.iter().collect::<Vec<_>>(), [1, 2, 3]);
     }
 
     #[test]

@@ -6,16 +6,21 @@
 //! 8  payload                 postcard
 //! ```
 //!
-//! The first frame of a connection is a [`Hello`], all others are messages. Whatever a stranger
-//! sends is an error, never a panic, and never more memory than the length limit.
+//! The first frame of a connection is a [`Hello`], all others are messages, which the core
+//! decodes and validates. Memory for a frame is taken as its bytes arrive, not when its length is
+//! announced, and large frames of all connections share one budget.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
 
-use crate::protocol::{Message, NodeId};
+use crate::protocol::NodeId;
 
 /// Largest payload. The largest message is a forwarded list, whose size the state machine limits
 /// to half of this; a damaged or hostile length cannot ask for more memory.
@@ -26,6 +31,13 @@ pub(super) const HELLO_BYTES_MAX: usize = 128;
 
 /// The version of frames and messages. Nodes of different versions do not talk.
 pub(crate) const PROTOCOL_VERSION: u16 = 9;
+
+/// The size in which a payload is read. The first piece does not count against the budget, so
+/// heartbeats and small writes never wait for it.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// A large frame that makes no progress for this long loses its connection and its reservation.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const MAGIC: [u8; 8] = *b"SPLITNET";
 const HEADER_BYTES: usize = 8;
@@ -89,9 +101,9 @@ pub(crate) enum FrameError {
     /// The payload is not what was sent.
     #[error("frame: expected checksum {expected:08x}, got {got:08x}")]
     Checksum { expected: u32, got: u32 },
-    /// The payload is no message.
-    #[error("frame: expected a message of protocol version {PROTOCOL_VERSION}, got other bytes")]
-    Payload,
+    /// The sender stopped in the middle of a large frame, or the budget is used up.
+    #[error("frame: expected progress within {PIECE_TIMEOUT:?}")]
+    Stalled,
     /// Not one of ours.
     #[error("hello: expected a splitbrain node, got something else")]
     Magic,
@@ -123,30 +135,40 @@ pub(crate) fn encode<T: Serialize>(payload: &T) -> Vec<u8> {
     frame
 }
 
-/// Reads the payload of one frame into `payload`.
+/// Reads one frame of at most `limit` bytes. Returns its payload and its share of the budget.
 pub(super) async fn read(
     stream: &mut (impl AsyncRead + Unpin),
-    payload: &mut Vec<u8>,
     limit: usize,
-) -> Result<(), FrameError> {
+    budget: &Arc<Semaphore>,
+) -> Result<(Vec<u8>, Option<OwnedSemaphorePermit>), FrameError> {
     let length = stream.read_u32_le().await? as usize;
     let expected = stream.read_u32_le().await?;
     if length > limit {
         return Err(FrameError::Length { limit, got: length });
     }
-    payload.clear();
-    payload.resize(length, 0);
-    stream.read_exact(payload).await?;
-    let got = crc32c::crc32c(payload);
+    let mut payload = vec![0; length.min(PIECE_BYTES)];
+    stream.read_exact(&mut payload).await?;
+    let mut reserved: Option<OwnedSemaphorePermit> = None;
+    while payload.len() < length {
+        let (start, piece) = (payload.len(), PIECE_BYTES.min(length - payload.len()));
+        let read_piece = async {
+            let permit = Arc::clone(budget).acquire_many_owned(piece as u32).await;
+            payload.resize(start + piece, 0);
+            stream.read_exact(&mut payload[start..]).await.map(|_| permit)
+        };
+        let permit =
+            timeout(PIECE_TIMEOUT, read_piece).await.map_err(|_| FrameError::Stalled)??;
+        let permit = permit.expect("the budget is never closed");
+        match &mut reserved {
+            Some(reserved) => reserved.merge(permit),
+            None => reserved = Some(permit),
+        }
+    }
+    let got = crc32c::crc32c(&payload);
     if got != expected {
         return Err(FrameError::Checksum { expected, got });
     }
-    Ok(())
-}
-
-/// The message of a payload.
-pub(super) fn decode_message(payload: &[u8]) -> Result<Message, FrameError> {
-    postcard::from_bytes(payload).map_err(|_| FrameError::Payload)
+    Ok((payload, reserved))
 }
 
 /// The hello of a payload.
@@ -159,36 +181,27 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::protocol::{Claim, Encoded, Entry, EntryId, Vouched, WallTime};
-    use crate::state::Command;
 
-    fn read_all(bytes: &[u8], limit: usize) -> Result<Vec<u8>, FrameError> {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("it builds");
-        let mut payload = Vec::new();
-        let mut stream = bytes;
-        runtime.block_on(read(&mut stream, &mut payload, limit)).map(|()| payload)
+    fn block_on<T>(future: impl Future<Output = T>) -> T {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        builder.enable_time().build().expect("it builds").block_on(future)
     }
 
-    fn append() -> Message {
-        let claim = Claim { epoch: 3, leader: NodeId(2) };
-        let command = Command::Put { key: "k".into(), value: "v".into() };
-        let id = EntryId { claim, index: 1 };
-        let entries =
-            vec![Entry { id, written: WallTime(5), change: Encoded::new(&command.into()) }];
-        Message::Append {
-            claim,
-            round: 7,
-            prev: EntryId::ORIGIN,
-            entries,
-            committed: 0,
-            vouched: Vouched::default(),
-        }
+    fn read_all(mut bytes: &[u8], limit: usize) -> Result<Vec<u8>, FrameError> {
+        let budget = Arc::new(Semaphore::new(limit));
+        block_on(read(&mut bytes, limit, &budget)).map(|(payload, _)| payload)
     }
 
     #[test]
-    fn a_message_arrives_as_it_was_sent() {
-        let payload = read_all(&encode(&append()), FRAME_BYTES_MAX).expect("it is whole");
-        assert_eq!(decode_message(&payload).expect("it is a message"), append());
+    fn a_large_frame_arrives_whole_and_holds_its_budget_until_it_is_dropped() {
+        let message: Vec<u8> = (0..3 * PIECE_BYTES).map(|at| (at % 251) as u8).collect();
+        let (frame, budget) = (encode(&message), Arc::new(Semaphore::new(FRAME_BYTES_MAX)));
+        let (payload, reserved) =
+            block_on(read(&mut &frame[..], FRAME_BYTES_MAX, &budget)).expect("it is whole");
+        assert_eq!(payload, frame[HEADER_BYTES..]);
+        assert_eq!(budget.available_permits(), FRAME_BYTES_MAX - (payload.len() - PIECE_BYTES));
+        drop(reserved);
+        assert_eq!(budget.available_permits(), FRAME_BYTES_MAX);
     }
 
     #[test]
@@ -218,7 +231,6 @@ mod tests {
     proptest! {
         #[test]
         fn any_bytes_are_an_error_or_a_message_and_never_a_panic(bytes: Vec<u8>) {
-            let _ = decode_message(&bytes);
             let _ = decode_hello(&bytes);
             if let Ok(payload) = read_all(&bytes, HELLO_BYTES_MAX) {
                 prop_assert!(payload.len() <= HELLO_BYTES_MAX);
@@ -227,7 +239,7 @@ mod tests {
 
         #[test]
         fn a_flipped_bit_is_noticed(bit in 0usize..8 * 24) {
-            let mut frame = encode(&append());
+            let mut frame = encode(&"a payload of some length");
             let bit = bit % (frame.len() * 8);
             frame[bit / 8] ^= 1 << (bit % 8);
             prop_assert!(read_all(&frame, FRAME_BYTES_MAX).is_err());

@@ -289,11 +289,11 @@ impl Outbox {
 /// Tells the core what a lost connection means. Whether anybody listens.
 async fn report(inbox: &Inbox, peer: NodeId, unsent: Vec<RequestId>) -> bool {
     for forward in unsent {
-        if inbox.send(Input::Unsent(forward)).await.is_err() {
+        if inbox.send(Input::Unsent(forward).into()).await.is_err() {
             return false;
         }
     }
-    inbox.send(Input::LinkLost(peer)).await.is_ok()
+    inbox.send(Input::LinkLost(peer).into()).await.is_ok()
 }
 
 async fn connect(address: SocketAddr, hello: Hello) -> Option<TcpStream> {
@@ -353,7 +353,7 @@ mod tests {
         listener: TcpListener,
         pulse: Arc<Pulse>,
         link: Link,
-        _inputs: mpsc::Receiver<Input>,
+        _inputs: mpsc::Receiver<super::super::Delivery>,
     }
 
     impl Mute {

@@ -26,6 +26,8 @@ pub(crate) struct Directions {
     pub(crate) peers: BTreeMap<NodeId, SocketAddr>,
     /// What nodes have said of themselves when they dialled this one.
     pub(crate) introductions: Arc<Introductions>,
+    /// Whether addresses of other machines may be dialled. Hellos and log entries can name any.
+    pub(crate) allow_remote: bool,
 }
 
 impl Directions {
@@ -36,7 +38,10 @@ impl Directions {
         };
         let added = || members.seat(node).and_then(|seat| seat.address);
         let dial = self.dial.get(&node).copied();
-        dial.or_else(added).or_else(|| self.peers.get(&node).copied()).or_else(introduced)
+        let address = dial.or_else(added).or_else(|| self.peers.get(&node).copied());
+        address
+            .or_else(introduced)
+            .filter(|address| self.allow_remote || address.ip().is_loopback())
     }
 }
 
@@ -122,4 +127,28 @@ impl Links {
 
 fn states(of: &LinkStates) -> MutexGuard<'_, BTreeMap<NodeId, Arc<LinkState>>> {
     of.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Introduction;
+    use super::*;
+    use crate::state::Seat;
+
+    #[test]
+    fn a_remote_address_from_the_network_is_dialled_only_with_allow_remote() {
+        let remote = SocketAddr::from(([192, 0, 2, 1], 7102));
+        let (introduced, added) = (NodeId(2), NodeId(3));
+        let introduction = Introduction { clients: remote, peers: remote };
+        let seat = Seat { voter: true, address: Some(remote) };
+        let members = Configuration::default().with(added, seat);
+        for allow_remote in [false, true] {
+            let introductions = Arc::new(Mutex::new([(introduced, introduction)].into()));
+            let (dial, peers) = Default::default();
+            let directions = Directions { dial, peers, introductions, allow_remote };
+            for node in [introduced, added] {
+                assert_eq!(directions.to(node, &members), allow_remote.then_some(remote));
+            }
+        }
+    }
 }

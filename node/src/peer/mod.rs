@@ -59,4 +59,18 @@ pub(crate) struct Introduction {
 pub(crate) type Introductions = Mutex<BTreeMap<NodeId, Introduction>>;
 
 /// Where links put what they received or noticed. The runtime hands it to the core.
-pub(crate) type Inbox = tokio::sync::mpsc::Sender<Input>;
+pub(crate) type Inbox = tokio::sync::mpsc::Sender<Delivery>;
+
+/// An input on its way to the core.
+#[derive(Debug)]
+pub(crate) struct Delivery {
+    pub(crate) input: Input,
+    /// The share of a large frame in the receive budget, released when the core has handled it.
+    _reserved: Option<tokio::sync::OwnedSemaphorePermit>,
+}
+
+impl From<Input> for Delivery {
+    fn from(input: Input) -> Self {
+        Delivery { input, _reserved: None }
+    }
+}

@@ -10,17 +10,10 @@ use std::sync::Arc;
 
 use super::leader::{Leader, Origin, Progress};
 use super::message::Acknowledgement;
-use super::{Bug, Core, Effect, EntryId, Message, NodeId, Outcome, Role, Source, reached_by};
+use super::writes::Write;
+use super::{Bug, Core, Effect, Message, NodeId, Outcome, Role, Source, reached_by};
 use crate::config::{Level, Replication, Standbys, WaitPoint};
 use crate::state::{Answer, Command, Surroundings};
-
-/// A write that is visible and whose writer waits for followers.
-#[derive(Debug)]
-pub(super) struct Answered {
-    id: EntryId,
-    pub(super) origin: Origin,
-    answer: Answer,
-}
 
 impl Progress {
     /// How far the follower has confirmed at a level, in a way that counts.
@@ -150,11 +143,8 @@ impl Core {
                 self.tell_time_left(&name, &mut answer);
             }
             let answer = self.compared.remove(&id).unwrap_or(answer);
-            let Role::Leader(leader) = &mut self.role else { continue };
-            if leader.pending.front().is_some_and(|(pending, _)| *pending == id)
-                && let Some((_, origin)) = leader.pending.pop_front()
-            {
-                leader.answered.push_back(Answered { id, origin, answer });
+            if let Role::Leader(leader) = &mut self.role {
+                leader.writes.on_applied(id, answer);
             }
         }
     }
@@ -163,8 +153,8 @@ impl Core {
     fn answer_acknowledged(&mut self) {
         let acknowledgement = self.acknowledgement();
         while let Role::Leader(leader) = &mut self.role
-            && leader.answered.front().is_some_and(|write| write.id.index <= leader.acknowledged)
-            && let Some(Answered { id, origin, answer }) = leader.answered.pop_front()
+            && let Some((Write { id, origin, .. }, answer)) =
+                leader.writes.pop_acknowledged(leader.acknowledged)
         {
             let source = Source {
                 // A snapshot may stand for the entry by now.

@@ -2,21 +2,18 @@
 //! log then holds: `idempotency`, `resource-tokens`, `log-format`.
 
 use super::leader::Origin;
-use super::{Bug, Core, Encoded, Entry, EntryId, Failure, FailureKind, Note, Outcome, Role};
+use super::writes::Write;
+use super::{Bug, Core, Encoded, Entry, EntryId, Failure, FailureKind, Note, Now, Outcome, Role};
 use crate::config::LogFormat;
 use crate::state::{Change, Command, Surroundings};
-
-/// Most entries that a leader appends beyond the last committed one. A leader that cannot commit
-/// would otherwise fill its memory with writes nobody can acknowledge.
-const UNCOMMITTED_MAX: u64 = 65_536;
 
 impl Core {
     /// Appends a client's change and remembers who waits for it. Whether it was already carried
     /// out is found out where it is applied, behind everything that was appended before it:
     /// `idempotency`. So it is with the token of a write to a resource: `resource-tokens`.
-    pub(super) fn append_for(&mut self, origin: Origin, mut change: Change) {
-        if self.entries.last_index() - self.committed >= UNCOMMITTED_MAX {
-            let message = "too many writes wait for other nodes; help: try again later";
+    pub(super) fn append_for(&mut self, origin: Origin, mut change: Change, deadline: Now) {
+        if let Some(why) = self.overload() {
+            let message = format!("{why}; help: try again later");
             let failure = Failure::definite(FailureKind::Overloaded, message);
             return self.reply(origin, Outcome::Failed(failure));
         }
@@ -40,7 +37,7 @@ impl Core {
             self.compared.extend(self.compare_early(&change).map(|answer| (id, answer)));
         }
         if let Role::Leader(leader) = &mut self.role {
-            leader.pending.push_back((id, origin));
+            leader.writes.push(Write { id, origin, deadline });
         }
     }
 

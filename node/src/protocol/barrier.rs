@@ -10,8 +10,10 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use super::durable::{Ballot, Note};
+use super::durable::Note;
+use super::entries::ENTRY_OVERHEAD;
 use super::entry::{Claim, EntryId, NodeId};
+use super::hard_state::Ballot;
 use super::message::Message;
 
 /// Number of a batch of notes; `Flushed(token)` says that it and all before it are on disk.
@@ -51,12 +53,39 @@ pub(super) struct Barrier {
     submitted: Token,
     flushed: Token,
     held: VecDeque<(Token, Held)>,
+    /// The memory of all notes since the start, and of those that are on disk.
+    written_bytes: u64,
+    flushed_bytes: u64,
+    /// `written_bytes` at the end of each batch that is not on disk yet.
+    batch_ends: VecDeque<(Token, u64)>,
 }
+
+/// Most actions that wait for the disk. While a disk hangs, every heartbeat adds two.
+const HELD_MAX: usize = 65_536;
 
 impl Barrier {
     /// Adds to the batch that is being gathered.
     pub(super) fn write(&mut self, note: Note) {
+        self.written_bytes += ENTRY_OVERHEAD;
+        if let Note::Entry(entry) = &note {
+            self.written_bytes += entry.change.0.len() as u64;
+        }
         self.gathered.push(note);
+    }
+
+    /// The memory of the notes that are not on disk yet.
+    pub(super) fn unflushed_bytes(&self) -> u64 {
+        self.written_bytes - self.flushed_bytes
+    }
+
+    /// Whether further messages are dropped instead of held, as if the network had lost them.
+    pub(super) fn is_full(&self) -> bool {
+        self.held.len() >= HELD_MAX
+    }
+
+    #[cfg(test)]
+    pub(super) fn held(&self) -> usize {
+        self.held.len()
     }
 
     /// The token of the newest note written.
@@ -76,7 +105,9 @@ impl Barrier {
         if self.is_flushed(token) {
             return Some(held);
         }
-        self.held.push_back((token, held));
+        if !(self.is_full() && matches!(held, Held::Send(..))) {
+            self.held.push_back((token, held));
+        }
         None
     }
 
@@ -86,12 +117,17 @@ impl Barrier {
             return None;
         }
         self.submitted.0 += 1;
+        self.batch_ends.push_back((self.submitted, self.written_bytes));
         Some((std::mem::take(&mut self.gathered), self.submitted))
     }
 
     /// The log reports that a batch and all before it are on disk. Returns what that releases.
     pub(super) fn flushed(&mut self, token: Token) -> Vec<Held> {
         self.flushed = self.flushed.max(token);
+        let batches = self.batch_ends.partition_point(|(batch, _)| *batch <= token);
+        if let Some((_, end)) = self.batch_ends.drain(..batches).next_back() {
+            self.flushed_bytes = end;
+        }
         let released = self.held.partition_point(|(needs, _)| *needs <= self.flushed);
         self.held.drain(..released).map(|(_, held)| held).collect()
     }

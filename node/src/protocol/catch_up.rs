@@ -33,8 +33,7 @@ impl Core {
             return self.answer_round(claim, round, message);
         }
         let (matched, life) = (prev.index + entries.len() as u64, self.life);
-        self.store(claim, prev.index, entries);
-        if self.entries.id_at(matched).is_none() {
+        if !self.store(claim, entries) {
             return;
         }
         let matched = self.agree(claim, matched);
@@ -56,6 +55,10 @@ impl Core {
         let Some(upto) = self.entries.id_at(matched) else { return };
         if self.settings.level == Level::Received {
             self.confirm(claim, Message::Received { claim, upto });
+        }
+        if self.barrier.is_full() {
+            // A later heartbeat repeats both.
+            return;
         }
         self.once_durable(Held::Durable(self.entries.last()));
         self.once_durable(Held::Send(claim.leader, Message::Matched { claim, round, life, upto }));
@@ -112,16 +115,19 @@ impl Core {
         }
     }
 
-    /// Makes this log continue after `prev` with these entries.
-    pub(super) fn store(&mut self, upstream: Claim, prev: u64, entries: Vec<Entry>) {
-        for (index, entry) in (prev + 1..).zip(entries) {
-            if entry.id.index != index {
-                self.check_missing(index, "the entries of a message follow each other");
-            }
+    /// Adds consecutive entries that join this log, and truncates it at a conflict. Returns false
+    /// if they are refused.
+    pub(super) fn store(&mut self, upstream: Claim, entries: Vec<Entry>) -> bool {
+        if !entries.is_empty() && self.is_log_full() {
+            return false;
+        }
+        for entry in entries {
+            let index = entry.id.index;
             match self.entries.id_at(index) {
                 Some(id) if id == entry.id && !self.has_bug(Bug::TruncateWithoutConflict) => {
                     continue;
                 }
+                Some(_) if self.rejects_cut_after(index - 1, upstream) => return false,
                 Some(_) => self.cut_after(index - 1, upstream),
                 None => {}
             }
@@ -130,6 +136,7 @@ impl Core {
             self.barrier.write(Note::Entry(entry));
             self.counters.appended += 1;
         }
+        true
     }
 
     /// Cuts everything after an index, archives it first, and takes back what was applied of it.

@@ -50,15 +50,12 @@ use serde::{Deserialize, Serialize};
 
 use super::invariants::Promised;
 use super::leader::{Leader, Origin, Progress};
+use super::writes::Write;
 use super::{
-    Bug, Core, Effect, Entry, EntryId, Failure, FailureKind, Message, NodeId, Outcome, Report,
+    Bug, Core, Effect, Entry, EntryId, Failure, FailureKind, Message, NodeId, Now, Outcome, Report,
     Role, reached_by,
 };
-use crate::state::{Command, Configuration, Seat};
-
-/// Most members of a cluster. A leader sends every entry to each follower itself, and the state of
-/// the art is 3 to 7.
-pub const MEMBERS_MAX: usize = 31;
+use crate::state::{Command, Configuration, MEMBERS_MAX, Seat};
 
 /// How many entries a learner may lack to become a voter: some ten milliseconds of writes, for
 /// which the next majority may have to wait.
@@ -216,13 +213,18 @@ impl Core {
     // --- the leader ---
 
     /// Begins a change that a client asked for, or says why not.
-    pub(super) fn change_configuration(&mut self, origin: Origin, change: ConfigurationChange) {
+    pub(super) fn change_configuration(
+        &mut self,
+        origin: Origin,
+        change: ConfigurationChange,
+        deadline: Now,
+    ) {
         let Role::Leader(leader) = &self.role else { return };
         match self.next_configuration(leader, change) {
             Ok(next) => {
                 let id = self.append(&Command::Configuration(next).into());
                 if let Role::Leader(leader) = &mut self.role {
-                    leader.pending.push_back((id, origin));
+                    leader.writes.push(Write { id, origin, deadline });
                 }
             }
             Err(failure) => self.reply(origin, Outcome::Failed(failure)),
@@ -351,42 +353,28 @@ impl Core {
 
     /// The leader has been removed and wants this node to stand.
     pub(super) fn on_succeed(&mut self, from: NodeId, claim: super::Claim) {
-        let follows = self.upstream_leader() == Some(from) && self.hard.claim == claim;
+        let follows = self.upstream_leader() == Some(from) && self.hard.claim() == claim;
         if follows && self.may_stand() {
             self.counters.elections_started += 1;
             self.insist();
         }
     }
 
-    /// Whether a message is of an election that its sender has no part in any more, as far as is
-    /// known to be committed here. It is told; if a leader is heard, its message counts for
-    /// nothing. If none is, it may know of a later configuration than this node.
-    pub(super) fn is_disturbed_by(&mut self, from: NodeId, message: &Message) -> bool {
-        let about_election = matches!(
-            message,
-            Message::PreVote { .. }
-                | Message::Vote { .. }
-                | Message::Ask { .. }
-                | Message::Round { .. }
-                | Message::Nominate { .. }
-                | Message::Prepare { .. }
-                | Message::Accept { .. }
-        );
-        if !about_election || self.configured.members.seat(from).is_some() {
-            return false;
-        }
+    /// Tells a node that the committed configuration lacks it.
+    pub(super) fn notify_removed(&mut self, node: NodeId) {
         let index = self.configured.index;
         if index > 0 && index <= self.committed {
-            self.send(from, Message::Removed { index });
+            self.send(node, Message::Removed { index });
         }
-        self.hears_leader(self.tolerated_silence()).is_some()
     }
 
     /// A committed configuration lacks this node.
     pub(super) fn on_removed(&mut self, index: u64) {
         let own = &self.configured;
         let knows_better = own.index > index || (own.index == index && own.votes);
-        if !knows_better && !self.removed {
+        // The message answers an election request, so it is outdated once a leader is heard.
+        let is_outdated = self.hears_leader(self.tolerated_silence()).is_some();
+        if !knows_better && !is_outdated && !self.removed {
             self.removed = true;
             self.become_follower("has been removed");
             self.report(Report::Removed(index));

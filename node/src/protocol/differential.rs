@@ -155,8 +155,8 @@ impl Ours {
     fn new(situation: &Situation, settings: &Settings) -> Self {
         let Situation { log, epoch, voted_for, .. } = situation;
         let claim = id_at(log, log.len()).claim;
-        let hard =
-            HardState { epoch: *epoch, voted_for: *voted_for, claim, ..HardState::default() };
+        let hard = HardState::default().recognize(claim).enter(*epoch);
+        let hard = voted_for.map_or(hard, |node| hard.vote(*epoch, node));
         let entries = (1..=log.len()).map(|index| Note::Entry(entry_at(log, index)));
         let notes = [Note::Member(Member::founder()), Note::Hard(hard)].into_iter().chain(entries);
         let remembered = Remembered::replay(Saved::default(), false, notes);
@@ -170,8 +170,8 @@ impl Ours {
         Answered {
             granted,
             matched,
-            epoch: core.hard.epoch,
-            voted_for: core.hard.voted_for,
+            epoch: core.hard.epoch(),
+            voted_for: core.hard.voted_for(),
             log: core.entries.after(0).map(|entry| entry.id.claim.epoch).collect(),
             committed: core.committed,
         }

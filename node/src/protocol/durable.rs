@@ -7,59 +7,16 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::entries::Entries;
-use super::entry::{Claim, Entry, EntryId, NodeId};
+use super::entry::{Claim, Entry, EntryId};
+use super::hard_state::HardState;
 use super::membership::Member;
 use super::snapshot::Snapshot;
 
 /// The version byte of every record's payload.
 pub const RECORD_VERSION: u8 = 8;
-
-/// What must survive a crash besides entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HardState {
-    /// The highest epoch this node has promised itself to, by vote or by following.
-    pub epoch: u64,
-    /// For whom it voted in that epoch.
-    pub voted_for: Option<NodeId>,
-    /// The latest claim it has followed or made.
-    pub claim: Claim,
-    /// What it has promised and accepted where a leader is agreed on.
-    pub acceptor: Acceptor,
-}
-
-/// An attempt to have a leader agreed on. The derived order, number first and proposer second, is
-/// the one by which a promise refuses.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-pub struct Ballot {
-    /// Greater than that of every ballot its proposer had heard of in the epoch.
-    pub number: u64,
-    /// Who makes it, so that no two proposers have the same.
-    pub proposer: NodeId,
-}
-
-/// What a node holds as an acceptor of Paxos, in one epoch: with the next it is no longer needed,
-/// since nothing is promised or accepted in an earlier epoch than the one a node is in.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Acceptor {
-    /// The epoch whose leader is chosen.
-    pub epoch: u64,
-    /// It refuses every earlier ballot.
-    pub promised: Ballot,
-    /// The latest ballot in which it accepted a leader, and whom.
-    pub accepted: Option<(Ballot, NodeId)>,
-}
-
-impl Default for HardState {
-    fn default() -> Self {
-        HardState { epoch: 0, voted_for: None, claim: Claim::NONE, acceptor: Acceptor::default() }
-    }
-}
 
 /// One thing written down.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -260,12 +217,9 @@ impl Remembered {
             let (first, end) = (base.index + 1, entries.last_index());
             return Err(ReplayError::Apart { first, last: end, snapshot: last });
         }
-        let epoch = entries.last().claim.epoch;
-        if hard.epoch < epoch {
-            // The record of the promise was lost where the disk is never synced; entries and
-            // snapshot still tell of it, and an epoch must not be begun twice.
-            hard = HardState { epoch, voted_for: None, ..hard };
-        }
+        // Without fsync the record of the epoch can be lost while the snapshot survives. An epoch
+        // must not be started twice.
+        hard = hard.enter(entries.last().claim.epoch);
         entries.descend_from(&snapshot.lineage);
         Ok(Remembered { hard, member, snapshot, entries, begins_anew })
     }
@@ -294,7 +248,7 @@ fn unknown(index: u64) -> EntryId {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Encoded, Lineage, WallTime};
+    use super::super::{Encoded, Lineage, NodeId, WallTime};
     use super::*;
     use crate::state::{Command, State};
 

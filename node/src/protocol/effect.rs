@@ -196,11 +196,13 @@ pub enum Report {
     Removed(u64),
     /// A snapshot that it was sent is not what it should be.
     Damaged(EntryId),
-    /// A snapshot that it was offered has more bytes than it accepts.
-    TooLarge {
-        /// The last entry in it.
-        last: EntryId,
-        /// How long it is.
-        bytes: u64,
+    /// A message was rejected because no correct node sends it.
+    Rejected {
+        /// The claimed sender.
+        from: NodeId,
+        /// The check that failed.
+        why: String,
+        /// How many were rejected since the start. Not each one is reported.
+        count: u64,
     },
 }

@@ -25,6 +25,9 @@ pub(super) struct Entries {
     released: usize,
 }
 
+/// What an entry counts in memory besides the bytes of its command.
+pub(super) const ENTRY_OVERHEAD: u64 = 128;
+
 /// Most entries that are freed at once: less than a millisecond's work.
 const FREED_MAX: usize = 4096;
 
@@ -131,6 +134,12 @@ impl Entries {
             end if end == self.released => self.base_end,
             end => self.slots[end - 1].end,
         }
+    }
+
+    /// The approximate memory of the entries after an index.
+    pub(super) fn memory_after(&self, index: u64) -> u64 {
+        let count = (self.slots.len() - self.end_of(index)) as u64;
+        self.bytes_upto(self.last_index()) - self.bytes_upto(index) + count * ENTRY_OVERHEAD
     }
 
     /// A run of entries from an index on, at most `count_max` of them and, unless one alone is

@@ -103,7 +103,7 @@ impl Encoded {
     /// # Panics
     /// Never: encoding plain data into memory cannot fail.
     pub fn new(change: &Change) -> Self {
-        Encoded(Arc::from(postcard::to_allocvec(change).expect("a change encodes")))
+        Encoded(Arc::from(crate::codec::encode(change)))
     }
 
     /// Whether it names the members of the cluster, without decoding it.
@@ -124,12 +124,12 @@ impl Encoded {
 impl Encoded {
     /// Encodes a message that is a part of another.
     pub(super) fn of(message: &Message) -> Self {
-        Encoded(Arc::from(postcard::to_allocvec(message).expect("a message encodes")))
+        Encoded(Arc::from(crate::codec::encode(message)))
     }
 
     /// The message. `None` when the bytes are none.
     pub(super) fn message(&self) -> Option<Message> {
-        postcard::from_bytes(&self.0).ok()
+        crate::codec::decode(&self.0)
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::election::Candidate;
 use super::leader::Leader;
-use super::{Bug, Claim, Core, HardState, Message, NodeId, Report, Role};
+use super::{Bug, Claim, Core, Message, NodeId, Report, Role};
 use crate::config::Demote;
 
 /// After which a leader with `demote=never` would give way: a timer like any other, a century away.
@@ -29,9 +29,8 @@ pub(super) enum Standing {
 
 impl Core {
     fn standing(&self, claim: Claim) -> Standing {
-        self.check_claim(claim);
-        let is_early = self.settings.fencing && claim.epoch < self.hard.epoch;
-        if (is_early || claim < self.hard.claim) && !self.has_bug(Bug::AcceptLowerEpoch) {
+        let is_early = self.settings.fencing && claim.epoch < self.hard.epoch();
+        if (is_early || claim < self.hard.claim()) && !self.has_bug(Bug::AcceptLowerEpoch) {
             return Standing::Stale;
         }
         match &self.role {
@@ -45,12 +44,15 @@ impl Core {
     /// Decides whether to obey a leader's message; refuses, follows or outlasts it as the settings
     /// say.
     pub(super) fn admit(&mut self, claim: Claim) -> bool {
+        if self.rejects_second_leader(claim) {
+            return false;
+        }
         match self.standing(claim) {
             Standing::Upstream => true,
             Standing::Stale => {
                 if self.settings.fencing {
                     let refusal =
-                        Message::Refused { epoch: self.hard.epoch, claim: self.hard.claim };
+                        Message::Refused { epoch: self.hard.epoch(), claim: self.hard.claim() };
                     self.send(claim.leader, refusal);
                 }
                 false
@@ -88,17 +90,15 @@ impl Core {
 
     /// Takes a claimant for the leader from now on.
     pub(super) fn follow(&mut self, claim: Claim) {
-        if claim.epoch == self.hard.claim.epoch && claim != self.hard.claim {
-            self.report(Report::SharedEpoch(self.hard.claim, claim));
+        if claim.epoch == self.hard.claim().epoch && claim != self.hard.claim() {
+            self.report(Report::SharedEpoch(self.hard.claim(), claim));
         }
-        if claim != self.hard.claim {
+        if claim != self.hard.claim() {
             self.forget_arrivals();
         }
         self.give_up_role("a later leader");
         self.founding_is_over();
-        let voted_for = self.hard.voted_for.filter(|_| claim.epoch == self.hard.epoch);
-        let epoch = self.hard.epoch.max(claim.epoch);
-        self.write_hard(HardState { epoch, voted_for, claim, ..self.hard });
+        self.write_hard(self.hard.recognize(claim));
         self.role = Role::Follower { upstream: Some(claim), round: 0 };
         self.freshness.follow(claim);
         self.report(Report::Follows(claim));
@@ -108,17 +108,17 @@ impl Core {
 
     /// Takes note of a higher epoch.
     pub(super) fn observe(&mut self, epoch: u64) {
-        if epoch <= self.hard.epoch {
-            return;
-        }
         let leads = matches!(self.role, Role::Leader(_));
-        let follows = matches!(self.role, Role::Follower { .. });
-        if leads && !self.settings.fencing {
-            return;
+        if epoch > self.hard.epoch() && (self.settings.fencing || !leads) {
+            self.enter_epoch(epoch);
         }
-        self.write_hard(HardState { epoch, voted_for: None, ..self.hard });
+    }
+
+    /// Enters a later epoch in which no leader is known yet.
+    pub(super) fn enter_epoch(&mut self, epoch: u64) {
+        self.write_hard(self.hard.enter(epoch));
         // With fencing a promise to a later epoch ends the tie to the earlier leader.
-        if self.settings.fencing || !follows {
+        if self.settings.fencing || matches!(self.role, Role::Candidate(_)) {
             self.become_follower("a later epoch");
         }
     }
@@ -151,10 +151,9 @@ impl Core {
             return;
         }
         let Role::Leader(leader) = std::mem::replace(&mut self.role, nobody) else { return };
-        let Leader { claim, pending, answered, reads, .. } = *leader;
+        let Leader { claim, writes, reads, .. } = *leader;
         self.report(Report::StepsDown { claim, why });
-        let waiting = answered.into_iter().map(|write| write.origin);
-        for origin in waiting.chain(pending.into_iter().map(|(_, origin)| origin)) {
+        for origin in writes.into_origins() {
             self.leadership_lost(origin, true);
         }
         for origin in reads.into_origins() {

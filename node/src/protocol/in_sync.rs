@@ -9,7 +9,7 @@
 
 use super::leader::Leader;
 use super::{Core, NodeId, Report, Role};
-use crate::config::Replication;
+use crate::config::{Level, Replication};
 
 impl Core {
     /// Whether the settings wait for such a set: `replication=isr`.
@@ -39,7 +39,13 @@ impl Core {
             return;
         }
         let (now, last, committed) = (self.now, self.entries.last_index(), self.committed);
-        let (level, lag) = (self.settings.level, self.settings.replica_lag);
+        // A follower applies only committed entries, and nothing is committed while the set is too
+        // small. So it must be able to rejoin with entries that it has not applied.
+        let level = match self.settings.level {
+            Level::Applied => Level::Durable,
+            level => level,
+        };
+        let lag = self.settings.replica_lag;
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.followers.get_mut(&node) else { return };
         let confirmed = progress.confirmed(level);

@@ -25,6 +25,13 @@ pub enum Input {
         /// What it says.
         message: Message,
     },
+    /// The payload of a frame arrived. It may hold anything.
+    Frame {
+        /// The node that the connection says it comes from.
+        from: NodeId,
+        /// An encoded [`Message`], if the sender is a correct node.
+        payload: Vec<u8>,
+    },
     /// A client of this node asks for something. Its number must be unique in this process.
     Request {
         /// The number that comes back in [`Effect::Reply`](super::Effect::Reply).

@@ -1,9 +1,11 @@
 //! What must hold at every node at all times. A node that finds it broken stops.
 //!
-//! Such a node cannot know which of its data is right, and whatever it does next may spread what is
+//! A message that would break one is rejected instead, and the node keeps running with the data it
+//! has: no input from the network may stop a node. The assertions behind that catch bugs.
+//!
+//! A node whose own state is broken cannot know which of its data is right, and whatever it does next may spread what is
 //! wrong, so it panics, as etcd's raft does: exit code 101, and a message that says what was
-//! expected and what was found. No fault explains that end. The causes are a bug, a disk that lost
-//! what it had confirmed, or a data directory that was replaced by an older one.
+//! expected and what was found. No fault explains that end.
 //!
 //! Some invariants hold whatever the settings are:
 //!
@@ -20,14 +22,14 @@ use std::fmt::Display;
 
 use super::entry::Claim;
 use super::{Core, HardState, Role};
-use crate::config::{Fsync, Settings, WaitPoint, predict};
+use crate::config::{Settings, WaitPoint, predict};
 
 /// The invariants that the settings promise.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Promised {
     /// What is committed stays in every log that holds it (Raft, figure 3: leader completeness).
     commits_stay: bool,
-    /// An epoch has one leader, and a node has one vote in it (election safety).
+    /// An epoch has one leader (election safety).
     one_leader: bool,
 }
 
@@ -37,14 +39,17 @@ impl Promised {
         let voters = u16::try_from(voters).unwrap_or(u16::MAX);
         let loses = |anomaly: &str| matches!(anomaly, "lost-write" | "lost-update");
         let sound = settings.bugs.is_empty() && settings.log_matching;
-        let synced = settings.fsync == Fsync::Always;
-        Promised {
-            commits_stay: sound
-                // Otherwise an entry counts as committed before anybody else has it.
-                && settings.wait_point == WaitPoint::AfterSync
-                && !predict(settings, voters).iter().any(|found| loses(found.anomaly)),
-            one_leader: sound && synced && settings.majority && settings.durable_vote,
-        }
+        // One or two voters lose nothing without `completeness`, but the cluster may have been
+        // larger before.
+        let any_size = settings.completeness || !settings.majority;
+        let commits_stay = sound
+            && any_size
+            // Otherwise an entry counts as committed before a follower has it.
+            && settings.wait_point == WaitPoint::AfterSync
+            && !predict(settings, voters).iter().any(|found| loses(found.anomaly));
+        // If a configuration entry can be lost, two disjoint majorities can each elect a leader.
+        let one_leader = commits_stay && settings.majority;
+        Promised { commits_stay, one_leader }
     }
 }
 
@@ -56,7 +61,8 @@ impl Core {
             "{} in epoch {}: expected {expected}, got {got}; help: the node stops, because it \
              cannot know which of its data is right; keep a copy of its data directory, then let \
              it begin anew with an empty one",
-            self.me, self.hard.epoch
+            self.me,
+            self.hard.epoch()
         )
     }
 
@@ -86,23 +92,43 @@ impl Core {
         }
     }
 
-    /// Somebody else claims to lead.
-    pub(super) fn check_claim(&self, claim: Claim) {
-        let known = self.hard.claim;
-        if self.promised.one_leader && claim.epoch == known.epoch && claim != known {
-            self.stop(format!("one leader in an epoch, and knows {known}"), claim);
+    /// Rejects a second leader of one epoch where the settings rule that out.
+    pub(super) fn rejects_second_leader(&mut self, claim: Claim) -> bool {
+        let known = self.hard.claim();
+        let is_second = self.promised.one_leader && claim.epoch == known.epoch && claim != known;
+        if is_second {
+            self.reject(
+                claim.leader,
+                format!("expected one leader in an epoch, and knows {known}"),
+            );
         }
+        is_second
+    }
+
+    /// Rejects a leader whose log differs after `index`, if this node has committed more and the
+    /// settings promise that committed entries stay.
+    pub(super) fn rejects_cut_after(&mut self, index: u64, leader: Claim) -> bool {
+        let loses_commits = self.promised.commits_stay && index < self.committed;
+        if loses_commits {
+            let why = format!(
+                "expected entries up to {} to stay, since they are committed, got others from \
+                 entry {} on, of {leader}; help: acknowledged writes may be lost; this node keeps \
+                 its data and accepts no entries from that leader",
+                self.committed,
+                index + 1
+            );
+            self.reject(leader.leader, why);
+        }
+        loses_commits
     }
 
     /// The hard state is about to change.
     pub(super) fn check_hard(&self, next: &HardState) {
-        let HardState { epoch, voted_for, .. } = self.hard;
-        if next.epoch < epoch {
-            self.stop("epochs never to fall", format!("epoch {}", next.epoch));
-        }
-        let votes_again = next.epoch == epoch && voted_for.is_some() && next.voted_for != voted_for;
-        if self.promised.one_leader && votes_again {
-            let [first, second] = [voted_for, next.voted_for]
+        let (epoch, voted_for) = (self.hard.epoch(), self.hard.voted_for());
+        let votes_again =
+            next.epoch() == epoch && voted_for.is_some() && next.voted_for() != voted_for;
+        if votes_again && self.settings.bugs.is_empty() {
+            let [first, second] = [voted_for, next.voted_for()]
                 .map(|vote| vote.map_or("nobody".to_string(), |node| node.to_string()));
             self.stop(format!("one vote in an epoch, for {first}"), format!("one for {second}"));
         }

@@ -1,19 +1,19 @@
 //! What a node holds and does because it leads.
 
-use std::collections::VecDeque;
-
-use super::acknowledge::Answered;
 use super::contact::Contact;
 use super::lease_timers::LeaseTimers;
 use super::membership::Known;
 use super::read::Reads;
 use super::topology::Feed;
+use super::writes::Writes;
 use super::{
-    Bug, Claim, Core, Encoded, EntryId, Failure, FailureKind, HardState, Held, NodeId, Now,
-    Outcome, PerFollower, Report, RequestId, Role, Vouched,
+    Bug, Claim, Core, Encoded, EntryId, Failure, FailureKind, Held, NodeId, Now, Outcome,
+    PerFollower, Report, RequestId, Role, Vouched,
 };
 use crate::config::Level;
 use crate::state::Command;
+
+const EXPIRE_EVERY: Now = Now::from_millis(100);
 
 /// A leader's bookkeeping. It dies with the leadership.
 #[derive(Debug)]
@@ -30,14 +30,13 @@ pub(super) struct Leader {
     pub(super) heartbeat_at: Now,
     /// When the chain of followers is next looked at.
     pub(super) arrange_at: Now,
+    /// When timed-out requests are next removed.
+    expire_at: Now,
     pub(super) contact: Contact,
     /// When to give way to a later claimant that was met.
     pub(super) demote_at: Option<Now>,
     pub(super) reads: Reads,
-    /// Who waits for which entry, in log order.
-    pub(super) pending: VecDeque<(EntryId, Origin)>,
-    /// Writes that are visible and not acknowledged yet, in log order.
-    pub(super) answered: VecDeque<Answered>,
+    pub(super) writes: Writes,
     /// How far writes are acknowledged.
     pub(super) acknowledged: u64,
     /// How far followers were last told that the log is committed.
@@ -153,7 +152,7 @@ impl Core {
             Progress { voter, in_sync: voter, probing: false, ..fresh }
         };
         let followers = self.peers.iter().map(|peer| (*peer, progress(peer))).collect();
-        self.write_hard(HardState { claim, ..self.hard });
+        self.write_hard(self.hard.recognize(claim));
         self.role = Role::Leader(Box::new(Leader {
             claim,
             epoch_start: next - 1,
@@ -161,11 +160,11 @@ impl Core {
             round: 0,
             heartbeat_at: self.now,
             arrange_at: self.now,
+            expire_at: self.now,
             contact: Contact::default(),
             demote_at: None,
             reads: Reads::default(),
-            pending: VecDeque::new(),
-            answered: VecDeque::new(),
+            writes: Writes::default(),
             acknowledged: 0,
             told: 0,
             waits_since: None,
@@ -193,8 +192,11 @@ impl Core {
     /// What a leader does at the end of every batch of inputs: one frame per follower, one round
     /// for all reads, one announcement of its own entries.
     pub(super) fn lead(&mut self) {
-        if !matches!(self.role, Role::Leader(_)) {
-            return;
+        let Role::Leader(leader) = &mut self.role else { return };
+        if self.now >= leader.expire_at {
+            leader.expire_at = self.now + EXPIRE_EVERY;
+            leader.writes.expire(self.now);
+            leader.reads.expire(self.now);
         }
         self.start_round();
         self.tell_committed();
@@ -215,7 +217,7 @@ impl Core {
     /// what is committed, that message is due now.
     fn tell_committed(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        let waits = self.settings.level == Level::Applied && !leader.answered.is_empty();
+        let waits = self.settings.level == Level::Applied && leader.writes.answer_bytes() > 0;
         if waits && leader.told < self.committed {
             self.heartbeat();
         }

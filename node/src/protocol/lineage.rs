@@ -26,6 +26,12 @@ impl Lineage {
         }
     }
 
+    /// Whether a lineage that was decoded from a snapshot is ordered and ends by an index.
+    pub(super) fn is_valid_upto(&self, index: u64) -> bool {
+        self.0.is_sorted_by(|one, next| one.index < next.index)
+            && self.0.iter().all(|first| (1..=index).contains(&first.index))
+    }
+
     /// The log was cut after an index.
     pub(super) fn cut_after(&mut self, index: u64) {
         let keep = self.0.partition_point(|first| first.index <= index);

@@ -299,7 +299,7 @@ impl Core {
 
     /// The leader counts on this node from now on.
     pub(super) fn on_admitted(&mut self, from: NodeId, claim: Claim, incarnation: Incarnation) {
-        let follows = self.upstream_leader() == Some(from) && self.hard.claim == claim;
+        let follows = self.upstream_leader() == Some(from) && self.hard.claim() == claim;
         if follows && self.membership.kept.incarnation == Some(incarnation) {
             self.enfranchise(Franchise::Admitted);
         }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::configuration::ConfigurationChange;
-use super::durable::Ballot;
 use super::entry::{Claim, Encoded, Entry, EntryId, NodeId};
+use super::hard_state::Ballot;
 use super::membership::Incarnation;
 use crate::state::{Answer, Change, Query};
 

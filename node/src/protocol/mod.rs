@@ -62,6 +62,7 @@
 
 mod acknowledge;
 mod append;
+mod backpressure;
 mod barrier;
 mod bugs;
 mod catch_up;
@@ -78,6 +79,7 @@ mod fence;
 mod fresh;
 mod gtid;
 mod gtid_set;
+mod hard_state;
 mod in_sync;
 mod input;
 mod invariants;
@@ -102,8 +104,10 @@ mod session;
 mod simulation;
 mod snapshot;
 mod topology;
+mod validate;
 mod view;
 mod wall_time;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -112,17 +116,17 @@ use std::time::Duration;
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 
+pub(crate) use backpressure::TIMEOUT_MAX;
 pub use barrier::Token;
 pub use bugs::{BUGS, Bug, Bugs, Seeded};
-pub use configuration::{ConfigurationChange, MEMBERS_MAX};
-pub use durable::{
-    Acceptor, Ballot, HardState, Note, RECORD_VERSION, Remembered, ReplayError, Saved,
-};
+pub use configuration::ConfigurationChange;
+pub use durable::{Note, RECORD_VERSION, Remembered, ReplayError, Saved};
 pub use effect::{Effect, Report};
 pub use election::lease::{LockAnswer, LockAsk};
 pub use entry::{Claim, Encoded, Entry, EntryId, NodeId};
 pub use gtid::Gtid;
 pub use gtid_set::GtidSet;
+pub use hard_state::{Acceptor, Ballot, HardState};
 pub use input::Input;
 pub use lineage::Lineage;
 pub use membership::{Incarnation, Member};
@@ -138,6 +142,7 @@ pub use wall_time::WallTime;
 
 use crate::config::Settings;
 use crate::state::{Answer, Configuration, State};
+use backpressure::Limits;
 use barrier::{Barrier, Held};
 use configuration::Configured;
 use election::lease::Lease;
@@ -201,6 +206,9 @@ pub struct Core {
     /// What was compared too early, with [`Bug::CompareBeforeReplication`].
     compared: BTreeMap<EntryId, Answer>,
     barrier: Barrier,
+    limits: Limits,
+    /// Bytes of the lists that were built in this batch.
+    listed: usize,
     effects: Vec<Effect>,
     counters: Counters,
 }
@@ -268,6 +276,8 @@ impl Core {
             forwards: Forwards::new(first_forward),
             compared: BTreeMap::new(),
             barrier: Barrier::default(),
+            limits: Limits::default(),
+            listed: 0,
             effects: Vec::new(),
             counters: Counters::default(),
         };
@@ -290,6 +300,7 @@ impl Core {
         self.mind_lease();
         match input {
             Input::Message { from, message } => self.receive(from, message),
+            Input::Frame { from, payload } => self.receive_frame(from, &payload),
             Input::Request { id, request, deadline } => self.request(id, request, deadline),
             Input::Flushed(token) => {
                 for held in self.barrier.flushed(token) {
@@ -323,17 +334,21 @@ impl Core {
         if let Some(upto) = self.purge() {
             self.effects.push(Effect::Purge { upto });
         }
+        self.listed = 0;
         std::mem::take(&mut self.effects)
     }
 
     fn receive(&mut self, from: NodeId, message: Message) {
-        if from == self.me || self.is_disturbed_by(from, &message) {
+        if !self.accepts(from, &message) {
             return;
         }
         if !self.votes() && !Self::concerns_learners(&message) {
             return;
         }
         let Some(message) = self.unsigned(from, message) else { return };
+        if self.is_from_the_future(&message) {
+            return self.reject(from, "the response is to a round that was never started");
+        }
         match message {
             Message::PreVote { epoch, last } => self.on_pre_vote(from, epoch, last),
             Message::PreVoteReply { asked, epoch, granted } => {
@@ -363,9 +378,7 @@ impl Core {
             Message::Outbid { epoch, ballot } => self.on_outbid(epoch, ballot),
             Message::Chosen { claim } => self.on_chosen(claim),
             Message::Append { claim, round, prev, entries, committed, vouched } => {
-                if claim.leader == from {
-                    self.on_append(claim, round, prev, entries, (committed, vouched));
-                }
+                self.on_append(claim, round, prev, entries, (committed, vouched));
             }
             Message::Alive { claim, round, life } => {
                 self.on_alive(from, claim, Vouched { life, round });
@@ -379,9 +392,7 @@ impl Core {
                 self.on_mismatch(from, claim, round, prev, hint);
             }
             Message::Snapshot { claim, round, last, replaces, size, offset, chunk } => {
-                if claim.leader == from {
-                    self.on_snapshot(claim, round, last, replaces, size, offset, chunk);
-                }
+                self.on_snapshot(claim, round, last, replaces, size, offset, chunk);
             }
             Message::SnapshotGot { claim, round, last, upto } => {
                 self.on_snapshot_got(from, claim, round, last, upto);
@@ -390,7 +401,7 @@ impl Core {
             Message::Forward { id, request, patience_ms } => {
                 self.on_forward(from, id, request, patience_ms);
             }
-            Message::Forwarded { id, outcome } => self.on_forwarded(id, outcome),
+            Message::Forwarded { id, outcome } => self.on_forwarded(from, id, outcome),
             Message::Founding { incarnation, heard, asks } => {
                 self.on_founding(from, incarnation, &heard, asks);
             }
@@ -482,7 +493,7 @@ impl Core {
         match &self.role {
             Role::Leader(leader) => leader.claim.epoch,
             Role::Follower { upstream: Some(claim), .. } => claim.epoch,
-            _ => self.hard.epoch,
+            _ => self.hard.epoch(),
         }
     }
 

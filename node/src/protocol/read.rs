@@ -12,8 +12,9 @@
 
 use std::collections::VecDeque;
 
+use super::backpressure::{LISTED_BYTES_MAX, WAITING_READS_MAX};
 use super::leader::{Origin, Progress};
-use super::{Bug, Core, Failure, FailureKind, Outcome, Role, reached_by};
+use super::{Bug, Core, Failure, FailureKind, Now, Outcome, Role, reached_by};
 use crate::config::Reads as Rule;
 use crate::state::{LIST_BYTES_MAX, LIST_ENTRIES_MAX, Query};
 
@@ -21,27 +22,44 @@ use crate::state::{LIST_BYTES_MAX, LIST_ENTRIES_MAX, Query};
 #[derive(Debug, Default)]
 pub(super) struct Reads {
     /// Those that no round has been sent for yet.
-    waiting: Vec<(Origin, Query)>,
+    waiting: Vec<(Origin, Query, Now)>,
     /// Those that a round has been sent for, by round.
-    confirming: VecDeque<(u64, Vec<(Origin, Query)>)>,
+    confirming: VecDeque<(u64, Vec<(Origin, Query, Now)>)>,
 }
 
 impl Reads {
     /// Who waits.
     pub(super) fn into_origins(self) -> impl Iterator<Item = Origin> {
         let confirming = self.confirming.into_iter().flat_map(|(_, reads)| reads);
-        confirming.chain(self.waiting).map(|(origin, _)| origin)
+        confirming.chain(self.waiting).map(|(origin, ..)| origin)
+    }
+
+    /// Forgets the reads whose clients have timed out.
+    pub(super) fn expire(&mut self, now: Now) {
+        self.waiting.retain(|(.., deadline)| *deadline > now);
+        self.confirming.retain_mut(|(_, reads)| {
+            reads.retain(|(.., deadline)| *deadline > now);
+            !reads.is_empty()
+        });
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len() + self.confirming.iter().map(|(_, reads)| reads.len()).sum::<usize>()
     }
 }
 
 impl Core {
     /// A read that wants the strongest promise, at a leader.
-    pub(super) fn read_at_leader(&mut self, origin: Origin, query: Query) {
+    pub(super) fn read_at_leader(&mut self, origin: Origin, query: Query, deadline: Now) {
         let joins = self.has_bug(Bug::StaleReadIndex);
         let Role::Leader(leader) = &mut self.role else { return };
+        if leader.reads.len() >= WAITING_READS_MAX {
+            let message = "too many reads wait for other nodes; help: try again later";
+            return self.turn_away(origin, FailureKind::Overloaded, message);
+        }
         match leader.reads.confirming.back_mut() {
-            Some((_, under_way)) if joins => under_way.push((origin, query)),
-            _ => leader.reads.waiting.push((origin, query)),
+            Some((_, under_way)) if joins => under_way.push((origin, query, deadline)),
+            _ => leader.reads.waiting.push((origin, query, deadline)),
         }
     }
 
@@ -81,7 +99,7 @@ impl Core {
         let served = leader.reads.confirming.partition_point(|(round, _)| *round <= confirmed);
         // Everything committed when a read arrived is applied: the two move together.
         let reads: Vec<_> = leader.reads.confirming.drain(..served).collect();
-        for (origin, query) in reads.into_iter().flat_map(|(_, reads)| reads) {
+        for (origin, query, _) in reads.into_iter().flat_map(|(_, reads)| reads) {
             self.answer_read(origin, &query);
         }
     }
@@ -97,7 +115,7 @@ impl Core {
             return;
         }
         let Role::Leader(leader) = &mut self.role else { return };
-        for (origin, query) in std::mem::take(&mut leader.reads.waiting) {
+        for (origin, query, _) in std::mem::take(&mut leader.reads.waiting) {
             self.answer_read(origin, &query);
         }
     }
@@ -123,8 +141,16 @@ impl Core {
 
     /// Answers a read from what is applied here and now.
     pub(super) fn answer_read(&mut self, origin: Origin, query: &Query) {
+        let is_list = matches!(query, Query::List { .. });
+        if is_list && self.listed >= LISTED_BYTES_MAX {
+            let message = "too many large lists are read at once; help: try again later";
+            return self.turn_away(origin, FailureKind::Overloaded, message);
+        }
         match self.state.read(query) {
             Some(mut answer) => {
+                if is_list {
+                    self.listed += answer.bytes();
+                }
                 if let Query::Lock { name } = query {
                     self.tell_time_left(name, &mut answer);
                 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::leader::Origin;
 use super::{
     Bug, Core, Failure, FailureKind, Message, NodeId, Now, Outcome, Request, RequestId, Role,
+    TIMEOUT_MAX,
 };
 use crate::config::{Reads, Routing};
 use crate::state::Query;
@@ -86,8 +87,10 @@ impl Core {
         patience_ms: u64,
     ) {
         let origin = Origin::Peer(from, id);
-        if matches!(self.role, Role::Leader(_)) {
-            let deadline = self.now.saturating_add(Duration::from_millis(patience_ms));
+        if self.configured.members.seat(from).is_none() {
+            self.turn_away(origin, FailureKind::NoLeader, format!("{from} is not a member"));
+        } else if matches!(self.role, Role::Leader(_)) {
+            let deadline = self.now + Duration::from_millis(patience_ms).min(TIMEOUT_MAX);
             self.carry_out(origin, request, deadline);
         } else {
             let message = format!("{} was asked to lead but is not the leader", self.me);
@@ -97,23 +100,23 @@ impl Core {
 
     fn carry_out(&mut self, origin: Origin, request: Request, deadline: Now) {
         match request {
-            Request::Write(change) => self.append_for(origin, change),
+            Request::Write(change) => self.append_for(origin, change, deadline),
             Request::Read(query)
                 if matches!(self.role, Role::Leader(_)) && self.settings.reads != Reads::Any =>
             {
-                self.read_at_leader(origin, query);
+                self.read_at_leader(origin, query, deadline);
             }
             // Whoever was asked answers, whatever it is.
             Request::Read(query) => self.answer_read(origin, &query),
             Request::ReadLocal(query) => self.answer_read(origin, &query),
             Request::ReadBounded { query, max_staleness_ms } => {
-                self.read_bounded(origin, query, max_staleness_ms);
+                self.read_bounded(origin, query, max_staleness_ms, deadline);
             }
             Request::ReadAfter { query, after } => {
                 self.read_after(origin, query, after, deadline);
             }
             Request::Promote => self.promote(origin),
-            Request::Configure(change) => self.change_configuration(origin, change),
+            Request::Configure(change) => self.change_configuration(origin, change, deadline),
         }
     }
 
@@ -125,12 +128,12 @@ impl Core {
 
     /// A read with a bound, at a node that keeps it or at the leader. A leader that has not been
     /// confirmed recently enough has itself confirmed, if reads are confirmed at all.
-    fn read_bounded(&mut self, origin: Origin, query: Query, max_staleness_ms: u64) {
+    fn read_bounded(&mut self, origin: Origin, query: Query, max_staleness_ms: u64, deadline: Now) {
         if self.is_fresh(max_staleness_ms) {
             return self.answer_read(origin, &query);
         }
         match self.settings.reads {
-            Reads::ReadIndex | Reads::Lease => self.read_at_leader(origin, query),
+            Reads::ReadIndex | Reads::Lease => self.read_at_leader(origin, query, deadline),
             Reads::Leader | Reads::Any => {
                 let message = format!(
                     "no majority has confirmed {} as the leader within {max_staleness_ms} ms",
@@ -169,8 +172,10 @@ impl Core {
     }
 
     /// The leader's answer to a forward. One that nobody waits for any more is dropped.
-    pub(super) fn on_forwarded(&mut self, id: RequestId, outcome: Outcome) {
-        if let Some(forward) = self.forwards.open.remove(&id) {
+    pub(super) fn on_forwarded(&mut self, from: NodeId, id: RequestId, outcome: Outcome) {
+        if self.forwards.open.get(&id).is_some_and(|forward| forward.to == from)
+            && let Some(forward) = self.forwards.open.remove(&id)
+        {
             self.reply(Origin::Client(forward.client), outcome);
         }
     }

@@ -8,6 +8,7 @@ mod demote;
 mod elections;
 mod invariants;
 mod lease;
+mod limits;
 mod lost_tail;
 mod membership;
 mod paxos;
@@ -159,7 +160,8 @@ impl Bench {
 
     fn put(&mut self, node: NodeId, id: RequestId) {
         let command = Command::Put { key: "k".into(), value: id.to_string().into() };
-        self.request(node, id, Request::Write(command.into()));
+        let (request, deadline) = (Request::Write(command.into()), self.now + TIMEOUT_MAX);
+        self.step(node, Input::Request { id, request, deadline });
     }
 
     fn read(&mut self, node: NodeId, id: RequestId) {
@@ -287,7 +289,7 @@ fn an_entry_of_an_earlier_epoch_is_committed_only_together_with_one_of_the_leade
     bench.wires.clear();
     bench.win(N2, N3);
     bench.wires.clear();
-    let (claim, before) = (bench.cores[&N2].hard.claim, bench.cores[&N2].committed);
+    let (claim, before) = (bench.cores[&N2].hard.claim(), bench.cores[&N2].committed);
     let own = bench.cores[&N2].entries.last();
     let old = bench.cores[&N2].entries.id_at(own.index - 1).expect("the entry of n1");
     assert!(old.claim < claim && own.claim == claim && before < old.index);
@@ -354,7 +356,7 @@ fn an_acknowledgement_of_an_earlier_leadership_moves_nothing() {
     bench.put(N1, 1);
     bench.settle(&[N1, N2]);
     bench.wires.clear();
-    let claim = bench.cores[&N1].hard.claim;
+    let claim = bench.cores[&N1].hard.claim();
     let upto = bench.cores[&N1].entries.last();
     bench.elect(N2, &[N1, N2, N3]);
     bench.elect(N1, &[N1, N2, N3]);

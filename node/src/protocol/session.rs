@@ -6,6 +6,7 @@
 //! which it did not happen. The lineage knows the identities of all entries there ever were, also
 //! of those that a snapshot stands for.
 
+use super::backpressure::WAITING_READS_MAX;
 use super::entry::EntryId;
 use super::leader::Origin;
 use super::{Core, FailureKind, Gtid, Now, Request, Role};
@@ -20,10 +21,6 @@ pub(super) struct Waiting {
     deadline: Now,
 }
 
-/// Most reads that wait. The API admits fewer requests than this; the limit is for whoever drives
-/// the core without it.
-const WAITING_MAX: usize = 16_384;
-
 impl Core {
     /// A read that wants to see an entry.
     pub(super) fn read_after(
@@ -36,7 +33,7 @@ impl Core {
         let read = Waiting { origin, query, after, deadline };
         if after.index <= self.state.applied() {
             self.read_at_position(read);
-        } else if self.sessions.len() >= WAITING_MAX {
+        } else if self.sessions.len() >= WAITING_READS_MAX {
             let message = "too many reads wait for new entries; help: try again later";
             self.turn_away(origin, FailureKind::Overloaded, message);
         } else {

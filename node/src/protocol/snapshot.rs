@@ -27,13 +27,18 @@ use serde::{Deserialize, Serialize};
 use super::entry::{Claim, Encoded, EntryId, NodeId};
 use super::leader::Transfer;
 use super::{Bug, Core, Effect, Entries, Held, Lineage, Message, Note, Report, Role, WallTime};
-use crate::state::State;
+use crate::codec;
+use crate::state::{QUOTA_BYTES, State};
 
 /// Bytes of a snapshot in one message: as with entries, heartbeats are not held up.
-const CHUNK_BYTES: usize = 1 << 20;
+pub(super) const CHUNK_BYTES: usize = 1 << 20;
 
 /// Largest snapshot that is accepted from another node. It is put together in memory.
-const IMAGE_BYTES_MAX: u64 = 1 << 30;
+pub(super) const IMAGE_BYTES_MAX: u64 = 1 << 30;
+
+/// Limit on the structure of a snapshot (`codec::decode_within`). A key or resource counts at least
+/// 64 bytes against the quota; the lengths of a small one take 2 bytes, a token up to 11 more.
+const IMAGE_STRUCTURE_MAX: usize = QUOTA_BYTES / 4;
 
 /// Fewest bytes of commands between two snapshots that are not due by their number.
 const SNAPSHOT_BYTES: u64 = 8 << 20;
@@ -107,11 +112,10 @@ impl Snapshot {
         if crc32c::crc32c(body) != u32::from_le_bytes(*sum) {
             return Err(ImageError::Damaged);
         }
-        let snapshot: Snapshot = postcard::from_bytes(body).map_err(|_| ImageError::Damaged)?;
-        if snapshot.last.index != snapshot.state.applied() {
-            return Err(ImageError::Damaged);
-        }
-        Ok(snapshot)
+        let valid = |Snapshot { last, lineage, state, .. }: &Snapshot| {
+            last.index == state.applied() && lineage.is_valid_upto(last.index) && state.is_valid()
+        };
+        codec::decode_within(body, IMAGE_STRUCTURE_MAX).filter(valid).ok_or(ImageError::Damaged)
     }
 }
 
@@ -184,7 +188,7 @@ impl Core {
             - self.entries.bytes_upto(self.snapshots.newest.last.index);
         let many = since >= self.settings.snapshot_entries.max(self.state.len() as u64);
         let much = bytes >= SNAPSHOT_BYTES.max(2 * self.snapshots.bytes);
-        if !many && !much {
+        if !many && !much && !self.is_log_nearly_full() {
             return;
         }
         let Some(mut snapshot) = self.snapshot() else { return };
@@ -224,6 +228,10 @@ impl Core {
 
     /// Puts the newest snapshot on disk in place of one that no longer fits the log.
     fn save_newest_again(&mut self) {
+        // This overwrites a snapshot that is being saved, so that one must not be installed.
+        if self.snapshots.saving.take().is_some_and(|saving| saving.received.is_some()) {
+            self.snapshots.incoming = None;
+        }
         self.snapshots.number += 1;
         self.effects.push(Effect::Save {
             number: self.snapshots.number,
@@ -421,8 +429,8 @@ impl Core {
             let message = Message::Mismatch { claim, round, prev: last.index, hint };
             return self.answer_round(claim, round, message);
         }
-        if size > IMAGE_BYTES_MAX {
-            return self.report(Report::TooLarge { last, bytes: size });
+        if self.rejects_cut_after(last_shared(last, replaces), claim) {
+            return;
         }
         let upto = self.receive_chunk(claim, last, size, offset, chunk);
         self.answer_round(claim, round, Message::SnapshotGot { claim, round, last, upto });
@@ -508,13 +516,11 @@ impl Core {
             }
             return;
         }
-        if !self.wants(last, replaces) {
+        let shared = last_shared(last, replaces);
+        if !self.wants(last, replaces) || self.rejects_cut_after(shared, self.hard.claim()) {
             return self.save_newest_again();
         }
-        // From here on the two logs are known to differ.
-        let differ = replaces.map_or(last.index, |entry| entry.index.min(last.index));
-        self.check_cut(differ.saturating_sub(1), self.hard.claim);
-        self.archive_after(differ.saturating_sub(1));
+        self.archive_after(shared);
         self.barrier.write(Note::Base(last));
         let mut entries = Entries::behind(last);
         entries.descend_from(&snapshot.lineage);
@@ -542,11 +548,16 @@ impl Core {
     fn archive_after(&mut self, index: u64) {
         let cut = self.entries.cut_after(index);
         let Some(first) = cut.first().map(|entry| entry.id.index) else { return };
-        let upstream = self.hard.claim;
+        let upstream = self.hard.claim();
         let (committed, entries) = (self.committed, cut.len() as u64);
         self.counters.truncated += entries;
         let lost = committed.saturating_sub(first - 1).min(entries);
         self.report(Report::Truncated { after: first - 1, entries, committed: lost });
         self.effects.push(Effect::Archive { entries: cut, committed, upstream });
     }
+}
+
+/// The last index that a log can share with a leader whose snapshot it lacks.
+fn last_shared(last: EntryId, replaces: Option<EntryId>) -> u64 {
+    replaces.map_or(last.index, |entry| entry.index.min(last.index)).saturating_sub(1)
 }

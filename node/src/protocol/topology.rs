@@ -269,8 +269,7 @@ impl Core {
             return;
         }
         let matched = prev.index + entries.len() as u64;
-        self.store(claim, prev.index, entries);
-        if self.entries.id_at(matched).is_none() {
+        if !self.store(claim, entries) {
             return;
         }
         let matched = self.agree(claim, matched);

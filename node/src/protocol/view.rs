@@ -29,6 +29,8 @@ pub struct Counters {
     pub redirected: u64,
     /// Requests it turned away without trying.
     pub rejected: u64,
+    /// Messages that it rejected because no correct node sends them.
+    pub messages_rejected: u64,
     /// Times it went on without its followers' confirmations.
     pub fallbacks: u64,
     /// Entries cut from its log.
@@ -160,7 +162,7 @@ impl Core {
             epoch: self.epoch(),
             leader: self.leader(),
             upstream: self.upstream(),
-            claim: self.hard.claim,
+            claim: self.hard.claim(),
             received,
             durable: self.durable,
             committed: self.committed,

@@ -31,7 +31,7 @@ use crate::config::Settings;
 use crate::protocol::{Core, Effect, Input, NodeId, Note, Now, Saved};
 
 const MAGIC: &[u8; 8] = b"SPLITREC";
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// A node records no more than this, in bytes: a disk that is full of evidence stops the node.
 const RECORDING_BYTES_MAX: u64 = 4 << 30;

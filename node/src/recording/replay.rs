@@ -182,7 +182,7 @@ mod tests {
         let mut file = recorded(folder.path(), 7);
         file[8] = 9;
         let error = replay_bytes(&file).expect_err("another version").to_string();
-        assert!(error.contains("expected version 3 of a recording, got 9"), "{error}");
+        assert!(error.contains("expected version 4 of a recording, got 9"), "{error}");
         let error = replay_bytes(b"SPLITLOG....").expect_err("a log").to_string();
         assert!(error.contains("SPLITREC"), "{error}");
     }

@@ -126,6 +126,22 @@ impl Change {
 }
 
 impl Command {
+    /// Whether it can make keys, values or resources larger. Locks have a limit of their own.
+    pub(super) fn may_add_data(&self) -> bool {
+        match self {
+            Command::Noop
+            | Command::Delete { .. }
+            | Command::Lock(_)
+            | Command::Configuration(_) => false,
+            Command::Transaction(Transaction { success, failure, .. }) => {
+                let adds =
+                    |step| !matches!(step, &Operation::Get { .. } | &Operation::Delete { .. });
+                success.iter().chain(failure).any(adds)
+            }
+            _ => true,
+        }
+    }
+
     /// The command as the client sent it: a row's statement.
     pub(crate) fn as_asked(&self) -> Cow<'_, Command> {
         match self {
@@ -277,6 +293,7 @@ pub enum Answer {
         /// Whether all comparisons held.
         succeeded: bool,
         /// The answers to the operations that were carried out.
+        #[serde(deserialize_with = "crate::codec::nested")]
         results: Vec<Answer>,
     },
     /// To a change whose idempotency key was known: nothing was done this time.
@@ -284,6 +301,7 @@ pub enum Answer {
         /// The index of the entry that did it.
         first: u64,
         /// The answer it had.
+        #[serde(deserialize_with = "crate::codec::nested")]
         answer: Box<Answer>,
     },
     /// To a change that could not be carried out. Nothing was done.
@@ -329,11 +347,13 @@ pub enum Refusal {
         /// The greatest it has seen.
         greatest: u64,
     },
+    /// The state has reached [`QUOTA_BYTES`](super::QUOTA_BYTES).
+    QuotaExceeded,
 }
 
 impl Answer {
     /// About how many bytes it takes to keep it.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         const BARE: usize = 64;
         let text = |text: &Option<Arc<str>>| text.as_ref().map_or(0, |text| text.len());
         BARE + match self {

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::protocol::NodeId;
 
+/// Most members of a cluster. Real clusters have 3 to 7.
+pub const MEMBERS_MAX: usize = 31;
+
 /// A member's place in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seat {

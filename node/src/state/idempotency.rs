@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::command::{Answer, Command, Refusal};
-use super::pages::Pages;
+use super::pages::{HeapSize, Pages};
 use crate::fnv::fnv1a;
 
 /// For how many entries of the log a key is known. At ten thousand writes per second that is ten
@@ -25,7 +25,7 @@ const ROW_BYTES: usize = 96;
 
 /// The table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "Vec<(Arc<str>, Row)>", from = "Vec<(Arc<str>, Row)>")]
+#[serde(into = "Vec<(Arc<str>, Row)>", try_from = "Vec<(Arc<str>, Row)>")]
 pub(super) struct Idempotency {
     rows: Pages<Arc<str>, Row>,
     /// The keys by [`Row::index`].
@@ -40,6 +40,8 @@ struct Row {
     index: u64,
     answer: Answer,
 }
+
+impl HeapSize for Row {}
 
 impl Idempotency {
     /// Forgets what is too old for the entry that is applied next.
@@ -89,13 +91,18 @@ impl From<Idempotency> for Vec<(Arc<str>, Row)> {
     }
 }
 
-impl From<Vec<(Arc<str>, Row)>> for Idempotency {
-    fn from(rows: Vec<(Arc<str>, Row)>) -> Self {
+impl TryFrom<Vec<(Arc<str>, Row)>> for Idempotency {
+    type Error = &'static str;
+
+    fn try_from(rows: Vec<(Arc<str>, Row)>) -> Result<Self, Self::Error> {
         let mut table = Idempotency::default();
         for (key, Row { fingerprint, index, answer }) in rows {
+            if table.rows.get(&key).is_some() {
+                return Err("an idempotency key appears twice");
+            }
             table.remember(key, fingerprint, index, answer);
         }
-        table
+        Ok(table)
     }
 }
 

@@ -16,6 +16,7 @@ mod operation;
 mod pages;
 mod resource;
 mod statement;
+mod validate;
 
 use std::sync::Arc;
 
@@ -28,18 +29,25 @@ pub use command::{
     LIST_ENTRIES_MAX, Operation, Query, RESULTS_BYTES_MAX, Refusal, Relation, TRANSACTION_MAX,
     Transaction, VALUE_BYTES_MAX,
 };
-pub use configuration::{Configuration, Seat};
+pub use configuration::{Configuration, MEMBERS_MAX, Seat};
 pub use idempotency::{IDEMPOTENCY_BYTES, IDEMPOTENCY_ENTRIES};
 pub use lock::{
     LOCKS_MAX, Lease, LeaseView, LockAct, LockCommand, NAME_BYTES_MAX, TTL_MAX, TTL_MIN,
 };
 pub use resource::ResourceWrite;
 pub use statement::{Expression, Row, Statement, Surroundings};
+pub use validate::TRANSACTION_BYTES_MAX;
+pub(crate) use validate::checked_ttl;
 
 use idempotency::{Idempotency, fingerprint_of};
 use lock::Locks;
 use operation::{Values, carry_out};
 use resource::Resources;
+
+/// A state of this size refuses commands that could add to it (etcd: `--quota-backend-bytes`). The
+/// check is made when an entry is applied, so all replicas agree. It keeps snapshots well below
+/// the largest size that a follower accepts.
+pub const QUOTA_BYTES: usize = 768 << 20;
 
 /// The map after some prefix of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +71,14 @@ impl State {
     /// `None` if no entry has, so that it is still the founders.
     pub(crate) fn configuration(&self) -> Option<(u64, Arc<Configuration>)> {
         self.configuration.clone()
+    }
+
+    /// Whether a state that was decoded from a snapshot can be used.
+    pub(crate) fn is_valid(&self) -> bool {
+        let valid = |(index, members): &(u64, Arc<Configuration>)| {
+            *index <= self.applied && members.validate().is_ok()
+        };
+        self.configuration.as_ref().is_none_or(valid)
     }
 
     /// How many keys there are.
@@ -110,6 +126,11 @@ impl State {
         surroundings: &mut Surroundings<'_>,
     ) -> Answer {
         match command {
+            _ if self.values.bytes() + self.resources.bytes() >= QUOTA_BYTES
+                && command.may_add_data() =>
+            {
+                Answer::Refused(Refusal::QuotaExceeded)
+            }
             Command::Lock(command) => self.locks.carry_out(index, command),
             Command::Resource(write) => self.resources.write(write),
             Command::Configuration(configuration) => {
@@ -197,6 +218,24 @@ mod tests {
         assert_eq!(third, Answer::Compared { swapped: true, observed: Some("1".into()) });
         let read = state.read(&Query::Get { key: "k".into() });
         assert_eq!(read, Some(Answer::Value(Some("3".into()))));
+    }
+
+    #[test]
+    fn a_full_state_refuses_writes_until_keys_are_deleted() {
+        // All keys share one value, so the test needs little memory.
+        let value: Arc<str> = "v".repeat(VALUE_BYTES_MAX).into();
+        let put = |key: usize| Command::Put { key: key.to_string().into(), value: value.clone() };
+        let mut state = State::default();
+        let mut apply = |command: Command| state.apply(state.applied() + 1, command.into());
+        let most = QUOTA_BYTES / VALUE_BYTES_MAX;
+        let stored = (0..=most).take_while(|key| apply(put(*key)) == Answer::Written).count();
+        assert!((most - 20..=most).contains(&stored), "{stored} of {most}");
+        let refused = Answer::Refused(Refusal::QuotaExceeded);
+        let resource = ResourceWrite { name: "r".into(), value: value.clone(), token: None };
+        assert_eq!(apply(Command::Resource(resource)), refused);
+        assert_eq!(apply(Command::Delete { key: "0".into() }), Answer::Deleted { existed: true });
+        assert_eq!(apply(put(0)), Answer::Written);
+        assert_eq!(apply(put(most)), refused);
     }
 
     #[test]

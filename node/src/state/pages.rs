@@ -25,18 +25,42 @@ pub(super) struct Pages<K, V> {
     /// Every page by its bound: it holds the keys from there to the next bound. None is empty.
     pages: BTreeMap<K, Page<K, V>>,
     len: usize,
+    bytes: usize,
 }
 
-impl<K, V> Default for Pages<K, V> {
-    fn default() -> Self {
-        Pages { pages: BTreeMap::new(), len: 0 }
+/// The bytes that a key or a value holds on the heap.
+pub(super) trait HeapSize {
+    fn heap_size(&self) -> usize {
+        0
     }
 }
 
-impl<K: Ord + Clone + Default, V: Clone> Pages<K, V> {
+impl HeapSize for u64 {}
+
+impl HeapSize for Arc<str> {
+    fn heap_size(&self) -> usize {
+        self.len()
+    }
+}
+
+/// What an entry counts besides the bytes of its key and value.
+const ENTRY_OVERHEAD: usize = 64;
+
+impl<K, V> Default for Pages<K, V> {
+    fn default() -> Self {
+        Pages { pages: BTreeMap::new(), len: 0, bytes: 0 }
+    }
+}
+
+impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
     /// How many entries there are.
     pub(super) fn len(&self) -> usize {
         self.len
+    }
+
+    /// The approximate size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes + self.len * ENTRY_OVERHEAD
     }
 
     /// Whether there is none.
@@ -55,6 +79,8 @@ impl<K: Ord + Clone + Default, V: Clone> Pages<K, V> {
 
     /// Sets the value of a key, and returns the one before.
     pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
+        let key_bytes = key.heap_size();
+        self.bytes += key_bytes + value.heap_size();
         let Some((_, page)) = self.pages.range_mut(..=&key).next_back() else {
             self.pages.insert(K::default(), Arc::new(BTreeMap::from([(key, value)])));
             self.len += 1;
@@ -63,6 +89,7 @@ impl<K: Ord + Clone + Default, V: Clone> Pages<K, V> {
         let page = Arc::make_mut(page);
         let before = page.insert(key, value);
         self.len += usize::from(before.is_none());
+        self.bytes -= before.as_ref().map_or(0, |before| key_bytes + before.heap_size());
         if page.len() > PAGE_ENTRIES_MAX
             && let Some(middle) = page.keys().nth(PAGE_ENTRIES_MAX / 2).cloned()
         {
@@ -81,13 +108,14 @@ impl<K: Ord + Clone + Default, V: Clone> Pages<K, V> {
         self.get(key)?;
         let (bound, page) = self.pages.range_mut::<Q, _>((Unbounded, Included(key))).next_back()?;
         let page = Arc::make_mut(page);
-        let before = page.remove(key);
+        let (key, before) = page.remove_entry(key)?;
         self.len -= 1;
+        self.bytes -= key.heap_size() + before.heap_size();
         if page.is_empty() {
             let bound = bound.clone();
             self.pages.remove(bound.borrow());
         }
-        before
+        Some(before)
     }
 
     /// The entries in order.
@@ -107,7 +135,9 @@ impl<K: Ord + Clone + Default, V: Clone> Pages<K, V> {
     }
 }
 
-impl<K: Ord + Clone + Default, V: Clone> FromIterator<(K, V)> for Pages<K, V> {
+impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> FromIterator<(K, V)>
+    for Pages<K, V>
+{
     fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
         let mut pages = Pages::default();
         for (key, value) in entries {
@@ -118,15 +148,19 @@ impl<K: Ord + Clone + Default, V: Clone> FromIterator<(K, V)> for Pages<K, V> {
 }
 
 /// Where the pages end says nothing about what they hold.
-impl<K: Ord + Clone + Default, V: Clone + PartialEq> PartialEq for Pages<K, V> {
+impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize + PartialEq> PartialEq
+    for Pages<K, V>
+{
     fn eq(&self, other: &Self) -> bool {
         self.len == other.len && self.iter().eq(other.iter())
     }
 }
 
-impl<K: Ord + Clone + Default, V: Clone + Eq> Eq for Pages<K, V> {}
+impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize + Eq> Eq for Pages<K, V> {}
 
-impl<K: Ord + Clone + Default + fmt::Debug, V: Clone + fmt::Debug> fmt::Debug for Pages<K, V> {
+impl<K: Ord + Clone + Default + HeapSize + fmt::Debug, V: Clone + HeapSize + fmt::Debug> fmt::Debug
+    for Pages<K, V>
+{
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self.iter()).finish()
     }
@@ -135,8 +169,8 @@ impl<K: Ord + Clone + Default + fmt::Debug, V: Clone + fmt::Debug> fmt::Debug fo
 /// As any map, so that a snapshot does not know of pages.
 impl<K, V> Serialize for Pages<K, V>
 where
-    K: Ord + Clone + Default + Serialize,
-    V: Clone + Serialize,
+    K: Ord + Clone + Default + HeapSize + Serialize,
+    V: Clone + HeapSize + Serialize,
 {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.len))?;
@@ -149,8 +183,8 @@ where
 
 impl<'de, K, V> Deserialize<'de> for Pages<K, V>
 where
-    K: Ord + Clone + Default + Deserialize<'de>,
-    V: Clone + Deserialize<'de>,
+    K: Ord + Clone + Default + HeapSize + Deserialize<'de>,
+    V: Clone + HeapSize + Deserialize<'de>,
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(BTreeMap::deserialize(deserializer)?.into_iter().collect())
@@ -162,6 +196,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    impl HeapSize for u8 {}
 
     proptest! {
         #[test]

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::command::{Answer, Refusal};
-use super::pages::Pages;
+use super::pages::{HeapSize, Pages};
 
 /// A write to a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,11 +37,21 @@ struct Resource {
     greatest: Option<u64>,
 }
 
+impl HeapSize for Resource {
+    fn heap_size(&self) -> usize {
+        self.value.len()
+    }
+}
+
 /// All resources.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Resources(Pages<Arc<str>, Resource>);
 
 impl Resources {
+    pub(super) fn bytes(&self) -> usize {
+        self.0.bytes()
+    }
+
     /// Writes, unless a greater token was seen.
     pub(super) fn write(&mut self, write: ResourceWrite) -> Answer {
         let ResourceWrite { name, value, token } = write;

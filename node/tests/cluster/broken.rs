@@ -1,12 +1,11 @@
-//! A node that finds itself broken: here because the disks of a majority were replaced by older ones.
+//! The disks of a majority are replaced by older copies, so the new leader lacks committed entries.
 
 use std::fs;
 use std::path::Path;
-use std::process::ExitStatus;
 
 use nix::sys::signal::Signal;
 
-use crate::rig::{Cluster, NODES};
+use crate::rig::Cluster;
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a folder");
@@ -20,10 +19,8 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Whoever is asked to give up what it has committed stops, and says why. Which node that is depends
-/// on who is elected.
 #[test]
-fn a_node_that_would_lose_what_it_has_committed_ends_with_code_101_and_says_why() {
+fn a_node_refuses_to_lose_what_it_has_committed_and_says_why() {
     let mut cluster = Cluster::start(&["--profile", "raft"]);
     cluster.write(1, "old", "1");
     cluster.wait_until_equal();
@@ -43,6 +40,7 @@ fn a_node_that_would_lose_what_it_has_committed_ends_with_code_101_and_says_why(
         cluster.write(1, "new", "1");
         (cluster.wait_until_equal()["last_entry"]["leader"] == "n1").then_some(())
     });
+    let epoch = cluster.wait_until_equal()["epoch"].as_u64();
     cluster.signal(1, Signal::SIGSTOP);
     for node in [2, 3] {
         cluster.kill_node(node);
@@ -51,12 +49,20 @@ fn a_node_that_would_lose_what_it_has_committed_ends_with_code_101_and_says_why(
         fs::rename(folder(&cluster, format!("n{node}-before")), data).expect("it is put back");
         cluster.start_node(node);
     }
+    // With a lower epoch they would lose against n1 when it comes back.
+    cluster.wait_for("a leader of a later epoch", || {
+        let status = cluster.status(2)?;
+        let leads = status["role"] == "leader";
+        if leads && status["epoch"].as_u64() > epoch {
+            return Some(());
+        }
+        cluster.ask(if leads { 3 } else { 2 }, "POST /promote", "").and(None)
+    });
     cluster.write(2, "other", "1");
     cluster.signal(1, Signal::SIGCONT);
-    let ended: ExitStatus = cluster.wait_for_end();
-    assert_eq!(ended.code(), Some(101), "{}", cluster.logs());
-    let logs: String = (1..=NODES)
-        .map(|node| fs::read_to_string(folder(&cluster, format!("n{node}.log"))).expect("a log"))
-        .collect();
-    assert!(logs.contains("help: the node stops, because"), "{logs}");
+    let reason = "REJECTED a message";
+    cluster.wait_for("the rejection", || cluster.logs().contains(reason).then_some(()));
+    let read =
+        cluster.wait_for("a local read", || cluster.ask(1, "GET /kv/new?consistency=local", ""));
+    assert_eq!(read.1["value"], "1");
 }

@@ -1,6 +1,7 @@
 //! Real processes, real disks, real sockets: three nodes on a loopback address of their own.
 
 mod broken;
+mod hostile;
 mod rig;
 
 use std::fs;
@@ -76,8 +77,10 @@ fn a_paused_leader_of_the_async_profile_goes_on_acknowledging_and_its_writes_are
     let truncated = cluster.wait_for("a status", || cluster.status(old)?["truncated"].as_u64());
     assert!((1..=asked).contains(&truncated), "{truncated} of {asked}\n{}", cluster.logs());
     let archive = cluster.dir.path().join(format!("n{old}/lost+found"));
-    let file = fs::read_dir(archive).expect("the archive").next().expect("a file").expect("it");
-    let text = fs::read_to_string(file.path()).expect("it is text");
+    let text = cluster.wait_for("the archive", || {
+        let file = fs::read_dir(&archive).ok()?.next()?.ok()?;
+        fs::read_to_string(file.path()).ok().filter(|text| text.ends_with('\n'))
+    });
     assert_eq!(text.lines().count() as u64, truncated, "{text}");
     let line: Value = serde_json::from_str(text.lines().next().expect("a line")).expect("JSON");
     assert_eq!(line["command"]["put"]["key"], "doomed");

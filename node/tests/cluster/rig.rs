@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -134,16 +134,6 @@ impl Cluster {
     pub(crate) fn get(&self, node: u16, key: &str) -> Option<Value> {
         let (status, body) = self.ask(node, &format!("GET /kv/{key}"), "")?;
         (status == 200).then(|| body["value"].clone())
-    }
-
-    /// Waits until a node ends by itself.
-    pub(crate) fn wait_for_end(&mut self) -> ExitStatus {
-        let mut nodes = std::mem::take(&mut self.nodes);
-        let ended = self.wait_for("a node to end", || {
-            nodes.iter_mut().flatten().find_map(|child| child.try_wait().expect("its status"))
-        });
-        self.nodes = nodes;
-        ended
     }
 
     /// Writes until it is acknowledged: on a busy machine a leader may lose patience with followers

@@ -116,21 +116,19 @@ impl Ours {
     }
 
     fn stand(&mut self) {
-        let epoch = self.core.hard.epoch + 1;
-        let message = Message::VoteReply { epoch, granted: false };
-        self.feed(Input::Message { from: NodeId(2), message });
+        self.core.observe(self.core.hard.epoch() + 1);
         self.ask(Request::Promote);
     }
 
     fn vote(&mut self, from: NodeId) {
-        let message = Message::VoteReply { epoch: self.core.hard.epoch, granted: true };
+        let message = Message::VoteReply { epoch: self.core.hard.epoch(), granted: true };
         self.feed(Input::Message { from, message });
     }
 
     fn look(&self) -> Standing {
         Standing {
             leads: matches!(self.core.role, Role::Leader(_)),
-            epoch: self.core.hard.epoch,
+            epoch: self.core.hard.epoch(),
             last: self.core.entries.last_index(),
             committed: self.core.committed,
             voters: self.core.configured.members.voters().map(|node| node.0.into()).collect(),

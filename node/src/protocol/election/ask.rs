@@ -77,7 +77,7 @@ impl Core {
         // A leader that was heard within half the shortest patience is alive as far as anybody can
         // say; a longer silence means that this node is about to suspect it too.
         let alive = self.hears_leader(self.tolerated_silence() / 2);
-        let (epoch, mine, served) = (self.hard.epoch, self.entries.last(), self.served());
+        let (epoch, mine, served) = (self.hard.epoch(), self.entries.last(), self.served());
         self.counters.election_messages += 1;
         self.send(from, Message::Position { ask, epoch, last: mine, served, alive });
         let bullies = self.settings.election == Election::Bully
@@ -103,14 +103,14 @@ impl Core {
         if *ask != about {
             return;
         }
-        if alive.is_some_and(|claim| claim >= self.hard.claim) {
+        if alive.is_some_and(|claim| claim >= self.hard.claim()) {
             // Somebody still hears the leader: wait to hear it too.
             return self.become_follower("a leader is alive");
         }
         if self.settings.election == Election::Bully && rank > *mine {
             if let Some(stale) = alive {
                 // That leader's claim is too old to be followed here, and it cannot know.
-                return self.put_up(stale.leader, self.hard.epoch);
+                return self.put_up(stale.leader, self.hard.epoch());
             }
             return self.become_follower("a higher node answered");
         }

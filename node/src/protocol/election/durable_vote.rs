@@ -5,7 +5,6 @@
 //! asked, and the node's own count of its own vote. With `durable-vote=off` neither is so.
 
 use super::super::barrier::Held;
-use super::super::durable::Acceptor;
 use super::super::{Bug, Core, HardState};
 
 impl Core {
@@ -14,7 +13,7 @@ impl Core {
         if self.settings.durable_vote && !self.has_bug(Bug::VoteNotPersisted) {
             self.hard
         } else {
-            HardState { voted_for: None, acceptor: Acceptor::default(), ..self.hard }
+            self.hard.without_votes()
         }
     }
 

@@ -131,9 +131,9 @@ impl Core {
             return;
         }
         let waits = matches!(self.role, Role::Candidate(Candidate::Locking));
-        let fresh = token > self.hard.epoch.max(self.lease.given_back);
+        let fresh = token > self.hard.epoch().max(self.lease.given_back);
         if waits && !fresh {
-            self.report(Report::StaleToken { token, epoch: self.hard.epoch });
+            self.report(Report::StaleToken { token, epoch: self.hard.epoch() });
         }
         if !waits || !fresh {
             // Nobody waits for it, or it may not be used.

@@ -6,9 +6,7 @@
 
 use super::super::barrier::Held;
 use super::super::leader::Origin;
-use super::super::{
-    Bug, Claim, Core, Failure, FailureKind, HardState, Message, NodeId, Outcome, Role,
-};
+use super::super::{Bug, Claim, Core, Failure, FailureKind, Message, NodeId, Outcome, Role};
 use super::Candidate;
 use crate::config::Election;
 use crate::state::Answer;
@@ -62,7 +60,7 @@ impl Core {
         } else {
             // With `resume` the leader before this one can come back in the next epoch. It must not
             // outrank its successor, whatever their numbers are.
-            self.stand_alone(self.hard.epoch.max(epoch) + 1 + u64::from(self.settings.resume));
+            self.stand_alone(self.hard.epoch().max(epoch) + 1 + u64::from(self.settings.resume));
         }
     }
 
@@ -81,7 +79,7 @@ impl Core {
         if let Some(until) = self.promised_until() {
             // The leader that it has promised its vote to is refused from now on, and when the
             // promise is over this node stands.
-            self.observe(self.hard.epoch + 1);
+            self.observe(self.hard.epoch() + 1);
             self.suspicion.insists = true;
             self.suspicion.deadline = until;
         } else if self.settings.majority {
@@ -109,10 +107,10 @@ impl Core {
     /// `election=manual`: nobody takes over by itself. A leader that was restarted goes on, and
     /// the first node of a new cluster begins.
     pub(super) fn resume(&mut self) {
-        let begins = self.hard.claim == Claim::NONE
+        let begins = self.hard.claim() == Claim::NONE
             && self.entries.last_index() == 0
             && self.peers.iter().all(|peer| *peer > self.me);
-        if begins || self.hard.claim.leader == self.me {
+        if begins || self.hard.claim().leader == self.me {
             self.take_office(0);
         } else {
             self.become_follower("waits for an operator");
@@ -121,8 +119,8 @@ impl Core {
 
     /// `resume`: a node that led when it ended leads again, before it can hear of another leader.
     pub(in super::super) fn lead_again(&mut self) {
-        if self.settings.resume && self.hard.claim.leader == self.me && self.may_stand() {
-            self.stand_alone(self.hard.epoch + 1);
+        if self.settings.resume && self.hard.claim().leader == self.me && self.may_stand() {
+            self.stand_alone(self.hard.epoch() + 1);
         }
     }
 
@@ -137,7 +135,7 @@ impl Core {
 
     pub(super) fn claim(&mut self, epoch: u64) {
         let claim = Claim { epoch, leader: self.me };
-        self.write_hard(HardState { epoch, voted_for: None, claim, ..self.hard });
+        self.write_hard(self.hard.recognize(claim));
         self.role = Role::Candidate(Candidate::Claiming(claim));
         self.restart_suspicion();
         // Two leaderships under one claim would give two entries one identity, so a claim is on

@@ -26,7 +26,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::barrier::Held;
-use super::super::{Acceptor, Ballot, Claim, Core, EntryId, HardState, Message, NodeId, Role};
+use super::super::{Ballot, Claim, Core, EntryId, Message, NodeId, Role};
 use super::Candidate;
 
 /// A value and the ballot in which it was accepted.
@@ -39,30 +39,21 @@ impl Core {
     /// The epoch that a proposer tries to settle: the one it has promised itself to, unless its
     /// leader is known.
     pub(super) fn unsettled_epoch(&self) -> u64 {
-        self.hard.epoch.max(self.hard.claim.epoch + 1)
-    }
-
-    /// What this node has promised and accepted in an epoch.
-    fn acceptor(&self, epoch: u64) -> Acceptor {
-        let acceptor = self.hard.acceptor;
-        if acceptor.epoch == epoch { acceptor } else { Acceptor { epoch, ..Acceptor::default() } }
-    }
-
-    fn write_acceptor(&mut self, acceptor: Acceptor) {
-        let epoch = self.hard.epoch.max(acceptor.epoch);
-        self.write_hard(HardState { epoch, acceptor, ..self.hard });
+        self.hard.epoch().max(self.hard.claim().epoch + 1)
     }
 
     /// Phase 1a: a ballot of this node's own, later than any it has heard of in this epoch.
     /// `insists` says that an operator wants it, whoever leads.
     pub(super) fn prepare(&mut self, insists: bool) {
         let epoch = self.unsettled_epoch();
-        let acceptor = self.acceptor(epoch);
-        let ballot = Ballot { number: acceptor.promised.number + 1, proposer: self.me };
+        // Only a forged ballot uses up the numbers of an epoch. The next epoch has new ones.
+        let next = self.hard.acceptor(epoch).promised.number.checked_add(1);
+        let (epoch, number) = next.map_or((epoch + 1, 1), |number| (epoch, number));
+        let ballot = Ballot { number, proposer: self.me };
         let promises = BTreeMap::new();
         self.role = Role::Candidate(Candidate::Preparing { ballot, promises, insists });
         self.restart_suspicion();
-        self.write_acceptor(Acceptor { promised: ballot, ..acceptor });
+        self.write_hard(self.hard.promise(epoch, ballot));
         let configuration = self.configured.id;
         for voter in self.other_voters() {
             self.counters.election_messages += 1;
@@ -89,9 +80,8 @@ impl Core {
         if self.carries_a_lease() || !self.admits_ballot(from, epoch, ballot) {
             return;
         }
-        let acceptor = Acceptor { promised: ballot, ..self.acceptor(epoch) };
-        self.write_acceptor(acceptor);
-        let (last, accepted) = (self.entries.last(), acceptor.accepted);
+        self.write_hard(self.hard.promise(epoch, ballot));
+        let (last, accepted) = (self.entries.last(), self.hard.acceptor(epoch).accepted);
         let promise = Message::Promise { epoch, ballot, last, accepted };
         self.once_vote_is_durable(Held::Send(from, promise));
     }
@@ -100,13 +90,13 @@ impl Core {
     fn admits_ballot(&mut self, from: NodeId, epoch: u64, ballot: Ballot) -> bool {
         self.counters.election_messages += 1;
         self.observe(epoch);
-        if epoch <= self.hard.claim.epoch {
-            self.send(from, Message::Chosen { claim: self.hard.claim });
+        if epoch <= self.hard.claim().epoch {
+            self.send(from, Message::Chosen { claim: self.hard.claim() });
             return false;
         }
-        let promised = self.acceptor(self.hard.epoch).promised;
-        if epoch < self.hard.epoch || (epoch == self.hard.epoch && ballot < promised) {
-            self.send(from, Message::Outbid { epoch: self.hard.epoch, ballot: promised });
+        let promised = self.hard.acceptor(self.hard.epoch()).promised;
+        if epoch < self.hard.epoch() || (epoch == self.hard.epoch() && ballot < promised) {
+            self.send(from, Message::Outbid { epoch: self.hard.epoch(), ballot: promised });
             return false;
         }
         if matches!(self.role, Role::Candidate(_)) {
@@ -120,11 +110,11 @@ impl Core {
     /// Somebody has promised itself to a later ballot or epoch. The next try goes beyond it.
     pub(in super::super) fn on_outbid(&mut self, epoch: u64, ballot: Ballot) {
         self.observe(epoch);
-        let acceptor = self.acceptor(epoch);
-        if epoch != self.hard.epoch || ballot <= acceptor.promised {
+        let acceptor = self.hard.acceptor(epoch);
+        if epoch != self.hard.epoch() || ballot <= acceptor.promised {
             return;
         }
-        self.write_acceptor(Acceptor { promised: ballot, ..acceptor });
+        self.write_hard(self.hard.promise(epoch, ballot));
         if matches!(self.role, Role::Candidate(_)) {
             self.become_follower("outbid");
         }
@@ -136,7 +126,7 @@ impl Core {
         (epoch, ballot): (u64, Ballot),
         promise: Promised,
     ) {
-        let current = self.hard.epoch == epoch;
+        let current = self.hard.epoch() == epoch;
         let counts = self.configured.is_voter(from);
         let needed = self.votes_needed();
         let Role::Candidate(Candidate::Preparing { ballot: own, promises, .. }) = &mut self.role
@@ -154,7 +144,7 @@ impl Core {
     }
 
     pub(in super::super) fn own_promise_is_durable(&mut self, epoch: u64, ballot: Ballot) {
-        let promise = (self.entries.last(), self.acceptor(epoch).accepted);
+        let promise = (self.entries.last(), self.hard.acceptor(epoch).accepted);
         self.on_promise(self.me, (epoch, ballot), promise);
     }
 
@@ -178,7 +168,7 @@ impl Core {
         let by = BTreeSet::new();
         self.role = Role::Candidate(Candidate::Proposing { ballot, leader, by });
         self.ask_everyone(&Message::Accept { epoch, ballot, leader });
-        self.write_acceptor(Acceptor { epoch, promised: ballot, accepted: Some((ballot, leader)) });
+        self.write_hard(self.hard.accept(epoch, ballot, leader));
         self.once_vote_is_durable(Held::OwnAcceptance(epoch, ballot));
     }
 
@@ -190,14 +180,13 @@ impl Core {
         leader: NodeId,
     ) {
         if self.admits_ballot(from, epoch, ballot) {
-            let accepted = Some((ballot, leader));
-            self.write_acceptor(Acceptor { epoch, promised: ballot, accepted });
+            self.write_hard(self.hard.accept(epoch, ballot, leader));
             self.once_vote_is_durable(Held::Send(from, Message::Accepted { epoch, ballot }));
         }
     }
 
     pub(in super::super) fn on_accepted(&mut self, from: NodeId, epoch: u64, ballot: Ballot) {
-        let current = self.hard.epoch == epoch;
+        let current = self.hard.epoch() == epoch;
         let counts = self.configured.is_voter(from);
         let needed = self.votes_needed();
         let Role::Candidate(Candidate::Proposing { ballot: own, leader, by }) = &mut self.role
@@ -223,7 +212,7 @@ impl Core {
     pub(in super::super) fn on_chosen(&mut self, claim: Claim) {
         // A node that has led in an epoch and was restarted must not lead in it again: its entries
         // would have the identities of others that it has forgotten.
-        if claim.epoch < self.hard.epoch || claim <= self.hard.claim {
+        if claim.epoch < self.hard.epoch() || claim <= self.hard.claim() {
             return;
         }
         let insists =

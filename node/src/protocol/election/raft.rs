@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::super::barrier::Held;
-use super::super::{Bug, Claim, Core, EntryId, HardState, Message, NodeId, Role};
+use super::super::{Bug, Claim, Core, EntryId, Message, NodeId, Role};
 use super::Candidate;
 use crate::config::Election;
 
@@ -23,7 +23,7 @@ impl Core {
     fn contested_epoch(&self) -> u64 {
         match self.settings.election {
             Election::Paxos => self.unsettled_epoch(),
-            _ => self.hard.epoch + 1,
+            _ => self.hard.epoch() + 1,
         }
     }
 
@@ -35,7 +35,7 @@ impl Core {
         let eligible = self.settings.election == Election::Paxos || self.is_complete(last);
         let granted = epoch >= self.contested_epoch() && free && eligible;
         self.counters.election_messages += 1;
-        let reply = Message::PreVoteReply { asked: epoch, epoch: self.hard.epoch, granted };
+        let reply = Message::PreVoteReply { asked: epoch, epoch: self.hard.epoch(), granted };
         self.send(from, reply);
     }
 
@@ -86,12 +86,12 @@ impl Core {
 
     /// Stands for election in the next epoch, with a vote for itself.
     fn stand(&mut self) {
-        self.stand_in(self.hard.epoch + 1);
+        self.stand_in(self.hard.epoch() + 1);
     }
 
     /// Stands for election in an epoch that is later than the node's own.
     pub(super) fn stand_in(&mut self, epoch: u64) {
-        self.write_hard(HardState { epoch, voted_for: Some(self.me), ..self.hard });
+        self.write_hard(self.hard.vote(epoch, self.me));
         let granted = BTreeSet::new();
         self.role = Role::Candidate(Candidate::Vote { epoch, granted });
         self.restart_suspicion();
@@ -106,22 +106,22 @@ impl Core {
     pub(in super::super) fn on_vote(&mut self, from: NodeId, epoch: u64, last: EntryId) {
         if self.carries_a_lease() {
             // As if nobody had asked.
-            let reply = Message::VoteReply { epoch: self.hard.epoch, granted: false };
+            let reply = Message::VoteReply { epoch: self.hard.epoch(), granted: false };
             self.counters.election_messages += 1;
             return self.send(from, reply);
         }
         self.observe(epoch);
         let may_vote = |voted: NodeId| voted == from || self.has_bug(Bug::VoteTwice);
-        let free = epoch > self.hard.epoch
-            || (epoch == self.hard.epoch && self.hard.voted_for.is_none_or(may_vote));
+        let free = epoch > self.hard.epoch()
+            || (epoch == self.hard.epoch() && self.hard.voted_for().is_none_or(may_vote));
         let granted = free && self.is_complete(last);
         self.counters.election_messages += 1;
         if granted {
-            self.write_hard(HardState { epoch, voted_for: Some(from), ..self.hard });
+            self.write_hard(self.hard.vote(epoch, from));
             self.restart_suspicion();
             self.once_vote_is_durable(Held::Send(from, Message::VoteReply { epoch, granted }));
         } else {
-            self.send(from, Message::VoteReply { epoch: self.hard.epoch, granted });
+            self.send(from, Message::VoteReply { epoch: self.hard.epoch(), granted });
         }
     }
 

@@ -53,7 +53,7 @@ impl Core {
         if self.may_stand() {
             round.seen.push((self.me, self.entries.last()));
         }
-        round.epoch = round.epoch.max(self.hard.epoch);
+        round.epoch = round.epoch.max(self.hard.epoch());
         round.alive = round.alive.max(self.hears_leader(self.tolerated_silence() / 2));
         let to = self.successor(self.me);
         self.pass_to(to, round);
@@ -130,7 +130,7 @@ impl Core {
         if *ask != round.ask {
             return;
         }
-        if round.alive.is_some_and(|claim| claim >= self.hard.claim) {
+        if round.alive.is_some_and(|claim| claim >= self.hard.claim()) {
             return self.become_follower("a leader is alive");
         }
         let ranks = round.seen.iter().map(|(node, last)| self.rank(*node, *last, 0));

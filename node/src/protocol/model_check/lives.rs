@@ -344,6 +344,8 @@ impl Machine {
             founders: _,
             promised: _,
             settings: _,
+            limits: _,
+            listed: _,
             // They were carried out.
             effects: _,
             // They are for people, and decide nothing.

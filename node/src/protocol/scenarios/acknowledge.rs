@@ -161,3 +161,23 @@ fn a_write_that_waits_to_be_applied_is_seen_by_local_reads_when_it_is_answered()
         assert_eq!(bench.value(id).as_deref(), Some("1"));
     }
 }
+
+#[test]
+fn with_level_applied_followers_rejoin_an_in_sync_set_that_is_too_small_to_commit() {
+    let all = [N1, N2, N3];
+    let mut bench = Bench::new(3, &["replication=isr", "level=applied", "replica-lag=100ms"]);
+    bench.elect(N1, &all);
+    bench.put(N1, 1);
+    bench.flush(N1);
+    let beat = |bench: &mut Bench| {
+        bench.now += Duration::from_millis(50);
+        bench.step(N1, Input::Tick);
+    };
+    (0..4).for_each(|_| beat(&mut bench));
+    assert!(bench.cores[&N1].lacks_in_sync());
+    for _ in 0..6 {
+        bench.settle(&all);
+        beat(&mut bench);
+    }
+    assert!(bench.is_done(1));
+}

@@ -198,7 +198,7 @@ fn a_proposer_that_counts_by_an_earlier_configuration_is_promised_nothing() {
     bench.elect(N3, &[N2, N3]);
     bench.elect(N3, &[N2, N3]);
     assert_ne!(bench.role(N3), RoleName::Leader);
-    let claim = bench.cores[&N2].hard.claim;
+    let claim = bench.cores[&N2].hard.claim();
     assert_eq!(claim.leader, N1, "n2 follows nobody whom a majority of three has elected");
 }
 
@@ -215,14 +215,14 @@ fn a_removed_node_disturbs_nobody_and_is_told() {
         assert!(bench.is_done(2), "{method}");
         bench.wires.clear();
         bench.go_on(leader, &[leader, stays]);
-        let epoch = bench.cores[&leader].hard.epoch;
+        let epoch = bench.cores[&leader].hard.epoch();
         assert!(!bench.cores[&leaves].view().removed, "{method}: it was cut off");
         for _ in 0..5 {
             bench.elect(leaves, &[leaves]);
             bench.go_on(leader, &ALL);
         }
         assert_eq!(bench.role(leader), RoleName::Leader, "{method}");
-        assert_eq!(bench.cores[&leader].hard.epoch, epoch, "{method}");
+        assert_eq!(bench.cores[&leader].hard.epoch(), epoch, "{method}");
         let view = bench.cores[&leaves].view();
         assert!(view.removed && !view.voter, "{method}: {view:?}");
         bench.request(leaves, 9, Request::Promote);

@@ -119,6 +119,6 @@ fn a_bully_that_comes_back_erases_what_it_missed_unless_logs_are_compared() {
 
 /// What the successor of n3 answers when n3 speaks as a leader.
 fn bench_refusal(bench: &Bench) -> Message {
-    let claim = bench.cores[&N2].hard.claim;
+    let claim = bench.cores[&N2].hard.claim();
     Message::Refused { epoch: claim.epoch, claim }
 }

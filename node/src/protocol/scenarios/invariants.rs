@@ -1,21 +1,13 @@
-//! Nodes that are made to find themselves broken, and settings that break a rule on purpose.
-
-use std::panic::{AssertUnwindSafe, catch_unwind};
+//! Messages that no correct node sends: the receiver rejects them and keeps working.
 
 use super::*;
+use crate::codec;
+use crate::state::{Configuration, Transaction};
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
-/// What a node says when it stops because of an input.
-fn stops(bench: &mut Bench, node: NodeId, message: Message, from: NodeId) -> Option<String> {
-    let input = Input::Message { from, message };
-    let fed = catch_unwind(AssertUnwindSafe(|| bench.step(node, input)));
-    fed.err().map(|panic| *panic.downcast::<String>().expect("a message"))
-}
-
-/// n1 leads and all have committed a write; then n2, as a leader whom nobody can have elected, has
-/// another entry in its place.
-fn another_entry_for_a_committed_one(overrides: &[&str], epoch: u64) -> (Bench, Option<String>) {
+/// n1 leads, and all nodes have committed a write.
+fn working_cluster(overrides: &[&str]) -> Bench {
     let mut bench = Bench::new(3, overrides);
     bench.elect(N1, &ALL);
     bench.put(N1, 1);
@@ -23,41 +15,161 @@ fn another_entry_for_a_committed_one(overrides: &[&str], epoch: u64) -> (Bench, 
     bench.now += bench.cores[&N1].settings.heartbeat;
     bench.step(N1, Input::Tick);
     bench.settle(&ALL);
-    let last = bench.cores[&N3].entries.last();
-    assert_eq!(bench.cores[&N3].committed, last.index);
-    let claim = Claim { epoch, leader: N2 };
-    let change = Encoded::new(&Command::Noop.into());
-    let entry = Entry { id: EntryId { claim, ..last }, written: WallTime::default(), change };
-    let prev = bench.cores[&N3].entries.id_at(last.index - 1).expect("it is there");
-    let (round, committed, vouched) = (1, 0, Vouched::default());
-    let append = Message::Append { claim, round, prev, entries: vec![entry], committed, vouched };
-    let said = stops(&mut bench, N3, append, N2);
-    (bench, said)
+    assert_eq!(bench.cores[&N3].committed, 2);
+    bench
+}
+
+fn append(claim: Claim, prev: EntryId, index: u64, change: Vec<u8>) -> Message {
+    let (id, change) = (EntryId { claim, index }, Encoded(change.into()));
+    let entries = vec![Entry { id, written: WallTime::default(), change }];
+    Message::Append {
+        claim,
+        round: 1,
+        prev,
+        entries,
+        committed: index,
+        vouched: Vouched::default(),
+    }
+}
+
+fn encoded(command: Command) -> Vec<u8> {
+    Encoded::new(&command.into()).0.to_vec()
+}
+
+fn forward(command: Command) -> Message {
+    Message::Forward { id: 1, request: Request::Write(command.into()), patience_ms: 1000 }
 }
 
 #[test]
-fn a_node_that_would_cut_what_is_committed_stops_and_says_what_and_for_whom() {
-    let (_, said) = another_entry_for_a_committed_one(&[], 7);
-    let said = said.expect("it stops");
-    let expected = "n3 in epoch 7: expected entries up to 2 to stay, since they are committed, got \
-                    others from entry 2 on, of epoch 7 of n2: writes are lost; help: ";
-    assert!(said.starts_with(expected), "{said}");
+fn invalid_frames_are_rejected_and_change_nothing() {
+    let mut bench = working_cluster(&[]);
+    let (claim, last) = (bench.cores[&N1].hard.claim(), bench.cores[&N1].entries.last());
+    let huge = || Command::Put { key: "k".into(), value: "v".repeat(5 << 20).into() };
+    let nobody = || Command::Configuration(Configuration::default());
+    let get = crate::state::Operation::Get { key: "".into() };
+    let long =
+        Transaction { compare: Vec::new(), success: vec![get; 300_000], failure: Vec::new() };
+    let messages = [
+        (N2, N1, Message::Refused { epoch: u64::MAX, claim }),
+        (NodeId(77), N1, Message::Vote { epoch: u64::MAX, last }),
+        (N1, N2, append(claim, last, 3, vec![0xff; 9])),
+        (N1, N2, append(claim, last, 9, encoded(Command::Noop))),
+        (N1, N2, append(claim, last, 3, encoded(huge()))),
+        (N1, N2, append(claim, last, 3, encoded(nobody()))),
+        (N2, N3, append(Claim { leader: N2, ..claim }, last, 3, encoded(Command::Noop))),
+        (N2, N1, forward(nobody())),
+        (N2, N1, forward(huge())),
+        (N2, N1, forward(Command::Transaction(long))),
+        (N2, N1, Message::Alive { claim, round: u64::MAX, life: 0 }),
+    ];
+    let mut frames =
+        messages.map(|(from, to, message)| (from, to, codec::encode(&message))).to_vec();
+    // A response whose answer is `Repeated` a million times over would overflow the stack.
+    let answer = Answer::Repeated { first: 0, answer: Box::new(Answer::Written) };
+    let level = codec::encode(&answer)[..2].to_vec();
+    let outcome = Outcome::Done { answer, source: bench.cores[&N1].source(1) };
+    let head = codec::encode(&Message::Forwarded { id: 0, outcome })[..3].to_vec();
+    frames.push((N1, N2, [head, level.repeat(1_000_000)].concat()));
+    for (number, (from, to, payload)) in frames.into_iter().enumerate() {
+        let mut expected = bench.cores[&to].view();
+        expected.counters.messages_rejected += 1;
+        bench.step(to, Input::Frame { from, payload });
+        assert_eq!(bench.cores[&to].view(), expected, "frame {number}");
+    }
+    bench.put(N2, 2);
+    bench.settle(&ALL);
+    assert!(bench.is_done(2));
 }
 
 #[test]
-fn a_second_leader_of_an_epoch_stops_who_meets_it() {
-    let (_, said) = another_entry_for_a_committed_one(&[], 1);
-    let said = said.expect("it stops");
-    assert!(said.contains("expected one leader in an epoch, and knows epoch 1 of n1"), "{said}");
+fn the_largest_valid_messages_are_decoded() {
+    let pair = |bytes: usize| (Arc::from("k".repeat(bytes)), Arc::from(""));
+    let entries = [vec![pair(128); 65_536], vec![pair(0); 100_000 - 65_536]].concat();
+    let results = vec![Answer::Written];
+    let answer = Box::new(Answer::Transacted { succeeded: true, results });
+    for answer in [Answer::Entries(entries), Answer::Repeated { first: 1, answer }] {
+        assert!(codec::decode(&codec::encode(&answer)) == Some(answer));
+    }
 }
 
 #[test]
-fn where_the_settings_promise_nothing_of_the_kind_the_node_cuts_and_goes_on() {
+fn an_unknown_node_cannot_disturb_a_cluster_that_has_a_leader() {
+    let mut bench = working_cluster(&[]);
+    let (from, last) = (NodeId(77), bench.cores[&N1].entries.last());
+    let claim = Claim { epoch: 9, leader: from };
+    for to in ALL {
+        for message in [
+            Message::Refused { epoch: 9, claim },
+            Message::VoteReply { epoch: 9, granted: false },
+            Message::Vote { epoch: 9, last },
+            Message::Removed { index: 9 },
+            append(claim, last, 3, encoded(Command::Noop)),
+            forward(Command::Delete { key: "k".into() }),
+        ] {
+            let before = bench.cores[&to].view();
+            bench.step(to, Input::Message { from, message: message.clone() });
+            let after = View { counters: before.counters, ..bench.cores[&to].view() };
+            assert_eq!(after, before, "{message:?}");
+        }
+    }
+}
+
+#[test]
+fn a_cluster_elects_a_leader_again_after_forged_epochs_and_ballots() {
+    let claim = Claim::NONE;
+    let ballot = Ballot { number: u64::MAX, proposer: NodeId(u16::MAX) };
+    for election in ["election=raft", "election=paxos"] {
+        let mut bench = working_cluster(&[election]);
+        for (from, to, count) in [(N2, N1, 3), (N1, N2, 1)] {
+            for _ in 0..count {
+                let message = Message::Refused { epoch: 1 << 62, claim };
+                bench.step(to, Input::Message { from, message });
+            }
+        }
+        let message = Message::Outbid { epoch: bench.cores[&N1].hard.epoch(), ballot };
+        bench.step(N1, Input::Message { from: N2, message });
+        for node in [N3, N2].repeat(4).into_iter().chain([N1, N1]) {
+            bench.elect(node, &ALL);
+        }
+        bench.put(N3, 2);
+        bench.settle(&ALL);
+        assert!(bench.is_done(2), "{election}");
+        assert!(bench.cores[&N3].hard.epoch() < 4 * validate::EPOCH_STEP_MAX);
+    }
+}
+
+/// n2 claims to lead and has another entry in place of one that n3 has committed. Returns how many
+/// messages n3 rejected and how many entries it truncated.
+fn overwrite_a_committed_entry(overrides: &[&str], epoch: u64) -> (u64, u64) {
+    let mut bench = working_cluster(overrides);
+    let prev = bench.cores[&N3].entries.id_at(1).expect("it is there");
+    let message = append(Claim { epoch, leader: N2 }, prev, 2, encoded(Command::Noop));
+    bench.step(N3, Input::Message { from: N2, message });
+    let counters = bench.cores[&N3].counters;
+    (counters.messages_rejected, counters.truncated)
+}
+
+#[test]
+fn a_node_keeps_its_committed_entries_if_the_settings_promise_that() {
+    assert_eq!(overwrite_a_committed_entry(&[], 7), (1, 0));
+}
+
+#[test]
+fn a_node_truncates_committed_entries_if_the_settings_allow_their_loss() {
     let visible_too_early = &["replication=semi-sync", "wait-point=after-commit"];
     for overrides in [&["replication=async"][..], &["fsync=never"], visible_too_early] {
-        let (bench, said) = another_entry_for_a_committed_one(overrides, 7);
-        assert_eq!((said, bench.cores[&N3].counters.truncated), (None, 1), "{overrides:?}");
+        assert_eq!(overwrite_a_committed_entry(overrides, 7), (0, 1), "{overrides:?}");
     }
-    let (bench, said) = another_entry_for_a_committed_one(&["durable-vote=off"], 1);
-    assert_eq!((said, bench.cores[&N3].counters.truncated), (None, 1));
+    assert_eq!(overwrite_a_committed_entry(&["durable-vote=off"], 1), (0, 1));
+}
+
+#[test]
+fn without_fencing_a_candidate_that_follows_the_old_leader_keeps_its_vote() {
+    let mut bench = working_cluster(&["fencing=off"]);
+    bench.request(N2, 2, Request::Promote);
+    bench.put(N1, 3);
+    let (from, to, message) = bench.take(N1, N2);
+    bench.step(to, Input::Message { from, message });
+    let core = &bench.cores[&N2];
+    assert_eq!((core.leader(), core.hard.epoch(), core.hard.voted_for()), (Some(N1), 2, Some(N2)));
 }

@@ -46,11 +46,11 @@ fn n3_loses_its_tail(overrides: &[&str]) -> Bench {
 fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_leader() {
     for overrides in [&["fsync=never"][..], &["fsync=interval 1s", "topology=chain"], &[]] {
         let mut bench = n3_loses_its_tail(overrides);
-        let claim = bench.cores[&N1].hard.claim;
+        let claim = bench.cores[&N1].hard.claim();
         // The first message finds out, the next ones bring what is missing.
         bench.beats(N1, 5);
         assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state, "{overrides:?}");
-        assert_eq!(bench.cores[&N1].hard.claim, claim, "under the same leader");
+        assert_eq!(bench.cores[&N1].hard.claim(), claim, "under the same leader");
         bench.put(N1, 11);
         bench.settle(&[N1, N3]);
         assert!(bench.is_done(11), "{overrides:?}: it confirms again");
@@ -61,7 +61,7 @@ fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_leader()
 #[test]
 fn a_late_confirmation_by_the_dead_process_keeps_its_successor_from_nothing() {
     let mut bench = n3_loses_its_tail(&["fsync=never"]);
-    let (claim, upto) = (bench.cores[&N1].hard.claim, bench.cores[&N1].entries.last());
+    let (claim, upto) = (bench.cores[&N1].hard.claim(), bench.cores[&N1].entries.last());
     let round = 1;
     let late = Message::Matched { claim, round, life: N3.0.into(), upto };
     bench.beats(N1, 1);
@@ -110,7 +110,7 @@ fn a_late_mismatch_takes_back_nothing_that_was_confirmed_since() {
     bench.put(N1, 1);
     bench.settle(&ALL);
     let before = bench.cores[&N1].view().followers;
-    let (claim, last) = (bench.cores[&N1].hard.claim, bench.cores[&N1].entries.last());
+    let (claim, last) = (bench.cores[&N1].hard.claim(), bench.cores[&N1].entries.last());
     let hint = EntryId::ORIGIN;
     let late = Message::Mismatch { claim, round: 1, prev: last.index, hint };
     bench.step(N1, Input::Message { from: N3, message: late });

@@ -61,7 +61,7 @@ fn a_value_is_chosen_and_its_proposer_does_not_know(overrides: &[&str], crash: b
 #[test]
 fn a_proposer_is_bound_by_what_may_have_been_chosen_before() {
     let mut bench = a_value_is_chosen_and_its_proposer_does_not_know(&[], false);
-    let epoch = bench.cores[&N3].hard.epoch;
+    let epoch = bench.cores[&N3].hard.epoch();
     assert_eq!(bench.cores[&N3].leader(), Some(N1), "n3 has learned whom a majority accepted");
     bench.settle(&ALL);
     assert_eq!(bench.role(N1), RoleName::Leader, "and has told it");
@@ -78,7 +78,7 @@ fn an_acceptance_survives_a_crash_and_without_durable_votes_one_epoch_may_have_t
     // Without it n2 has forgotten that it accepted n1, and accepts n3 in the same epoch.
     let bench = a_value_is_chosen_and_its_proposer_does_not_know(&["durable-vote=off"], true);
     assert_eq!(bench.role(N3), RoleName::Leader);
-    let (first, second) = (bench.cores[&N1].hard.epoch, bench.cores[&N3].epoch());
+    let (first, second) = (bench.cores[&N1].hard.epoch(), bench.cores[&N3].epoch());
     assert_eq!(first, second, "n1 needs only the lost answer to lead in it too");
 }
 
@@ -136,7 +136,7 @@ fn a_proposer_that_was_outbid_tries_again_beyond_it_in_the_same_epoch() {
     bench.prepares(N3, N2);
     bench.pass(N3, N2);
     bench.lose(|_, _| true);
-    let epoch = bench.cores[&N3].hard.epoch;
+    let epoch = bench.cores[&N3].hard.epoch();
     bench.prepares(N1, N2);
     bench.pass(N1, N2);
     bench.pass(N2, N1);
@@ -155,7 +155,7 @@ fn who_is_told_to_lead_and_knows_too_little_goes_on_to_the_first_epoch_that_is_n
     bench.lose(|_, _| true);
     bench.restart(N3);
     let settled = bench.cores[&N2].epoch();
-    assert!(bench.cores[&N3].hard.claim.epoch < settled, "n3 has missed it");
+    assert!(bench.cores[&N3].hard.claim().epoch < settled, "n3 has missed it");
     bench.request(N3, 1, Request::Promote);
     for _ in 0..3 {
         bench.settle(&[N2, N3]);
@@ -170,7 +170,7 @@ fn who_is_told_to_lead_and_knows_too_little_goes_on_to_the_first_epoch_that_is_n
 fn who_has_led_in_an_epoch_does_not_lead_in_it_again_after_a_crash() {
     let mut bench = Bench::new(3, &["election=paxos"]);
     bench.elect(N1, &ALL);
-    let claim = bench.cores[&N1].hard.claim;
+    let claim = bench.cores[&N1].hard.claim();
     assert_eq!(claim.leader, N1);
     bench.restart(N1);
     bench.step(N1, Input::Message { from: N2, message: Message::Chosen { claim } });

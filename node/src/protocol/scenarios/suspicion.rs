@@ -22,7 +22,7 @@ impl Bench {
     }
 
     fn n2_hears_n1(&mut self) {
-        let claim = self.cores[&N1].hard.claim;
+        let claim = self.cores[&N1].hard.claim();
         let prev = self.cores[&N2].entries.last();
         let (round, entries, committed) = (1, Vec::new(), 0);
         let vouched = Vouched::default();
@@ -91,7 +91,7 @@ fn a_leader_that_was_regular_and_died_is_suspected_as_soon_as_with_fixed_suspici
 fn who_tolerates_the_silence_of_a_slow_leader_does_not_help_to_depose_it() {
     let mut bench = a_follower_of_a_slow_leader(&["suspicion=adaptive"]);
     bench.pass_time_at_n2(Duration::from_millis(500));
-    let (epoch, last) = (bench.cores[&N2].hard.epoch + 1, bench.cores[&N2].entries.last());
+    let (epoch, last) = (bench.cores[&N2].hard.epoch() + 1, bench.cores[&N2].entries.last());
     bench.step(N2, Input::Message { from: N3, message: Message::PreVote { epoch, last } });
     let (_, _, answer) = bench.take(N2, N3);
     assert!(matches!(answer, Message::PreVoteReply { granted: false, .. }), "{answer:?}");

@@ -124,6 +124,6 @@ fn what_is_handed_on_is_taken_from_those_before_and_for_the_leader_that_is_follo
         let message = Message::Relayed { claim, prev, entries, committed: id.index };
         bench.step(to, Input::Message { from, message });
         assert_eq!(bench.received(to), prev.index);
-        assert_eq!(bench.cores[&to].hard.claim, own);
+        assert_eq!(bench.cores[&to].hard.claim(), own);
     }
 }

@@ -10,6 +10,7 @@
 //! protects from.
 
 mod members;
+mod random_settings;
 mod referee;
 mod seeded_bugs;
 mod world;
@@ -402,7 +403,10 @@ fn a_manual_election_breaks_no_promise_while_it_waits_for_an_operator() {
             let verdict = World::new(seed, settings.clone(), shape).run();
             acknowledged += verdict.acknowledged;
             if let Err(violation) = verdict.safety {
-                assert!(violation.starts_with("liveness"), "{settings:?} {seed}: {violation}");
+                assert!(
+                    violation.kind == referee::Kind::Unavailable,
+                    "{settings:?} {seed}: {violation}"
+                );
             }
         }
         assert!(
@@ -452,7 +456,7 @@ fn every_profile_of_a_real_system_shows_what_is_predicted_of_it() {
         let settings = settings(profile, overrides);
         let shown = (0..500).any(|seed| {
             let verdict = World::new(seed, settings.clone(), Shape::of(seed)).run();
-            let violation = verdict.safety.err().unwrap_or_default();
+            let violation = verdict.safety.err().map(|found| found.text).unwrap_or_default();
             violation.contains(expected) || (expected == "lost" && verdict.lost > 0)
         });
         assert!(shown, "{profile}: no schedule showed \"{expected}\"");
@@ -567,7 +571,7 @@ fn a_forward_that_a_link_delivers_twice_is_done_twice_unless_it_has_a_key() {
         let shape = Shape::of(seed).with_doubled_forwards();
         World::new(seed, settings("raft", &[]), shape).run().safety.err()
     });
-    let found: Vec<String> = found.collect();
+    let found: Vec<String> = found.map(|violation| violation.text).collect();
     assert!(found.iter().any(|what| what.contains("was put before: applied twice")), "{found:?}");
     assert!(!found.iter().any(|what| what.contains(referee::ONCE)), "{found:?}");
 }

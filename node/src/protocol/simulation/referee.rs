@@ -13,8 +13,46 @@ use std::time::Duration;
 use super::super::{Claim, Core, Entry, EntryId, GtidSet, NodeId, Now, Role};
 use crate::state::{Answer, Change, Command, Lease, Query, State};
 
-/// A broken promise, in words.
-pub(super) type Violation = String;
+/// A broken promise.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Violation {
+    pub(super) kind: Kind,
+    pub(super) text: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Panic,
+    /// A node rejected the message of a correct node.
+    Rejected,
+    TwoLeaders,
+    /// The healed cluster did not converge.
+    Unavailable,
+    LostWrite,
+    /// Logs or answers contradict the committed log.
+    WrongLog,
+    StaleRead,
+    Duplicate,
+    Divergence,
+}
+
+impl Kind {
+    pub(super) fn of(self, text: String) -> Violation {
+        Violation { kind: self, text }
+    }
+}
+
+impl Violation {
+    pub(super) fn contains(&self, words: &str) -> bool {
+        self.text.contains(words)
+    }
+}
+
+impl std::fmt::Display for Violation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.text)
+    }
+}
 
 /// An operation of a simulated client.
 #[derive(Clone, Debug)]
@@ -123,10 +161,10 @@ impl Referee {
 
     fn one_leader_per_epoch(&mut self, claim: Claim) -> Result<(), Violation> {
         match self.leaders.insert(claim.epoch, claim.leader) {
-            Some(other) if other != claim.leader => Err(format!(
+            Some(other) if other != claim.leader => Err(Kind::TwoLeaders.of(format!(
                 "election safety: {other} and {} lead epoch {}",
                 claim.leader, claim.epoch
-            )),
+            ))),
             _ => Ok(()),
         }
     }
@@ -137,7 +175,8 @@ impl Referee {
         for entry in core.entries.after(0) {
             let known = *self.before.entry(entry.id).or_insert(before);
             if known != before {
-                return Err(format!("log matching: {} follows {known} and {before}", entry.id));
+                return Err(Kind::WrongLog
+                    .of(format!("log matching: {} follows {known} and {before}", entry.id)));
             }
             before = entry.id;
         }
@@ -147,22 +186,25 @@ impl Referee {
     fn same_commits(&mut self, core: &Core) -> Result<(), Violation> {
         let base = core.entries.base();
         if base != EntryId::ORIGIN && !self.has_committed(base) {
-            return Err(format!("{} let go of {base}, which was not committed", core.me));
+            return Err(
+                Kind::WrongLog.of(format!("{} let go of {base}, which was not committed", core.me))
+            );
         }
+        let mut result = Ok(());
         for entry in core.entries.after(0).take_while(|entry| entry.id.index <= core.committed) {
             let at = entry.id.index as usize - 1;
             match self.committed.get(at) {
                 Some((known, _)) if known.id != entry.id => {
-                    return Err(format!(
+                    return Err(Kind::WrongLog.of(format!(
                         "state machine safety: {} and {} are both committed",
                         known.id, entry.id
-                    ));
+                    )));
                 }
                 Some(_) => {}
-                None => self.extend(entry, core.epoch())?,
+                None => result = result.and(self.extend(entry, core.epoch())),
             }
         }
-        Ok(())
+        result
     }
 
     fn has_committed(&self, id: EntryId) -> bool {
@@ -179,7 +221,9 @@ impl Referee {
         if let Change { command: Command::Put { value, .. }, key: None } = &change
             && !self.put.insert(Arc::clone(value))
         {
-            return Err(format!("entry {index}: {value} was put before: applied twice"));
+            return Err(
+                Kind::Duplicate.of(format!("entry {index}: {value} was put before: applied twice"))
+            );
         }
         let (Command::Put { key, .. }
         | Command::Delete { key }
@@ -195,7 +239,9 @@ impl Referee {
         self.versions.entry(Arc::clone(key)).or_default().push((index, value.clone()));
         // A client sends an increment again when it does not know what became of it.
         if key.starts_with(ONCE) && value.as_deref() != Some("1") {
-            return Err(format!("entry {index}: {key} is {value:?}: applied twice"));
+            return Err(
+                Kind::Duplicate.of(format!("entry {index}: {key} is {value:?}: applied twice"))
+            );
         }
         Ok(())
     }
@@ -208,10 +254,10 @@ impl Referee {
             .filter(|(entry, _)| entry.id.index > core.entries.base().index)
             .find(|(entry, epoch)| *epoch < claim.epoch && !core.entries.contains(entry.id));
         match missing {
-            Some((entry, _)) => Err(format!(
+            Some((entry, _)) => Err(Kind::LostWrite.of(format!(
                 "leader completeness: {} leads epoch {} without {}, committed: lost",
                 claim.leader, claim.epoch, entry.id
-            )),
+            ))),
             None => Ok(()),
         }
     }
@@ -223,7 +269,10 @@ impl Referee {
             self.committed.get(at).is_some_and(|(known, _)| known.id == entry.id)
         });
         match lost {
-            Some(entry) => Err(format!("{node} cut {}, which was committed: lost", entry.id)),
+            Some(entry) => {
+                Err(Kind::LostWrite
+                    .of(format!("{node} cut {}, which was committed: lost", entry.id)))
+            }
             None => Ok(()),
         }
     }
@@ -261,10 +310,14 @@ impl Referee {
     ) -> Result<(), Violation> {
         let at = index as usize - 1;
         let Some((entry, _)) = self.committed.get(at) else {
-            return Err(format!("write {index} was acknowledged and is not committed"));
+            return Err(
+                Kind::WrongLog.of(format!("write {index} was acknowledged and is not committed"))
+            );
         };
         if *entry.change.decode().command.as_asked() != *command {
-            return Err(format!("acknowledged write {index} is another entry: lost"));
+            return Err(
+                Kind::LostWrite.of(format!("acknowledged write {index} is another entry: lost"))
+            );
         }
         let mut answer = answer.clone();
         if let Answer::Lock { held: Some(view), .. } = &mut answer {
@@ -275,10 +328,12 @@ impl Referee {
         let own = matches!(&entry.change.decode().command,
             Command::Statement(statement) if !statement.is_deterministic());
         if !own && self.answers[at] != answer {
-            return Err(format!("write {index}: expected {:?}, got {answer:?}", self.answers[at]));
+            return Err(Kind::WrongLog
+                .of(format!("write {index}: expected {:?}, got {answer:?}", self.answers[at])));
         }
         if index <= floor {
-            return Err(format!("write {index} began after an answer of index {floor} was given"));
+            return Err(Kind::WrongLog
+                .of(format!("write {index} began after an answer of index {floor} was given")));
         }
         Ok(())
     }
@@ -291,14 +346,16 @@ impl Referee {
         answer: &Answer,
     ) -> Result<(), Violation> {
         if index < floor {
-            return Err(format!("stale read: of index {index}, after an answer of {floor}"));
+            return Err(Kind::StaleRead
+                .of(format!("stale read: of index {index}, after an answer of {floor}")));
         }
         let Query::Get { key } = query else { return Ok(()) };
         let versions = self.versions.get(key).map_or(&[][..], Vec::as_slice);
         let last = versions.partition_point(|(at, _)| *at <= index);
         let expected = last.checked_sub(1).and_then(|at| versions[at].1.clone());
         if *answer != Answer::Value(expected.clone()) {
-            return Err(format!("read of {key} at {index}: expected {expected:?}, got {answer:?}"));
+            return Err(Kind::WrongLog
+                .of(format!("read of {key} at {index}: expected {expected:?}, got {answer:?}")));
         }
         Ok(())
     }
@@ -339,7 +396,8 @@ impl Referee {
         grant.until = grant.until.max(until);
         if grant.holder != lease.holder {
             let (one, other) = (&grant.holder, &lease.holder);
-            return Err(format!("token {} of {name} is {one}'s and {other}'s", lease.token));
+            return Err(Kind::WrongLog
+                .of(format!("token {} of {name} is {one}'s and {other}'s", lease.token)));
         }
         let all = (Arc::clone(name), 0)..=(Arc::clone(name), u64::MAX);
         let grants: Vec<(&u64, &Grant)> =
@@ -347,10 +405,10 @@ impl Referee {
         for pair in grants.windows(2) {
             let [(older, before), (newer, after)] = pair else { continue };
             if !before.given_up && after.told < before.until {
-                return Err(format!(
+                return Err(Kind::WrongLog.of(format!(
                     "{name}: {} was told of token {newer} while {} could rely on token {older}",
                     after.holder, before.holder
-                ));
+                )));
             }
         }
         Ok(())
@@ -376,7 +434,9 @@ impl Referee {
         for command in done.filter(|command| *command != Command::Noop) {
             // Values are unique, so equal commands are the same request.
             if self.refused.contains(&command) {
-                return Err(format!("{command:?} was definitely refused and happened"));
+                return Err(
+                    Kind::WrongLog.of(format!("{command:?} was definitely refused and happened"))
+                );
             }
         }
         Ok(())
@@ -390,7 +450,8 @@ impl Referee {
         let differs =
             |core: &&Core| core.state.applied() == self.model.applied() && core.state != self.model;
         match cores.find(differs) {
-            Some(core) => Err(format!("divergence: {} applied the log to another state", core.me)),
+            Some(core) => Err(Kind::Divergence
+                .of(format!("divergence: {} applied the log to another state", core.me))),
             None => Ok(()),
         }
     }
@@ -403,10 +464,8 @@ impl Referee {
         }
         let executed = core.entries.lineage().between(0, core.state.applied());
         if executed != expected {
-            return Err(format!(
-                "{}: expected to have executed {expected}, got {executed}",
-                core.me
-            ));
+            return Err(Kind::WrongLog
+                .of(format!("{}: expected to have executed {expected}, got {executed}", core.me)));
         }
         Ok(())
     }

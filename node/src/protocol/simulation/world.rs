@@ -4,8 +4,10 @@ mod clients;
 mod clock;
 mod disk;
 mod faults;
+mod forger;
 mod lock_clients;
 mod lock_service;
+mod network;
 mod operator;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,7 +23,7 @@ use super::super::{
     Core, Effect, Input, LockAnswer, LockAsk, Message, NodeId, Note, Now, Remembered, Report, Role,
     Saved, Token, WallTime,
 };
-use super::referee::{Asked, Operation, Referee, Violation};
+use super::referee::{Asked, Kind, Operation, Referee, Violation};
 use crate::config::Settings;
 use clock::Clock;
 use lock_service::LockService;
@@ -97,6 +99,10 @@ impl Shape {
         Shape { spares: 2, ..self }
     }
 
+    pub(super) fn loses_disks(self) -> bool {
+        self.wipes != Wipes::Never
+    }
+
     pub(super) fn changes_members(self) -> bool {
         self.spares > 0
     }
@@ -142,7 +148,12 @@ const CLOCK_SKEW: u64 = 10_000_000;
 
 /// What came of a schedule.
 pub(super) struct Verdict {
+    /// The first violation.
     pub(super) safety: Result<(), Violation>,
+    /// The first violation of each kind.
+    pub(super) violations: Vec<Violation>,
+    /// The roles that got forged frames, each with the first byte of such a frame.
+    pub(super) forged: BTreeSet<(&'static str, u8)>,
     /// Whether all replicas were equal in the end.
     pub(super) converged: bool,
     pub(super) acknowledged: usize,
@@ -226,6 +237,7 @@ enum Event {
         answer: LockAnswer,
     },
     Fault,
+    Forge,
     Restart(NodeId),
     Heal,
 }
@@ -291,6 +303,9 @@ pub(super) struct World {
     lost_ends: usize,
     /// Whether clients send statements where others put.
     statements: bool,
+    violations: Vec<Violation>,
+    /// `None` without an attacker.
+    forged: Option<BTreeSet<(&'static str, u8)>>,
     trace: bool,
     schedule: Vec<String>,
 }
@@ -323,6 +338,8 @@ impl World {
             relayed: 0,
             lost_ends: 0,
             statements: false,
+            violations: Vec::new(),
+            forged: None,
             trace: false,
             schedule: Vec::new(),
         };
@@ -369,22 +386,16 @@ impl World {
     }
 
     pub(super) fn run(mut self) -> Verdict {
-        let mut safety = self.run_until(LOAD);
+        self.run_until(LOAD);
         self.end_faults();
         let mut converged = false;
-        let end = LOAD + SETTLE;
-        while safety.is_ok() && self.now < end && !converged {
-            safety = self.run_until((self.now + Duration::from_millis(100)).min(end));
-            converged = self.has_converged();
-        }
-        // A broken promise is shown as such; what an unsafe schedule comes to is still of interest.
+        let end = LOAD + if self.forged.is_some() { SETTLE / 10 } else { SETTLE };
         while !converged && self.now < end {
-            let _ = self.run_until((self.now + Duration::from_millis(100)).min(end));
+            self.run_until((self.now + Duration::from_millis(100)).min(end));
             converged = self.has_converged();
         }
-        if safety.is_ok() {
-            safety = self.final_checks(converged);
-        }
+        let result = self.final_checks(converged);
+        self.record(result);
         let acknowledged = self.referee.acknowledged.len();
         let without_majority = !converged && self.is_without_majority();
         let lost = if converged { self.lost() } else { 0 };
@@ -393,7 +404,9 @@ impl World {
         let World { installed, wiped, wiped_voters, .. } = self;
         let World { failed_syncs, relayed, lost_ends, read_at_followers, schedule, .. } = self;
         Verdict {
-            safety,
+            safety: self.violations.first().cloned().map_or(Ok(()), Err),
+            violations: self.violations,
+            forged: self.forged.unwrap_or_default(),
             converged,
             acknowledged,
             lost,
@@ -411,21 +424,23 @@ impl World {
         }
     }
 
-    fn run_until(&mut self, end: Now) -> Result<(), Violation> {
-        let mut result = Ok(());
-        while let Some((&(at, number), _)) = self.events.first_key_value() {
-            if at > end {
-                break;
-            }
-            let Some(event) = self.events.remove(&(at, number)) else { break };
+    fn run_until(&mut self, end: Now) {
+        while let Some(next) = self.events.first_entry().filter(|next| next.key().0 <= end) {
+            let ((at, _), event) = next.remove_entry();
             self.now = self.now.max(at);
-            let step = self.happen(event);
-            if result.is_ok() {
-                result = step;
-            }
+            let result = self.happen(event);
+            self.record(result);
         }
         self.now = end;
-        result
+    }
+
+    fn record(&mut self, result: Result<(), Violation>) {
+        if let Err(violation) = result
+            && self.violations.iter().all(|known| known.kind != violation.kind)
+        {
+            self.note(|| format!("VIOLATION: {violation}"));
+            self.violations.push(violation);
+        }
     }
 
     fn final_checks(&mut self, converged: bool) -> Result<(), Violation> {
@@ -435,7 +450,9 @@ impl World {
             if self.is_without_majority() {
                 return Ok(());
             }
-            return Err("liveness: the healed cluster did not settle".to_string());
+            return Err(
+                Kind::Unavailable.of("liveness: the healed cluster did not settle".to_string())
+            );
         }
         self.referee.refused_stays_refused()?;
         for core in self.nodes.values().filter_map(|node| node.core.as_ref()) {
@@ -443,7 +460,7 @@ impl World {
         }
         match self.lost() {
             0 => Ok(()),
-            lost => Err(format!("{lost} acknowledged writes are lost")),
+            lost => Err(Kind::LostWrite.of(format!("{lost} acknowledged writes are lost"))),
         }
     }
 
@@ -452,10 +469,14 @@ impl World {
     fn is_without_majority(&self) -> bool {
         let newest = self.nodes.values().filter_map(|node| node.core.as_ref());
         let newest = newest.map(|core| &core.configured).max_by_key(|configured| configured.id);
-        let holds_log = |voter: &NodeId| self.nodes[voter].remembers().member.votes();
+        let holds_log = |voter: &NodeId| self.disk_votes(*voter);
         newest.is_some_and(|newest| {
             newest.members.voters().filter(holds_log).count() < newest.majority()
         })
+    }
+
+    fn disk_votes(&self, id: NodeId) -> bool {
+        self.nodes.get(&id).is_some_and(|node| node.remembers().member.votes())
     }
 
     /// How many acknowledged writes the leader's log does not hold. After convergence that is every
@@ -508,7 +529,7 @@ impl World {
         }
         match event {
             Event::Deliver { from, to, message } => {
-                self.note(|| format!("{from}->{to} {}", brief(&message)));
+                self.note(|| format!("{from}->{to} {}", network::brief(&message)));
                 self.step(to, Input::Message { from, message })
             }
             Event::Notice { to, input } => self.step(to, input),
@@ -532,6 +553,7 @@ impl World {
             }
             Event::LockAnswered { .. } => Ok(()),
             Event::Fault => self.fault(),
+            Event::Forge => self.forge(),
             Event::Restart(node) => {
                 self.restart(node);
                 Ok(())
@@ -626,24 +648,32 @@ impl World {
             if core.next_timer() <= now {
                 core.step(now, Input::Tick);
             }
-            core.finish(now)
+            let effects = core.finish(now);
+            // The runtime does this after every batch, so it must not panic either.
+            core.view();
+            effects
         }));
         let effects = match fed {
             Ok(effects) => effects,
             Err(panic) => {
                 // Whoever looks after the cluster starts it again.
                 self.crash(id);
-                let why = panic.downcast::<String>().map_or_else(|_| "?".to_string(), |why| *why);
-                return Err(format!("{id} found itself broken: {why}"));
+                let why = panic
+                    .downcast::<String>()
+                    .map_or_else(|why| format!("{:?}", why.downcast_ref::<&str>()), |why| *why);
+                return Err(Kind::Panic.of(format!("{id} found itself broken: {why}")));
             }
         };
-        let mut result = self.referee.inspect(core);
+        if self.forged.is_none() {
+            let result = self.referee.inspect(core);
+            self.record(result);
+        }
         for effect in effects {
-            let done = self.carry_out(id, effect);
-            result = result.and(done);
+            let result = self.carry_out(id, effect);
+            self.record(result);
         }
         self.arm(id);
-        result
+        Ok(())
     }
 
     fn carry_out(&mut self, id: NodeId, effect: Effect) -> Result<(), Violation> {
@@ -666,6 +696,10 @@ impl World {
             Effect::Lock { number, ask } => self.ask_lock_service(id, number, ask),
             Effect::Members(_) => {}
             Effect::Archive { entries, .. } => return self.referee.cut(&entries, id),
+            Effect::Reply { .. } if self.forged.is_some() => {}
+            Effect::Report(Report::Rejected { from, why, .. }) => {
+                return Err(Kind::Rejected.of(format!("{id} rejected a message of {from}: {why}")));
+            }
             Effect::Reply { id, outcome } => return self.answer(id, outcome),
             Effect::Report(report) => {
                 self.note(|| format!("{id}: {report:?}"));
@@ -678,35 +712,6 @@ impl World {
             }
         }
         Ok(())
-    }
-
-    // --- network ---
-
-    fn send(&mut self, from: NodeId, to: NodeId, message: Message) {
-        if let Message::Relayed { entries, .. } = &message {
-            self.relayed += entries.len();
-        }
-        if self.cuts.contains(&(from, to)) {
-            if self.holds {
-                self.held.push((from, to, message));
-            }
-            return;
-        }
-        if self.chance(self.shape.loss) {
-            return;
-        }
-        // A link never sends a frame twice, and a forward is the one message that relies on it.
-        let once = matches!(message, Message::Forward { .. }) && !self.shape.doubles_forwards;
-        if !once && self.chance(self.shape.loss) {
-            self.deliver(from, to, message.clone());
-        }
-        self.deliver(from, to, message);
-    }
-
-    fn deliver(&mut self, from: NodeId, to: NodeId, message: Message) {
-        let late = self.chance(2 * self.shape.loss);
-        let micros = self.random.random_range(if late { 1_000..400_000 } else { 50..1_500 });
-        self.at(self.now + Duration::from_micros(micros), Event::Deliver { from, to, message });
     }
 
     /// One of all nodes.
@@ -734,16 +739,5 @@ impl World {
         if self.trace {
             self.schedule.push(format!("{:>9.3} ms  {}", self.now.as_secs_f64() * 1e3, line()));
         }
-    }
-}
-
-fn brief(message: &Message) -> String {
-    match message {
-        Message::Append { claim, round, prev, entries, committed, .. } => format!(
-            "append as {claim} round {round} after {} x{} committed {committed}",
-            prev.index,
-            entries.len()
-        ),
-        other => format!("{other:?}"),
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::super::super::{Input, NodeId, Note, Saved, Snapshot, Token};
-use super::super::referee::Violation;
+use super::super::referee::{Kind, Violation};
 use super::{Event, World};
 use crate::config::Fsync;
 
@@ -37,7 +37,8 @@ impl World {
         let image = saved.snapshot.encode();
         let again = Snapshot::decode(&image);
         if again.as_ref() != Ok(&*saved.snapshot) {
-            return Err(format!("{id}: a snapshot is not what it was after it was read back"));
+            return Err(Kind::Divergence
+                .of(format!("{id}: a snapshot is not what it was after it was read back")));
         }
         let takes = Duration::from_micros(self.random.random_range(100..200_000));
         let Some(node) = self.nodes.get_mut(&id) else { return Ok(()) };

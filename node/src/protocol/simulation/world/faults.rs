@@ -86,7 +86,7 @@ impl World {
         let members = self.configuration_of(id);
         let voters: Vec<NodeId> = members.voters().collect();
         let others = || voters.iter().filter(|voter| **voter != victim);
-        let none_is_lost = others().all(|voter| self.nodes[voter].remembers().member.votes());
+        let none_is_lost = others().all(|voter| self.disk_votes(*voter));
         !voters.contains(&victim) || (none_is_lost && others().count() > voters.len() / 2)
     }
 

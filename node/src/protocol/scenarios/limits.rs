@@ -1,0 +1,165 @@
+//! The memory of a node stays bounded when a disk hangs or followers are missing.
+
+use super::*;
+use crate::state::VALUE_BYTES_MAX;
+
+const ALL: [NodeId; 3] = [N1, N2, N3];
+const LIMIT: u64 = 1 << 20;
+
+fn led_by_n1(settings: &Settings) -> Bench {
+    let mut bench = Bench::with(3, settings);
+    bench.elect(N1, &ALL);
+    assert_eq!(bench.role(N1), RoleName::Leader);
+    bench.cores.values_mut().for_each(|core| core.limits.backlog_bytes = LIMIT);
+    bench
+}
+
+fn raft(overrides: &[&str]) -> Settings {
+    let overrides: Vec<String> = overrides.iter().map(ToString::to_string).collect();
+    Settings::resolve("raft", &overrides).expect("the settings are valid")
+}
+
+fn large() -> Command {
+    Command::Put { key: "k".into(), value: "v".repeat(VALUE_BYTES_MAX).into() }
+}
+
+impl Bench {
+    /// Sends a command to n1 until it is refused as overload. Returns how many were accepted.
+    fn fill(&mut self, command: &Command, why: &str, mut then: impl FnMut(&mut Bench)) -> u64 {
+        for id in 100..300 {
+            self.request(N1, id, Request::Write(command.clone().into()));
+            if let Some(Outcome::Failed(failure)) = self.replies.remove(&id) {
+                assert_eq!((failure.kind, failure.definite), (FailureKind::Overloaded, true));
+                assert!(failure.message.contains(why), "{}", failure.message);
+                return id - 100;
+            }
+            then(self);
+        }
+        panic!("no write was refused");
+    }
+
+    /// Delivers all messages, while only some disks work.
+    fn deliver_all(&mut self, disks: &[NodeId]) {
+        while let Some((from, to, message)) = self.wires.pop_front() {
+            self.step(to, Input::Message { from, message });
+            disks.iter().for_each(|node| self.flush(*node));
+        }
+    }
+
+    fn accepts_a_write(&mut self) -> bool {
+        self.put(N1, 1);
+        self.settle(&ALL);
+        self.is_done(1)
+    }
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_refuses_writes_although_its_followers_commit_them() {
+    let mut bench = led_by_n1(&raft(&[]));
+    let accepted = bench.fill(&large(), "the disk", |bench| bench.deliver_all(&[N2, N3]));
+    assert_eq!(accepted, LIMIT / VALUE_BYTES_MAX as u64);
+    assert_eq!(bench.cores[&N1].committed, bench.cores[&N1].entries.last_index());
+    bench.flush(N1);
+    assert!(bench.accepts_a_write());
+}
+
+#[test]
+fn uncommitted_entries_are_limited_in_bytes() {
+    let mut bench = led_by_n1(&raft(&[]));
+    let accepted = bench.fill(&large(), "other nodes", |bench| bench.flush(N1));
+    assert_eq!(accepted, LIMIT / VALUE_BYTES_MAX as u64);
+    bench.settle(&ALL);
+    assert!(bench.accepts_a_write());
+}
+
+#[test]
+fn answers_that_wait_for_a_standby_are_limited_in_bytes_and_expire() {
+    let mut bench = led_by_n1(&raft(&["replication=sync", "wait-point=after-commit"]));
+    bench.request(N1, 2, Request::Write(large().into()));
+    bench.settle(&ALL);
+    // The command is small, but its answer holds the large value.
+    let compare = Command::CompareAndSet { key: "k".into(), expect: None, value: "".into() };
+    let accepted = bench.fill(&compare, "other nodes", |bench| bench.settle(&[N1, N2]));
+    assert_eq!(accepted, LIMIT / VALUE_BYTES_MAX as u64);
+    for _ in 0..25 {
+        bench.now += Duration::from_millis(50);
+        bench.step(N1, Input::Tick);
+        bench.settle(&[N1, N2]);
+    }
+    assert_eq!((bench.role(N1), bench.cores[&N1].overload()), (RoleName::Leader, None));
+}
+
+#[test]
+fn writes_are_refused_while_no_snapshot_can_be_saved() {
+    let mut bench = led_by_n1(&raft(&[]));
+    bench.cores.values_mut().for_each(|core| core.limits.log_bytes = LIMIT);
+    bench.fill(&large(), "a snapshot", |bench| bench.settle(&ALL));
+    for (node, number) in std::mem::take(&mut bench.unsaved) {
+        bench.step(node, Input::Saved { number, bytes: 0 });
+    }
+    assert!(bench.accepts_a_write());
+}
+
+#[test]
+fn reads_at_a_leader_that_never_commits_are_limited_and_expire() {
+    let mut bench = led_by_n1(&Settings::profile("postgres-sync").expect("it exists"));
+    bench.request(N2, 0, Request::Promote);
+    bench.settle(&[N2, N3]);
+    let most = backpressure::WAITING_READS_MAX;
+    (1..=most as u64 + 1).for_each(|id| bench.read(N2, id));
+    let waiting = |bench: &Bench| match &bench.cores[&N2].role {
+        Role::Leader(leader) => leader.reads.len(),
+        _ => panic!("n2 leads"),
+    };
+    assert_eq!(waiting(&bench), most);
+    assert!(matches!(&bench.replies[&(most as u64 + 1)], Outcome::Failed(_)));
+    bench.now += Duration::from_secs(2);
+    bench.step(N2, Input::Tick);
+    assert_eq!(waiting(&bench), 0);
+}
+
+#[test]
+fn a_follower_whose_disk_hangs_holds_a_limited_number_of_responses() {
+    let mut bench = led_by_n1(&raft(&[]));
+    bench.put(N1, 1);
+    let (from, to, message) = bench.take(N1, N2);
+    for _ in 0..40_000 {
+        bench.step(to, Input::Message { from, message: message.clone() });
+    }
+    let barrier = &bench.cores[&N2].barrier;
+    assert!(barrier.is_full() && barrier.held() < 66_000, "{}", barrier.held());
+}
+
+#[test]
+fn a_follower_whose_disk_hangs_stops_taking_entries() {
+    let mut bench = led_by_n1(&raft(&[]));
+    for _ in 0..100 {
+        let prev = bench.cores[&N2].entries.last();
+        let id = EntryId { index: prev.index + 1, ..prev };
+        let entries =
+            vec![Entry { id, written: WallTime(0), change: Encoded::new(&large().into()) }];
+        let message = Message::Relayed { claim: prev.claim, prev, entries, committed: 0 };
+        bench.step(N2, Input::Message { from: N1, message });
+    }
+    assert_eq!(bench.cores[&N2].counters.appended, 1 + 2 * LIMIT / VALUE_BYTES_MAX as u64);
+}
+
+#[test]
+fn one_batch_builds_a_limited_amount_of_lists() {
+    let mut bench = led_by_n1(&raft(&[]));
+    bench.request(N1, 2, Request::Write(large().into()));
+    bench.settle(&ALL);
+    let (now, core) = (bench.now, bench.cores.get_mut(&N1).expect("it exists"));
+    let mut answered = |count| {
+        for id in 0..count {
+            let request = Request::ReadLocal(Query::List { prefix: "".into() });
+            core.step(now, Input::Request { id, request, deadline: now });
+        }
+        let done = |effect: &&Effect| {
+            matches!(effect, Effect::Reply { outcome: Outcome::Done { .. }, .. })
+        };
+        core.finish(now).iter().filter(done).count()
+    };
+    assert!((1000..=1024).contains(&answered(2000)));
+    assert_eq!(answered(10), 10);
+}

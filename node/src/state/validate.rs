@@ -1,0 +1,154 @@
+//! The limits on commands and queries. The HTTP API and the peer port apply the same checks.
+//!
+//! Every error is a sentence for the client: the field, the limit and the actual value.
+
+use super::{
+    Change, Command, Configuration, Expression, IDEMPOTENCY_KEY_BYTES_MAX, KEY_BYTES_MAX,
+    LockCommand, MEMBERS_MAX, NAME_BYTES_MAX, Operation, Query, Row, Statement, TRANSACTION_MAX,
+    TTL_MAX, TTL_MIN, Transaction, VALUE_BYTES_MAX,
+};
+
+/// Most bytes of keys and values in one transaction.
+pub const TRANSACTION_BYTES_MAX: usize = 1 << 20;
+
+impl Change {
+    /// Checks a change that a client asks for.
+    pub(crate) fn validate_request(&self) -> Result<(), String> {
+        match self.command {
+            Command::Noop
+            | Command::Row { .. }
+            | Command::Configuration(_)
+            | Command::Lock(LockCommand::Expire { .. }) => {
+                Err("expected a command of a client, got one that only a leader creates".into())
+            }
+            _ => self.validate(),
+        }
+    }
+
+    /// Checks a change that a log entry holds.
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        if let Some(key) = &self.key {
+            check("idempotency-key", key, IDEMPOTENCY_KEY_BYTES_MAX)?;
+        }
+        match &self.command {
+            Command::Noop => Ok(()),
+            Command::Delete { key } | Command::Increment { key, .. } => check_key(key),
+            Command::Put { key, value } | Command::Append { key, value } => {
+                check_key(key).and(check_value(value))
+            }
+            Command::CompareAndSet { key, expect, value } => {
+                check_key(key).and(check_value(value))?;
+                check("expect", expect.as_deref().unwrap_or_default(), VALUE_BYTES_MAX)
+            }
+            Command::Transaction(transaction) => check_transaction(transaction),
+            Command::Lock(command) => check_lock(command),
+            Command::Resource(write) => check_name(&write.name).and(check_value(&write.value)),
+            Command::Row { statement, row: Row::Value(value) } => {
+                check_statement(statement).and(check_value(value))
+            }
+            Command::Statement(statement) | Command::Row { statement, .. } => {
+                check_statement(statement)
+            }
+            Command::Configuration(configuration) => configuration.validate(),
+        }
+    }
+}
+
+impl Query {
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        match self {
+            Query::Get { key } => check_key(key),
+            Query::List { prefix } => check("prefix", prefix, KEY_BYTES_MAX),
+            Query::Lock { name } | Query::Resource { name } => check_name(name),
+        }
+    }
+}
+
+impl Configuration {
+    pub(super) fn validate(&self) -> Result<(), String> {
+        let valid = self.voters().next().is_some()
+            && self.members().count() <= MEMBERS_MAX
+            && self.members().all(|(node, _)| node.0 > 0);
+        let expected =
+            || format!("members: expected 1 to {MEMBERS_MAX} nodes, one of them a voter");
+        valid.then_some(()).ok_or_else(expected)
+    }
+}
+
+/// Checks the time to live of a lock, in milliseconds, and returns it as commands hold it.
+pub(crate) fn checked_ttl(millis: u64) -> Result<u32, String> {
+    let (least, most) = (TTL_MIN.as_millis(), TTL_MAX.as_millis());
+    let valid = u32::try_from(millis).ok().filter(|_| (least..=most).contains(&millis.into()));
+    valid.ok_or_else(|| format!("ttl_ms: expected {least} to {most} milliseconds, got {millis}"))
+}
+
+fn check_lock(command: &LockCommand) -> Result<(), String> {
+    check_name(command.name())?;
+    let holder = match command {
+        LockCommand::Acquire { holder, ttl_ms, .. } => {
+            checked_ttl((*ttl_ms).into())?;
+            holder
+        }
+        LockCommand::Renew { holder, .. } | LockCommand::Release { holder, .. } => holder,
+        LockCommand::Expire { .. } => return Ok(()),
+    };
+    if holder.is_empty() {
+        return Err("holder: expected a name, got nothing".into());
+    }
+    check("holder", holder, NAME_BYTES_MAX)
+}
+
+fn check_statement(statement: &Statement) -> Result<(), String> {
+    check_key(&statement.key)?;
+    match &statement.value {
+        Expression::Literal(value) => check_value(value),
+        _ => Ok(()),
+    }
+}
+
+fn check_transaction(transaction: &Transaction) -> Result<(), String> {
+    let Transaction { compare, success, failure } = transaction;
+    for (field, count) in
+        [("compare", compare.len()), ("success", success.len()), ("failure", failure.len())]
+    {
+        if count > TRANSACTION_MAX {
+            return Err(format!("{field}: expected at most {TRANSACTION_MAX}, got {count}"));
+        }
+    }
+    let compared = compare.iter().map(|one| (&one.key, one.value.as_deref().unwrap_or_default()));
+    let changed = success.iter().chain(failure).map(|operation| match operation {
+        Operation::Get { key } | Operation::Delete { key } | Operation::Increment { key, .. } => {
+            (key, "")
+        }
+        Operation::Put { key, value } | Operation::Append { key, value } => (key, &**value),
+    });
+    let mut bytes = 0;
+    for (key, value) in compared.chain(changed) {
+        check_key(key).and(check_value(value))?;
+        bytes += key.len() + value.len();
+    }
+    if bytes > TRANSACTION_BYTES_MAX {
+        let most = TRANSACTION_BYTES_MAX;
+        return Err(format!("transaction: expected at most {most} bytes, got {bytes}"));
+    }
+    Ok(())
+}
+
+fn check_key(key: &str) -> Result<(), String> {
+    check("key", key, KEY_BYTES_MAX)
+}
+
+fn check_value(value: &str) -> Result<(), String> {
+    check("value", value, VALUE_BYTES_MAX)
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    check("name", name, NAME_BYTES_MAX)
+}
+
+fn check(field: &str, string: &str, bytes_max: usize) -> Result<(), String> {
+    if string.len() > bytes_max {
+        return Err(format!("{field}: expected at most {bytes_max} bytes, got {}", string.len()));
+    }
+    Ok(())
+}
