@@ -25,6 +25,7 @@ pub mod recorded;
 pub mod result;
 pub mod run;
 mod scalar;
+mod secret;
 pub mod shrink;
 pub mod suite;
 pub mod target;

@@ -100,6 +100,14 @@ impl Dir {
         self.replace(below.as_ref(), |mut file| file.write_all(contents))
     }
 
+    /// Like [`Dir::write`], for a file that only its owner can open at any time.
+    pub(crate) fn write_private(&self, below: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> {
+        let target = self.entry(below)?;
+        let mut fresh = tempfile::NamedTempFile::new_in(target.parent.path())?;
+        fresh.write_all(contents)?;
+        fresh.persist(target.path()).map(drop).map_err(|failed| failed.error)
+    }
+
     /// Like [`Dir::write`], with contents that `fill` writes.
     pub(crate) fn replace(
         &self,

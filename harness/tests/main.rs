@@ -9,6 +9,7 @@ mod clean;
 mod cluster;
 mod command;
 mod crashes;
+mod descriptions;
 mod disk_and_clock;
 mod docs;
 mod etcd;

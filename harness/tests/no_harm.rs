@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::broken_stores::{ENVIRONMENT, PASS, Toy, USAGE};
 
 /// Large enough to be the file that a disk fault chooses.
-const PRECIOUS: [u8; 100_000] = [b'7'; 100_000];
+static PRECIOUS: [u8; 100_000] = [b'7'; 100_000];
 
 /// Runs `test` with a directory that holds one file, and asserts that the file is unchanged afterwards.
 fn leaves_alone(test: impl FnOnce(&str)) {

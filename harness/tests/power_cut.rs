@@ -6,6 +6,7 @@
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
+use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,6 +55,25 @@ fn a_program_on_the_file_layer_loses_at_a_power_cut_what_it_did_not_sync() {
     fs::write(folder.join("orders/orders"), cut).unwrap();
     let found = script(folder, "ls a; cat a/kept a/log");
     assert_eq!(String::from_utf8_lossy(&found.stdout), "kept\nlink\nlog\nkeptone");
+}
+
+#[test]
+fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
+    const LISTENING: &str = "SPLITBRAIN_TEST_LISTENS_UNDER_THE_LAYER";
+    if std::env::var_os(LISTENING).is_some() {
+        let listener = UnixListener::bind("socket").unwrap();
+        UnixStream::connect("socket").unwrap().write_all(b"hello").unwrap();
+        assert_eq!(std::io::read_to_string(listener.accept().unwrap().0).unwrap(), "hello");
+    } else if is_possible() {
+        let machine = tempfile::tempdir().unwrap();
+        fs::create_dir(machine.path().join("orders")).unwrap();
+        let this = std::env::current_exe().unwrap();
+        let listen = format!("{LISTENING}=1 '{}' can_listen_on_a_unix_socket", this.display());
+        script(machine.path(), &format!("{listen}; rm socket; {listen}; test -S socket"));
+        let cut = r#"{"version":1,"power-cut":{"number":1}}"#;
+        fs::write(machine.path().join("orders/orders"), cut).unwrap();
+        script(machine.path(), &format!("rm -f socket; {listen}"));
+    }
 }
 
 /// Set in the process that this test starts under the layer.

@@ -20,7 +20,7 @@ use splitbrain::run::{Surroundings, Traces, conduct};
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain::suite::target::TargetKind;
-use splitbrain::target::{Client, NodeStatus, Target, Wiring};
+use splitbrain::target::{Client, NodeStatus, Target, Unanswered, Wiring};
 use splitbrain_reports::record::{Event, ProcessChange};
 use splitbrain_workloads::history::Header;
 use splitbrain_workloads::operation::NodeId;
@@ -58,8 +58,8 @@ impl Target for Sleeper {
         None
     }
 
-    async fn join(&self, _: &Wiring, _: usize, _: Duration) -> Option<Result<String, String>> {
-        Some(Err("not yet".to_string()))
+    async fn join(&self, _: &Wiring, _: usize, _: Duration) -> Option<Result<String, Unanswered>> {
+        Some(Err(Unanswered::NotYet("not yet".to_string())))
     }
 
     fn client(

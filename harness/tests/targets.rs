@@ -2,7 +2,7 @@
 //! The store is always the built-in one, because it is there; nothing here knows it by name.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use nix::sys::signal::{Signal, kill};
@@ -51,7 +51,7 @@ start)
     peers=
     for n in 1 2 3; do [ n$n = $2 ] || peers="$peers --peer=n$n={host}:800$n"; done
     port=${{2#n}}
-    setsid {SPLITBRAIN} node --id $2 --cluster elsewhere --data-dir $2 --profile raft \
+    setsid "{SPLITBRAIN}" node --id $2 --cluster elsewhere --data-dir $2 --profile raft \
         --client-listen {host}:700$port --peer-listen {host}:800$port $peers >$2.log 2>&1 &
     echo $! >$2.pid ;;
 *) kill -$1 $(cat $2.pid) ;;
@@ -122,15 +122,12 @@ runs:
 }
 
 fn with_driver(folder: &Path, driver: &str) -> String {
-    let driver: PathBuf = match driver.ends_with(".py") {
-        true => root().join("workloads/drivers").join(driver),
-        false => {
-            fs::write(folder.join("driver.sh"), driver).unwrap();
-            folder.join("driver.sh")
-        }
-    };
-    let program = if driver.ends_with("driver.sh") { "sh" } else { "python3" };
-    format!("{program} {}", driver.display())
+    if driver.ends_with(".py") {
+        fs::copy(root().join("workloads/drivers").join(driver), folder.join(driver)).unwrap();
+        return format!("python3 {driver}");
+    }
+    fs::write(folder.join("driver.sh"), driver).unwrap();
+    "sh driver.sh".to_string()
 }
 
 #[test]
@@ -164,7 +161,7 @@ fn a_driver_is_told_which_reads_decide_what_was_lost() {
     let folder = tempfile::tempdir().unwrap();
     let requests = folder.path().join("requests");
     let register = root().join("workloads/drivers/register.py");
-    let script = format!("tee {} | python3 {}\n", requests.display(), register.display());
+    let script = format!("tee '{}' | python3 '{}'\n", requests.display(), register.display());
     let driver = with_driver(folder.path(), &script);
     let suite = format!(
         "suite: driver\ntarget: {{ like: store, driver: {driver} }}\nruns:\n- name: calm\n  \
@@ -219,14 +216,12 @@ fn a_driver_is_tried_by_itself() {
 #[test]
 fn a_suite_is_written_for_a_store_that_is_shown() {
     let folder = tempfile::tempdir().unwrap();
-    let run = format!(
-        "{SPLITBRAIN} node --id {{node}} --cluster {{cluster}} --data-dir {{data}} --client-listen \
-         {{client}} --peer-listen {{peer}} --profile raft --peer={{others.node}}={{others.dial}}..."
-    );
+    let run = "{splitbrain} node --id {node} --cluster {cluster} --data-dir {data} --client-listen \
+               {client} --peer-listen {peer} --profile raft --peer={others.node}={others.dial}...";
     let args = [
         "init",
         "--run",
-        &run,
+        run,
         "--read",
         "GET /kv/{key}",
         "--write",
@@ -242,6 +237,9 @@ fn a_suite_is_written_for_a_store_that_is_shown() {
         assert!(suite.contains(found), "no {found} in\n{suite}");
     }
     let (code, text) = splitbrain(folder.path(), &["validate", "first.yaml"]);
+    assert_eq!(code, 0, "{text}");
+    let (code, text) =
+        splitbrain(folder.path(), &[&args[..], &["--force", "--nodes", "1"]].concat());
     assert_eq!(code, 0, "{text}");
 }
 

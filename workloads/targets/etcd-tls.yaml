@@ -8,9 +8,12 @@ run: >-
   --initial-cluster-token {cluster} --initial-cluster-state new --logger zap
 tls: true
 after:
-  - { POST: /v3/auth/user/add, body: { name: root, password: secret } }
+  - { POST: /v3/auth/user/add, body: { name: root, password: "{cluster.password}" } }
   - { POST: /v3/auth/role/add, body: { name: root } }
   - { POST: /v3/auth/user/grant, body: { user: root, role: root } }
   - { POST: /v3/auth/enable, body: {} }
-login: { POST: /v3/auth/authenticate, body: { name: root, password: secret }, value: /token }
+login:
+  POST: /v3/auth/authenticate
+  body: { name: root, password: "{cluster.password}" }
+  value: /token
 headers: { Authorization: "{login}" }

@@ -30,7 +30,7 @@ links: namespaces
 start-timeout: 50s
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: grastate.dat }
 version: mariadbd --version
-console: mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain
+console: env MYSQL_PWD={cluster.password} mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain
 install: "install it: scripts/install-targets.sh galera"
 
 ready: { driver: status }
@@ -70,16 +70,16 @@ files:
     CREATE TABLE IF NOT EXISTS splitbrain.pairs (name VARCHAR(99) PRIMARY KEY, value BIGINT);
     CREATE TABLE IF NOT EXISTS splitbrain.lists (name VARCHAR(99) PRIMARY KEY, items LONGTEXT);
     CREATE TABLE IF NOT EXISTS splitbrain.promotions (number BIGINT AUTO_INCREMENT PRIMARY KEY);
-    CREATE USER IF NOT EXISTS splitbrain@'%';
+    CREATE USER IF NOT EXISTS splitbrain@'%' IDENTIFIED BY '{cluster.password}';
     GRANT ALL PRIVILEGES ON *.* TO splitbrain@'%';
     SET wsrep_on = 1;
   prepare.sh: |
     set -e
     mkdir {folder}/data {folder}/tmp
-    [ "$(id -u)" != 0 ] || chown mysql {folder} {folder}/data {folder}/tmp
+    [ "$(id -u)" != 0 ] || chown mysql {folder}/init.sql {folder}/data {folder}/tmp {folder}
     # A server that starts removes the temporary tables of others that share its folder for them.
     [ {node} != n1 ] || TMPDIR={folder}/tmp mariadb-install-db --no-defaults --datadir={folder}/data --skip-test-db \
-        --auth-root-authentication-method=normal $([ "$(id -u)" != 0 ] || echo --user=mysql)
+        $([ "$(id -u)" != 0 ] || echo --user=mysql)
   start.sh: |
     if [ "$(id -u)" = 0 ]; then
         exec setpriv --reuid=mysql --regid=mysql --init-groups --pdeathsig=KILL sh "$0" "$@"
@@ -95,4 +95,4 @@ files:
         [ -n "$position" ] || { echo "$answer" >&2; exit 1; }
         set -- "$@" --wsrep-start-position="$position"
     fi
-    exec mariadbd --defaults-file={folder}/my.cnf "$address" "$@" {options}
+    exec mariadbd --defaults-file={folder}/my.cnf "$address" "$@" {options}...

@@ -22,7 +22,7 @@ one-by-one: true
 before: ["sh {folder}/operator.sh prepare"]
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: ibdata1 }
 version: mariadbd --version
-console: mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain
+console: env MYSQL_PWD={cluster.password} mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain
 install: "install it: scripts/install-targets.sh mariadb"
 
 status: { driver: status }
@@ -67,14 +67,14 @@ files:
   # Every server makes the same tables for itself, outside of the replication.
   tables.sql: |
     SET sql_log_bin = 0;
-    CREATE USER IF NOT EXISTS operator@'%';
+    CREATE USER IF NOT EXISTS operator@'%' IDENTIFIED BY '{cluster.password}';
     GRANT ALL PRIVILEGES ON *.* TO operator@'%' WITH GRANT OPTION;
     CREATE DATABASE IF NOT EXISTS splitbrain CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
     CREATE TABLE IF NOT EXISTS splitbrain.pairs (name VARCHAR(99) PRIMARY KEY, value BIGINT);
     CREATE TABLE IF NOT EXISTS splitbrain.lists (name VARCHAR(99) PRIMARY KEY, items LONGTEXT);
     CREATE TABLE IF NOT EXISTS splitbrain.promotions (number BIGINT AUTO_INCREMENT PRIMARY KEY);
     # The clients have no right to write where others may only read.
-    CREATE USER IF NOT EXISTS splitbrain@'%';
+    CREATE USER IF NOT EXISTS splitbrain@'%' IDENTIFIED BY '{cluster.password}';
     GRANT SELECT, INSERT, UPDATE, DELETE ON splitbrain.* TO splitbrain@'%';
     GRANT REPLICA MONITOR ON *.* TO splitbrain@'%';
     SET sql_log_bin = 1;
@@ -86,21 +86,23 @@ files:
     # What the operator does at the machine of {node}: sh operator.sh COMMAND
     set -eu
     if [ "$(id -u)" = 0 ]; then
-        chown mysql {folder}
+        chown -h mysql {folder}/tables.sql {folder}
         exec setpriv --reuid=mysql --regid=mysql --init-groups --pdeathsig=KILL sh "$0" "$@"
     fi
     cd {folder}
+    export MYSQL_PWD={cluster.password}
 
     # ask HOST PORT STATEMENTS. The first line of an answer is a title.
     ask() {
-        mariadb --no-defaults --connect-timeout=2 -h "$1" -P "$2" -u operator -B -e "$3" </dev/null | sed 1d
+        printf '%s\n' "$3" | mariadb --no-defaults --connect-timeout=2 -h "$1" -P "$2" -u operator -B | sed 1d
     }
 
     # The statements that make this server a replica of a node.
     follow() {
         while read -r node host port; do
             [ "$node" != "$1" ] || echo "CHANGE MASTER TO MASTER_HOST='$host', MASTER_PORT=$port," \
-                "MASTER_USER='operator', MASTER_USE_GTID=slave_pos, MASTER_CONNECT_RETRY=1," \
+                "MASTER_USER='operator', MASTER_PASSWORD='$MYSQL_PWD'," \
+                "MASTER_USE_GTID=slave_pos, MASTER_CONNECT_RETRY=1," \
                 "MASTER_HEARTBEAT_PERIOD=1, MASTER_DELAY={replica-delay};"
         done <<END
     {others.node} {others.dial.host} {others.dial.port}
@@ -122,8 +124,7 @@ files:
         mkdir tmp
         if [ {node} = n1 ]; then
             # A server that starts removes the temporary tables of others that share its folder for them.
-            TMPDIR={folder}/tmp mariadb-install-db --no-defaults --datadir={folder}/new --skip-test-db \
-                --auth-root-authentication-method=normal
+            TMPDIR={folder}/tmp mariadb-install-db --no-defaults --datadir={folder}/new --skip-test-db
             touch leads
         else
             cp -r ../n1/new new
@@ -148,7 +149,7 @@ files:
         elif [ ! -e data/master.info ]; then
             follow "$primary" >>init.sql
         fi
-        exec mariadbd --defaults-file={folder}/my.cnf {options}
+        exec mariadbd --defaults-file={folder}/my.cnf {options}...
         ;;
     backup)
         set -- {client.host} {client.port}
@@ -161,7 +162,7 @@ files:
             cp -r new "$copy/data"
         } 2>backup.log || { cat backup.log; exit 1; }
         mariadbd --no-defaults --datadir="$copy/data" --tmpdir="$copy" --socket="$copy/socket" \
-            --skip-networking 2>>backup.log &
+            --skip-networking --skip-grant-tables 2>>backup.log &
         trap 'kill -9 $!; wait || true; rm -r "$copy"' EXIT
         restored() { mariadb --no-defaults --socket="$copy/socket" -u root -N "$@" 2>>backup.log; }
         until restored -e 'CREATE DATABASE splitbrain'; do sleep 0.1; done

@@ -6,15 +6,27 @@ set:
   program: { default: nats-server, about: "the server, such as `nats-2.10`" }
   sync: { values: [always], about: "`always` syncs every write (sync_interval, since 2.10); the default is every 2 minutes" }
   reads: { default: any, values: [any, leader], about: "who answers reads; the client libraries make buckets with `any`" }
-# Servers tell each other where to connect. That would lead past the proxies, so they name a port at
-# which nobody listens, and keep to the routes that they are given.
 run: >-
   {program} --name {node} --addr {client.host} --port {client.port} --jetstream --store_dir {data}
-  --cluster_name splitbrain --cluster nats://{peer} --routes nats://{others.dial}
-  --cluster_advertise {peer.host}:1 --no_advertise [--config {folder}/{sync}.conf]
+  --config {folder}/nats.conf
 files:
-  always.conf: |
-    jetstream: { sync_interval: always }
+  # Servers tell each other where to connect. That would lead past the proxies, so they name a port at
+  # which nothing listens, and keep to the routes that they are given.
+  nats.conf: |
+    include ./sync.conf
+    authorization: { token: "{cluster.password}" }
+    cluster: {
+      name: splitbrain
+      listen: "{peer}"
+      advertise: "{peer.host}:1"
+      no_advertise: true
+      authorization: { user: route, password: "{cluster.password}" }
+      routes: [
+        "nats://route:{cluster.password}@{others.dial}"
+      ]
+    }
+  sync.conf: "jetstream: { }"
+when: { sync: { always: { files: { sync.conf: "jetstream: { sync_interval: always }" } } } }
 version: "{program} --version"
 on-disk: { log: "*/_js_/*.blk", data: "*/streams/*.blk", snapshot: "*/snapshots/*", metadata: "*/meta.inf" }
 install: "install it: scripts/install-targets.sh nats (or nats-2.10)"

@@ -23,25 +23,26 @@ shared:
     run: >-
       etcd --name etcd --data-dir {data} --listen-client-urls http://{client} --advertise-client-urls http://{client}
       --listen-peer-urls unix://peer:1 --initial-advertise-peer-urls unix://peer:1 --initial-cluster etcd=unix://peer:1
+      --bcrypt-cost 4
     # An agent that connects earlier ends at once.
     ready: { log: enabled capabilities for version }
 # The agent starts the server, which outlives it.
 run: sleep infinity
 beside:
   agent: sh {folder}/agent.sh
+before: ["sh {folder}/protect-etcd.sh"]
 after:
   - command: >-
-      sh -c "psql -X -A -t -h {client.host} -p {client.port} -U postgres
-      -c 'SELECT count(*) FROM pg_stat_replication' | grep $(({nodes} - 1))"
+      sh -c "sh {folder}/psql.sh -A -t -c 'SELECT count(*) FROM pg_stat_replication' | grep $(({nodes} - 1))"
   - command: >-
-      psql -X -h {client.host} -p {client.port} -U postgres
+      sh {folder}/psql.sh
       -c 'CREATE TABLE IF NOT EXISTS pairs (key text COLLATE "C" PRIMARY KEY, value bigint)'
       -c 'CREATE TABLE IF NOT EXISTS lists (key text PRIMARY KEY, items bigint[])'
 crash: ["PANIC:", "TRAP:"]
 # The database `postgres` has the number 5 since version 15.
 on-disk: { log: "pg_wal/0*", data: "base/5/*", metadata: global/pg_control }
 version: "{program} --version"
-console: psql -h {client.host} -p {client.port} -U postgres
+console: env PGPASSWORD={cluster.password} psql -h {client.host} -p {client.port} -U postgres
 install: "install it: scripts/install-targets.sh patroni"
 
 status: { driver: status }
@@ -56,10 +57,21 @@ driver: splitbrain-postgres
 can: [compare-and-set, delete, atomic-list, local-read, increment, list-append, transaction]
 
 files:
+  psql.sh: |
+    PGPASSWORD={cluster.password} exec psql -X -h {client.host} -p {client.port} -U postgres "$@"
+  # The configuration in etcd can make PostgreSQL run any command, so etcd needs a password too.
+  protect-etcd.sh: |
+    set -e
+    [ {node} = n1 ] || exit 0
+    post() { echo "$2" | curl -sS --fail-with-body --noproxy '*' "http://{etcd.client}/v3/auth/$1" -d @-; }
+    post user/add '{"name": "root", "password": "{cluster.password}"}'
+    post role/add '{"name": "root"}'
+    post user/grant '{"user": "root", "role": "root"}'
+    post enable '{}'
   agent.sh: |
     # PostgreSQL refuses to run as root.
     if [ "$(id -u)" = 0 ]; then
-        chown postgres {folder}
+        chown -h postgres {folder}/patroni.yml {folder}
         exec setpriv --reuid=postgres --regid=postgres --init-groups --pdeathsig=KILL sh "$0"
     fi
     # The first node creates the cluster, and the others copy it.
@@ -78,16 +90,19 @@ files:
     # Only the synchronous standby may take over, and Patroni knows which one that is.
     [ {synchronous-mode} = false ] || set -- switchover '{"leader": "'"$leader"'"}'
     [ -n "$leader" ] || set -- failover '{"candidate": "{node}"}'
-    exec curl -sS --fail-with-body "http://{agent.client}/$1" -d "$2"
+    echo 'user = operator:{cluster.password}' | curl -sS --fail-with-body --config - "http://{agent.client}/$1" -d "$2"
   patroni.yml: |
     scope: splitbrain
     name: {node}
     restapi:
       listen: {agent.client}
       connect_address: {agent.advertised}
+      authentication: { username: operator, password: "{cluster.password}" }
     etcd3:
       host: {etcd.dial}
       use_proxies: true
+      username: root
+      password: "{cluster.password}"
     bootstrap:
       dcs:
         ttl: {ttl}
@@ -105,7 +120,7 @@ files:
             shared_buffers: 32MB
             dynamic_shared_memory_type: mmap
             recovery_init_sync_method: syncfs
-      initdb: [{encoding: UTF8}, {auth: trust}, no-locale, no-sync, data-checksums]
+      initdb: [{encoding: UTF8}, {auth: password}, no-locale, no-sync, data-checksums]
     postgresql:
       listen: {client}
       connect_address: {advertised}
@@ -113,7 +128,7 @@ files:
       pgpass: {folder}/pgpass
       basebackup: [{checkpoint: fast}, no-sync]
       authentication:
-        superuser: { username: postgres }
-        replication: { username: postgres }
+        superuser: { username: postgres, password: "{cluster.password}" }
+        replication: { username: postgres, password: "{cluster.password}" }
       parameters: { unix_socket_directories: '' }
-      pg_hba: [host all all 127.0.0.0/8 trust, host replication all 127.0.0.0/8 trust]
+      pg_hba: [host all all 127.0.0.0/8 password, host replication all 127.0.0.0/8 password]

@@ -22,11 +22,7 @@ set:
 run: sh {folder}/operator.sh start
 one-by-one: true
 before: ["sh {folder}/operator.sh prepare"]
-after:
-  - command: >-
-      psql -X -h {n1.client.host} -p {n1.client.port} -U postgres
-      -c 'CREATE TABLE IF NOT EXISTS pairs (key text COLLATE "C" PRIMARY KEY, value bigint)'
-      -c 'CREATE TABLE IF NOT EXISTS lists (key text PRIMARY KEY, items bigint[])'
+after: ["sh {folder}/operator.sh tables"]
 # The fast shutdown; SIGTERM would wait for the clients.
 stop: SIGINT
 exits: [0]
@@ -35,7 +31,7 @@ crash: ["PANIC:", "TRAP:"]
 on-disk: { log: "pg_wal/0*", data: "base/5/*", metadata: global/pg_control }
 version: >-
   sh -c 'PATH=$PATH:$(ls -d /usr/lib/postgresql/*/bin | sort -V | tail -n 1); postgres --version'
-console: psql -h {client.host} -p {client.port} -U postgres
+console: env PGPASSWORD={cluster.password} psql -h {client.host} -p {client.port} -U postgres
 install: "install it: scripts/install-targets.sh postgres"
 
 status: { driver: status }
@@ -80,7 +76,7 @@ files:
         exec setpriv --reuid=postgres --regid=postgres --init-groups --pdeathsig=KILL sh "$0" "$@"
     fi
     cd {folder}
-    export PGCONNECT_TIMEOUT=2
+    export PGCONNECT_TIMEOUT=2 PGPASSWORD={cluster.password}
 
     # ask HOST PORT QUERY
     ask() {
@@ -110,11 +106,18 @@ files:
     case $1 in
     prepare)
         if [ {node} = n1 ]; then
-            initdb -D data -U postgres -A trust -E UTF8 --no-locale --data-checksums --no-sync
+            # The method `password` leaves the hashing to the server, so clients reconnect quickly.
+            echo "$PGPASSWORD" | initdb -D data -U postgres -A password --pwfile=/dev/stdin \
+                -E UTF8 --no-locale --data-checksums --no-sync
         else
             pg_basebackup -D data -h {n1.client.host} -p {n1.client.port} -U postgres -c fast --no-sync
             follow n1
         fi
+        ;;
+    tables)
+        ask {client.host} {client.port} '
+            CREATE TABLE IF NOT EXISTS pairs (key text COLLATE "C" PRIMARY KEY, value bigint);
+            CREATE TABLE IF NOT EXISTS lists (key text PRIMARY KEY, items bigint[])'
         ;;
     start)
         # The operator looks at the age of this file before a standby is promoted.
@@ -137,7 +140,7 @@ files:
         fi
         # pg_basebackup and pg_rewind copy the file of the primary.
         cp postgresql.conf data
-        exec postgres -D data -h {client.host} -p {client.port} {options}
+        exec postgres -D data -h {client.host} -p {client.port} {options}...
         ;;
     backup)
         # The copy is a server of its own. It listens on a socket, whose path must be short.

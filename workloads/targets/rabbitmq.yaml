@@ -34,7 +34,9 @@ after:
 start-timeout: 150s
 exits: [0]
 on-disk: { log: "*/quorum/*.wal", data: "*/quorum/*.segment", metadata: "*/quorum/*.dets" }
-version: sh -c "cd $(dirname $(readlink -f $(command -v rabbitmq-server)))/..; ls -d plugins/rabbit-4* lib/*/plugins/rabbit-4* 2>/dev/null | sed 's/.*-//'"
+version: >-
+  sh -c 'cd "$(dirname "$(readlink -f "$(command -v rabbitmq-server)")")/..";
+  ls -d plugins/rabbit-4* lib/*/plugins/rabbit-4* 2>/dev/null | sed "s/.*-//"'
 install: "install it: scripts/install-targets.sh rabbitmq"
 
 driver: splitbrain-rabbitmq --queue {queue} --messages {messages}
@@ -46,9 +48,9 @@ files:
   rabbitmq.conf: |
     listeners.tcp.1 = {client}
     cluster_formation.peer_discovery_backend = classic_config
-    cluster_formation.classic_config.nodes.1 = n1@localhost
-    cluster_formation.classic_config.nodes.2 = n2@localhost
-    cluster_formation.classic_config.nodes.3 = n3@localhost
+    cluster_formation.classic_config.nodes.{all.id} = {all.node}@localhost
+    default_user = splitbrain
+    default_pass = {cluster.password}
     net_ticktime = 3
     log.console.level = info
   # The program on PATH insists on being root. What it starts lies beside it, or below it in Debian's package.
@@ -64,8 +66,8 @@ files:
   prepare.sh: |
     set -e
     cd {folder}
-    echo splitbrain >.erlang.cookie
-    chmod 400 .erlang.cookie
+    # The cookie allows running any command as the user of the server.
+    (umask 377; echo {cluster.password} >.erlang.cookie)
     [ {node} = n1 ] || exec cp ../n1/peers.beam .
     erlc peers.erl
   peers.erl: |

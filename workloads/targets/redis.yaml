@@ -16,7 +16,7 @@ beside:
   sentinel: sh -c "until [ -e {folder}/attached ]; do sleep 0.1; done; exec {program}-server {folder}/sentinel.conf --sentinel"
 on-disk: { log: "*.incr.aof", snapshot: "*.rdb", metadata: "*.manifest" }
 version: sh -c "{program}-server --version | sed s/.*v=//"
-console: "{program}-cli -h {client.host} -p {client.port}"
+console: "env REDISCLI_AUTH={cluster.password} {program}-cli -h {client.host} -p {client.port}"
 install: "install it: scripts/install-targets.sh redis"
 
 # A snapshot that a running server sends, in a server of its own, which listens on a socket.
@@ -28,6 +28,8 @@ files:
     bind {client.host}
     port {client.port}
     protected-mode no
+    requirepass {cluster.password}
+    masterauth {cluster.password}
     dir {data}
     appendonly {appendonly}
     appendfsync {sync}
@@ -42,11 +44,15 @@ files:
     bind {sentinel.client.host}
     port {sentinel.client.port}
     protected-mode no
+    requirepass {cluster.password}
     sentinel announce-ip {sentinel.advertised.host}
     sentinel announce-port {sentinel.advertised.port}
     sentinel monitor splitbrain {n1.advertised.host} {n1.advertised.port} 2
+    sentinel auth-pass splitbrain {cluster.password}
     sentinel failover-timeout splitbrain 3000
     sentinel parallel-syncs splitbrain 2
+  cli.sh: |
+    REDISCLI_AUTH={cluster.password} exec {program}-cli "$@"
   backup.sh: |
     set -eu
     set -- {client.host} {client.port}
@@ -54,7 +60,7 @@ files:
     # The path of a socket must be short.
     copy=$(mktemp -d)
     trap 'rm -r "$copy"' EXIT
-    {program}-cli -h "$1" -p "$2" --rdb "$copy/dump.rdb" >{folder}/backup.log 2>&1 ||
+    sh {folder}/cli.sh -h "$1" -p "$2" --rdb "$copy/dump.rdb" >{folder}/backup.log 2>&1 ||
         { cat {folder}/backup.log; exit 1; }
     {program}-server --port 0 --unixsocket "$copy/socket" --dir "$copy" --save "" >>{folder}/backup.log &
     trap 'kill -9 $!; wait || true; rm -r "$copy"' EXIT
@@ -65,15 +71,17 @@ files:
         return lines" 0 | grep .
 before:
   - mkdir -p {data}
+  # Redis makes its configuration, with the password, readable for all users when it rewrites it.
+  - chmod 700 {folder}
   - sh -c "test {id} = 1 || echo replicaof {n1.advertised.host} {n1.advertised.port} >> {folder}/redis.conf"
   # Sentinels tell each other once a second whether they miss the master. If two of them learn it at the
   # same time, both vote for themselves, and the next try is 6 s later. So they miss it a third of a
   # second after one another.
   - sh -c "echo sentinel down-after-milliseconds splitbrain $((2200 + 330 * {id})) >> {folder}/sentinel.conf"
 after:
-  - command: sh -c "{program}-cli -h {client.host} -p {client.port} info replication | grep connected_slaves:$(({nodes} - 1))"
+  - command: sh -c "sh {folder}/cli.sh -h {client.host} -p {client.port} info replication | grep connected_slaves:$(({nodes} - 1))"
   - command: touch {all.folder}/attached...
-  - command: sh -c "{program}-cli -h {sentinel.client.host} -p {sentinel.client.port} sentinel ckquorum splitbrain | grep 'OK {nodes} '"
+  - command: sh -c "sh {folder}/cli.sh -h {sentinel.client.host} -p {sentinel.client.port} sentinel ckquorum splitbrain | grep 'OK {nodes} '"
 
 status: { driver: status }
 role: /role
@@ -83,7 +91,7 @@ applied: /position
 committed: /position
 # The Sentinel chooses the new master itself.
 promote:
-  command: "{program}-cli -e -h {sentinel.client.host} -p {sentinel.client.port} sentinel failover splitbrain"
+  command: "sh {folder}/cli.sh -e -h {sentinel.client.host} -p {sentinel.client.port} sentinel failover splitbrain"
 
 driver: splitbrain-redis --wait {wait}
 can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment, list-append]

@@ -8,7 +8,7 @@ set:
   options: { about: "more options for Java, such as `-Dzookeeper.forceSync=no`" }
 run: >-
   sh -c "mkdir -p {data} && echo {id} >{data}/myid && exec java -Xmx128m -XX:+UseSerialGC
-  -Djava.net.preferIPv4Stack=true {options}
+  -Djava.net.preferIPv4Stack=true {options}...
   -Dorg.slf4j.simpleLogger.showDateTime=true -cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar
   org.apache.zookeeper.server.quorum.QuorumPeerMain {folder}/zoo.cfg"
 # A server has a second port, for elections. A process that sleeps has the address for it.
@@ -34,9 +34,7 @@ files:
     maxClientCnxns=0
     admin.enableServer=false
     4lw.commands.whitelist=srvr
-    server.1={n1.peer}:{n1.election.peer.port}
-    server.2={n2.peer}:{n2.election.peer.port}
-    server.3={n3.peer}:{n3.election.peer.port}
+    server.{all.id}={all.peer}:{all.election.peer.port}
   proxied.c: |
     #define _GNU_SOURCE
     #include <dlfcn.h>

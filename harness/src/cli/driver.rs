@@ -11,8 +11,8 @@ use splitbrain_workloads::operation::{
 
 use super::{DriverCommand, Ended, Failure, clusters, print};
 use crate::result::ExitCode;
-use crate::target::description::found_from;
 use crate::target::driver::Driver;
+use crate::target::keys::file_named;
 
 /// How long an operation may take. The first ones wait until the program has started.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -33,9 +33,12 @@ pub(super) fn main(command: DriverCommand) -> Ended {
             let temporary = temporary.context("cannot create a temporary directory")?;
             let folder = temporary.path();
             // It works in another folder.
-            let words: Vec<String> =
-                args.command.iter().map(|word| found_from(word, Path::new(""))).collect();
-            let driver = Driver::start(&lanes[0], folder, &words).await?;
+            let anchored = |word: &String| match file_named(word, Path::new("")) {
+                Some(file) => file.display().to_string(),
+                None => word.clone(),
+            };
+            let words: Vec<String> = args.command.iter().map(anchored).collect();
+            let driver = Driver::start(&lanes[0], folder, &words, Default::default()).await?;
             let tried = match args.node {
                 Some(node) => with_a_node(&driver, node).await,
                 None => without_a_node(&driver).await,

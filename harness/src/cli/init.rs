@@ -246,6 +246,15 @@ fn text(target: &Json) -> String {
     let requests = target["http"].as_object().into_iter().flatten();
     let requests = requests.map(|(op, request)| format!("    {op}: {request}\n"));
     let lines = keys.iter().filter_map(line).chain(["  http:\n".to_string()]).chain(requests);
+    let partition = match target["nodes"] == 1 {
+        // One node has no links to cut.
+        true => "",
+        false => {
+            "  - name: node-cut-off\n    \
+             workload: { register: { compare-and-sets: 0 } }\n    \
+             faults: [{ partition: { isolate: random, at: 3s, for: 4s } }]\n"
+        }
+    };
     format!(
         "# Written by `splitbrain init`. docs/targets.md explains every key of `target`.\n\
          # `splitbrain schema --help` says how an editor completes and checks them.\n\
@@ -259,10 +268,7 @@ fn text(target: &Json) -> String {
          workload: {{ register: {{ compare-and-sets: 0 }} }}\n  \
          - name: nodes-killed\n    \
          workload: {{ register: {{ compare-and-sets: 0 }} }}\n    \
-         faults: [{{ kill: {{ node: random, every: 3s, for: 1s }} }}]\n  \
-         - name: node-cut-off\n    \
-         workload: {{ register: {{ compare-and-sets: 0 }} }}\n    \
-         faults: [{{ partition: {{ isolate: random, at: 3s, for: 4s }} }}]\n",
+         faults: [{{ kill: {{ node: random, every: 3s, for: 1s }} }}]\n{partition}",
         lines.collect::<String>()
     )
 }

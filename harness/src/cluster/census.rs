@@ -154,7 +154,14 @@ impl Root {
         let is_mark =
             |it: &[u8]| it.strip_prefix(MARK.as_bytes())?.strip_prefix(b"=").map(Vec::from);
         match variables.find_map(is_mark) {
-            Some(folder) => folder == self.folder.as_os_str().as_bytes(),
+            Some(folder) => {
+                // A script that sets the variable may know the folder through a link.
+                let folder = std::path::Path::new(std::ffi::OsStr::from_bytes(&folder));
+                let real = |path: &std::path::Path| path.canonicalize().ok();
+                let is_same = || real(folder).is_some_and(|path| Some(path) == real(&self.folder));
+                folder == self.folder
+                    || (folder.file_name() == self.folder.file_name() && is_same())
+            }
             None => fs::read_link(format!("/proc/{pid}/cwd"))
                 .is_ok_and(|there| there.starts_with(&self.folder)),
         }

@@ -11,19 +11,25 @@ use anyhow::Context as _;
 
 use super::ExitStatus;
 use super::process::{Owner, ProcessSpec, Processes};
+use crate::secret;
 
 /// Runs commands in a folder. Cheap to clone.
 #[derive(Clone)]
 pub struct Commands {
     processes: Arc<Processes>,
     folder: PathBuf,
+    env: BTreeMap<String, String>,
     number: Arc<AtomicU64>,
 }
 
 impl Commands {
     /// Those of a run, which leave what they print in its folder until it was read.
-    pub fn new(processes: Arc<Processes>, folder: PathBuf) -> Commands {
-        Commands { processes, folder, number: Arc::default() }
+    pub fn new(
+        processes: Arc<Processes>,
+        folder: PathBuf,
+        env: BTreeMap<String, String>,
+    ) -> Commands {
+        Commands { processes, folder, env, number: Arc::default() }
     }
 
     /// Runs a command to its end: its exit code, and what it printed. A signal counts as 128 and its
@@ -45,7 +51,7 @@ impl Commands {
             owner: Owner::Command,
             program: program.into(),
             args: args.to_vec(),
-            env: BTreeMap::new(),
+            env: self.env.clone(),
             cwd: std::env::current_dir().context("the working directory is gone")?,
             stdout: log.clone(),
             stderr: log.clone(),
@@ -58,8 +64,9 @@ impl Commands {
         let text = std::fs::read(&log).unwrap_or_default();
         std::fs::remove_file(&log).ok();
         let text = String::from_utf8_lossy(&text).trim().to_string();
-        let status = ended
-            .with_context(|| format!("`{}` did not end; it printed: {text}", words.join(" ")))?;
+        let status = ended.with_context(|| {
+            secret::masked(&format!("`{}` did not end; it printed: {text}", words.join(" ")))
+        })?;
         Ok(match status {
             ExitStatus::Code(code) => (u16::try_from(code).unwrap_or(u16::MAX), text),
             ExitStatus::Signal(signal) => (128 + u16::try_from(signal).unwrap_or(0), text),

@@ -149,8 +149,8 @@ impl Processes {
             .shared
             .call(owner, "start", Some(state), |call| Request::Prepare { call, spec })
             .await?;
-        let line = spec_of.args.join(" ");
-        tracing::info!("{owner}: start process {pid}: {} {line}", spec_of.program.display());
+        let line = format!("{} {}", spec_of.program.display(), spec_of.args.join(" "));
+        tracing::info!("{owner}: start process {pid}: {}", crate::secret::masked(&line));
         Ok(Prepared {
             process: Process {
                 owner,

@@ -42,6 +42,11 @@ impl Fault for Command {
         format!("{} by `{}`", self.node, self.inject)
     }
 
+    fn command_lines(&self) -> Vec<(&'static str, &str)> {
+        let heal = self.heal.as_deref().map(|heal| ("heal", heal));
+        [("inject", &*self.inject), ("proof", &*self.proof)].into_iter().chain(heal).collect()
+    }
+
     fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
         let commanded = Commanded { command: self.clone(), injected: Vec::new(), doubt: None };
         Ok(Resolved::new(self.node.pick(view, rng)?, commanded))

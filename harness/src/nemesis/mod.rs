@@ -198,6 +198,11 @@ pub trait Fault: Aimed {
         None
     }
 
+    /// The command lines that it runs, each with its key.
+    fn command_lines(&self) -> Vec<(&'static str, &str)> {
+        Vec::new()
+    }
+
     /// Whether it needs a spare node.
     fn needs_spare(&self) -> bool {
         false

@@ -15,7 +15,7 @@ use super::testbed::{Program, Replacement};
 use super::{Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View};
 use crate::cluster::ExitStatus;
 use crate::suite::units::Time;
-use crate::target::described::program_of;
+use crate::target::program::program_of;
 
 /// The word for a copy of the target's own program.
 const COPY: &str = "copy";

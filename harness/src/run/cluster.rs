@@ -97,10 +97,12 @@ impl Cluster {
         for (link, distance) in plan.regions.iter().flat_map(Regions::distances) {
             network.set_distance(link, distance)?;
         }
-        wiring.commands = Some(Commands::new(processes.clone(), directory.path().to_path_buf()));
+        let folder = directory.path().to_path_buf();
+        wiring.commands = Some(Commands::new(processes.clone(), folder, wiring.environment()));
         if let Some(line) = &target.description().driver {
             let words = target.words(line, NodeId(1), &wiring)?;
-            let driver = Driver::start(&processes, directory.path(), &words).await?;
+            let driver =
+                Driver::start(&processes, directory.path(), &words, wiring.environment()).await?;
             network.set_client(driver.pid());
             wiring.driver = Some(driver);
         }
@@ -221,6 +223,9 @@ impl Cluster {
         }
         self.processes.on_exit(|_| {});
         self.network.shutdown().await;
+        if let Err(error) = self.directory.erase_secrets() {
+            tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());
+        }
         if let Some(what) = self.network.exhausted() {
             trouble = trouble.and(Err(anyhow::anyhow!("a connection was not carried: {what}")));
         }

@@ -282,6 +282,11 @@ impl RunDirectory {
         if link.is_symlink() { Ok(()) } else { symlink(process.to_string(), link) }
     }
 
+    /// Overwrites secrets in all files with text of the store, its commands and its driver.
+    pub(crate) fn erase_secrets(&self) -> io::Result<()> {
+        crate::secret::erase(self.path(), &[NODES, "after.log", "driver.log"])
+    }
+
     /// The resolved plan, a suite of one run.
     pub fn plan(&self) -> PathBuf {
         self.path.join("plan.yaml")

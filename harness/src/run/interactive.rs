@@ -96,15 +96,19 @@ impl Run<'_> {
     fn to_try(&self, node: NodeId, address: SocketAddr) -> Vec<String> {
         // Through the proxy, like everybody.
         let nodes = BTreeMap::from([(node, Endpoints::at(address, address))]);
-        let through = Wiring { nodes, ..Wiring::default() };
+        let wiring = self.cluster.wiring();
+        let through = Wiring { nodes, password: wiring.password.clone(), ..Wiring::default() };
         let line = |line: &Option<String>| {
             let words = self.target.words(line.as_ref()?, node, &through).ok()?;
+            let words: Vec<String> = words.iter().map(|word| crate::secret::masked(word)).collect();
             shlex::try_join(words.iter().map(String::as_str)).ok()
         };
         let Description { console, driver, .. } = self.target.description();
         let driver = line(driver);
-        let driver = driver.map(|it| format!("splitbrain driver test --node {address} -- {it}"));
-        let wiring = self.cluster.wiring();
+        let variables = wiring.environment().into_iter();
+        let login: String = variables.map(|(name, value)| format!("{name}={value} ")).collect();
+        let driver =
+            driver.map(|line| format!("{login}splitbrain driver test --node {address} -- {line}"));
         let client = self.target.client(&wiring, address, &BTreeMap::new(), Duration::from_secs(1));
         let key = Key::new("k");
         let write = Op::Write { key: key.clone(), value: Value(7) };

@@ -1,9 +1,10 @@
 //! What a process wrote last before it ended: the lines of its log that go into the error, so that
 //! nobody has to look for a file to learn that a flag was wrong.
 
-use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
+
+use crate::nofollow::{self, Access};
 
 /// Lines that are shown. Most programs say what is wrong in one, and a panic in three.
 const LINES: usize = 5;
@@ -36,7 +37,7 @@ pub fn complains(line: &str) -> bool {
 /// The last lines of a file, each indented as those of an error's help are, with the last line before them
 /// that complains if none of them does; says so when there are no lines.
 pub fn last_words(log: &Path) -> String {
-    let said = tail(log).unwrap_or_default();
+    let said = crate::secret::masked(&tail(log).unwrap_or_default());
     let is_shown = |line: &&str| {
         let line = line.trim_start();
         // Some programs print where in their code they were.
@@ -55,8 +56,25 @@ pub fn last_words(log: &Path) -> String {
     }
 }
 
+/// The last lines of a node's standard output and standard error, and a help line that names the files.
+/// Many programs log to the first and only warn on the second, so neither is enough.
+pub fn last_words_of_node(folder: &Path) -> String {
+    let logs = ["stdout.log", "stderr.log"];
+    let has_text =
+        |log: &&str| std::fs::metadata(folder.join(log)).is_ok_and(|file| file.len() > 0);
+    let (lines, help) = match logs.into_iter().filter(has_text).collect::<Vec<_>>()[..] {
+        [] => (last_words(&folder.join(logs[1])), folder.display().to_string()),
+        [only] => (last_words(&folder.join(only)), folder.join(only).display().to_string()),
+        _ => (
+            logs.map(|log| format!("\n  {log}:{}", last_words(&folder.join(log)))).concat(),
+            format!("{} and {}", folder.join(logs[0]).display(), logs[1]),
+        ),
+    };
+    format!("{lines}\n  = help: see {help}")
+}
+
 fn tail(log: &Path) -> std::io::Result<String> {
-    let mut file = File::open(log)?;
+    let mut file = nofollow::open(log, Access::Read)?;
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(BYTES)))?;
     let mut bytes = Vec::new();

@@ -152,7 +152,7 @@ pub async fn conduct(plan: &PlannedRun, surroundings: Surroundings) -> Traces {
     let incomparable = !surroundings.target.reads_locally();
     let mut traces = Traces { promises_progress, incomparable, ..Traces::default() };
     if let Err(error) = phases(plan, surroundings, &mut traces).await {
-        traces.trouble = Some(format!("{error:#}"));
+        traces.trouble = Some(crate::secret::masked(&format!("{error:#}")));
     }
     traces
 }
@@ -326,22 +326,23 @@ impl Run<'_> {
         };
         if held.is_none() {
             let picture = self.sampler.picture();
-            let silent: Vec<String> = picture
-                .borrow()
-                .iter()
-                .filter(|(_, status)| status.is_none())
-                .map(|(node, _)| node.to_string())
-                .collect();
-            let what = match silent.is_empty() {
-                true => "the nodes do not all follow one leader".to_string(),
-                false => format!("{} did not answer", silent.join(", ")),
+            let is_silent =
+                |(node, status): (&NodeId, &Option<_>)| status.is_none().then_some(*node);
+            let silent: Vec<NodeId> = picture.borrow().iter().filter_map(is_silent).collect();
+            let names: Vec<String> = silent.iter().map(NodeId::to_string).collect();
+            let (what, cause) = match silent.first() {
+                Some(node) => (
+                    format!("{} did not answer", names.join(", ")),
+                    self.cluster.why_not_ready(*node).await,
+                ),
+                None => (
+                    "the nodes do not all follow one leader".to_string(),
+                    "= help: see the logs in nodes/ of the run".to_string(),
+                ),
             };
             let misread = self.target.misread(&self.cluster.wiring(), true, bound).await;
             let misread = misread.map_or_else(String::new, |misread| format!("; {misread}"));
-            anyhow::bail!(
-                "{what} within {} s of the start{misread}\n  = help: see the logs in nodes/ of the run",
-                bound.as_secs()
-            );
+            anyhow::bail!("{what} within {} s of the start{misread}\n  {cause}", bound.as_secs());
         }
         self.journal.report(Event::Phase(Phase::Ready));
         Ok(())

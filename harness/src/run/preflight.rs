@@ -56,17 +56,30 @@ impl Run<'_> {
                 let Some((op, expected, got)) = wrong else { return Ok(()) };
                 let (expected, got) = (said(&expected[0]), said(&got));
                 let answer = client.answered();
-                problem =
-                    format!("{node} answered `{op}` with {answer}; expected {expected}, got {got}");
+                problem = match wiring.driver {
+                    Some(_) => format!(
+                        "the driver answered `{op}` on {node} with {answer}; expected {expected}"
+                    ),
+                    None => format!(
+                        "{node} answered `{op}` with {answer}; expected {expected}, got {got}"
+                    ),
+                };
                 value += 3;
             }
             if let Some(fault) = wiring.driver.as_ref().and_then(|driver| driver.fault()) {
                 bail!("the driver is broken: {fault}");
             }
             if Instant::now() > deadline {
+                let help = match wiring.driver {
+                    Some(_) => {
+                        "every driver must carry out `read` and `write`; see docs/drivers.md"
+                    }
+                    None => {
+                        "docs/targets.md explains `value`, `absent`, `ok`, `fails`, `done` and `refused`"
+                    }
+                };
                 bail!(
-                    "the store or its description is wrong, before any fault: {problem}\n  = help: \
-                     docs/targets.md explains `value`, `absent`, `ok`, `fails`, `done` and `refused`"
+                    "the store or its description is wrong, before any fault: {problem}\n  = help: {help}"
                 );
             }
             tokio::time::sleep(AGAIN).await;
@@ -115,5 +128,8 @@ fn steps(value: i64, kinds: &[OpKind]) -> Vec<(Op, Vec<Outcome>)> {
 }
 
 fn said(outcome: &Outcome) -> String {
-    serde_json::to_string(outcome).unwrap_or_default()
+    match outcome {
+        Outcome::Ok(Reply::Written | Reply::Deleted) => "a success".to_string(),
+        outcome => serde_json::to_string(outcome).unwrap_or_default(),
+    }
 }

@@ -84,6 +84,11 @@ impl Targets {
             if let Some(Replacement::File(program)) = fault.fault.replacement() {
                 executable(&program)?;
             }
+            for (_, line) in fault.fault.command_lines() {
+                let help = || "set it where splitbrain is started".to_string();
+                target::template::require_environment(line)
+                    .map_err(|what| Unusable { what, help: help() })?;
+            }
         }
         let mut ready = Vec::new();
         let mut hashes = BTreeMap::new();

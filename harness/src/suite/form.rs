@@ -198,7 +198,7 @@ impl<'de> Deserializer<'de> for &Node {
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match &self.value {
             Value::List(items) => visitor.visit_seq(Items { items, next: 0 }),
-            _ if self.is_empty() => visitor.visit_seq(Items { items: &[], next: 0 }),
+            Value::Scalar(Scalar::Null, _) => visitor.visit_seq(Items { items: &[], next: 0 }),
             _ => self.unexpected(&visitor),
         }
     }
@@ -206,7 +206,7 @@ impl<'de> Deserializer<'de> for &Node {
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match &self.value {
             Value::Map(entries) => visitor.visit_map(Entries { entries, next: 0 }),
-            _ if self.is_empty() => visitor.visit_map(Entries { entries: &[], next: 0 }),
+            Value::Scalar(Scalar::Null, _) => visitor.visit_map(Entries { entries: &[], next: 0 }),
             _ => self.unexpected(&visitor),
         }
     }

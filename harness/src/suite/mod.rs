@@ -7,8 +7,8 @@
 //!                                 +------------------- plan.yaml ---------------------+
 //! ```
 //!
-//! Everything here is pure: no process, no socket, no clock, no file but the descriptions of targets
-//! that a suite names. The form is described key by key in docs/suite-reference.md. A planned run can
+//! Nothing here runs a command of the suite, opens a socket or reads a clock, and the only files are the
+//! descriptions that a suite names. The form is described key by key in docs/suite-reference.md. A planned run can
 //! be written as a suite of its own, which is how a run is replayed: replay is run.
 
 mod advice;
@@ -16,6 +16,7 @@ pub mod fault;
 mod form;
 pub mod gates;
 pub mod known;
+mod like;
 pub mod limits;
 pub mod mix;
 pub mod plan;
@@ -57,6 +58,7 @@ use stop::Stop;
 use target::{TargetKind, TargetSpec};
 use tree::Node;
 use units::{Rate, Time};
+use validate::Step;
 
 pub use form::from_json;
 pub(crate) use problem::nearest;
@@ -257,7 +259,7 @@ pub fn parse(file: &str, text: &str, kinds: &[TargetKind]) -> Result<Suite, Suit
     let (suite, tree, mut mistakes) = read::<Suite>(file, text)?;
     let is_cut_short = suite.is_none() || tree.is_partial;
     if let Some(mut suite) = suite {
-        match complete_targets(&mut suite, file, kinds) {
+        match complete_targets(&mut suite, (file, text, &tree), kinds) {
             Err(error) if mistakes.is_empty() => return Err(error),
             Err(_) => {}
             Ok(()) => {
@@ -305,45 +307,38 @@ pub fn workload(json: &Json) -> Result<WorkloadSpec, String> {
 ///
 /// Everything that is wrong with its form.
 pub fn description(text: &str) -> Result<Description, SuiteError> {
-    described("target", text)
-}
-
-fn described(file: &str, text: &str) -> Result<Description, SuiteError> {
-    match read(file, text)? {
-        (Some(description), _, mistakes) if mistakes.is_empty() => Ok(description),
-        (_, _, mistakes) => Err(error_of(file, text, mistakes)),
-    }
+    like::parse("target", text).map(|(description, _)| description)
 }
 
 /// Makes whole targets of those that a suite describes in another file, like another one, or only
 /// changes.
-fn complete_targets(suite: &mut Suite, file: &str, kinds: &[TargetKind]) -> Result<(), SuiteError> {
-    let folder = Path::new(file).parent().unwrap_or(Path::new(""));
-    let complete = |target: &mut Option<TargetSpec>| -> Result<(), SuiteError> {
+fn complete_targets(
+    suite: &mut Suite,
+    (file, text, tree): (&str, &str, &Node),
+    kinds: &[TargetKind],
+) -> Result<(), SuiteError> {
+    let file = Path::new(file);
+    let complete = |target: &mut Option<TargetSpec>, at: &[Step]| -> Result<(), SuiteError> {
         let Some(spec) = target else { return Ok(()) };
-        let own = match &spec.own {
-            Some(own) => Some((*own.description).clone().found_from(folder)),
-            None => described_in(&folder.join(&spec.kind))?,
+        let whole = match spec.own {
+            Some(_) => Some(like::Written { file, text, tree: tree.follow(at) }.whole(kinds, &[])?),
+            None => like::in_file(&file.with_file_name(&spec.kind), kinds, &[])?,
         };
         if spec.nodes == 0 && !spec.kind.is_empty() {
-            spec.nodes = own.as_ref().and_then(|own| own.nodes).unwrap_or(limits::NODES);
+            spec.nodes = whole.as_ref().and_then(Description::size).unwrap_or(limits::NODES);
         }
-        let Some(own) = own else { return Ok(()) };
-        let like = own.like.clone().unwrap_or_default();
-        let kind = kinds.iter().find(|kind| kind.name == like);
-        let base = match kind {
-            Some(kind) => Some((*kind.description).clone()),
-            None => described_in(&folder.join(&like))?,
-        };
-        let whole = base.map_or(own.clone(), |base| own.over(&base));
-        let switches = kind.and_then(|kind| kind.switches.clone());
-        *target = target.take().map(|spec| spec.with_description(whole, switches));
+        if let Some(whole) = whole {
+            *spec = spec.clone().with_description(whole, kinds);
+        } else if let Some(kind) = kinds.iter().find(|kind| kind.name == spec.kind) {
+            spec.sort_settings(kind);
+        }
         Ok(())
     };
-    complete(&mut suite.target)?;
-    for run in &mut suite.runs {
-        complete(&mut run.target)?;
-        complete(&mut run.control)?;
+    let key = |key: &str| Step::Key(key.to_string());
+    complete(&mut suite.target, &[key("target")])?;
+    for (index, run) in suite.runs.iter_mut().enumerate() {
+        complete(&mut run.target, &[key("runs"), Step::Index(index), key("target")])?;
+        complete(&mut run.control, &[key("runs"), Step::Index(index), key("control")])?;
         let over = |target: TargetSpec, base: Option<&TargetSpec>| match base {
             Some(base) => target.over(base, kinds),
             None => target,
@@ -353,18 +348,6 @@ fn complete_targets(suite: &mut Suite, file: &str, kinds: &[TargetKind]) -> Resu
         run.control = run.control.take().map(|control| over(control, base));
     }
     Ok(())
-}
-
-/// The description in a file; `None` if it is none, which is an unknown target for `validate`.
-fn described_in(path: &Path) -> Result<Option<Description>, SuiteError> {
-    if path.extension().is_none_or(|it| it != "yaml") || !path.is_file() {
-        return Ok(None);
-    }
-    let text = std::fs::read_to_string(path).unwrap_or_default();
-    let mut description = described(&path.display().to_string(), &text)?;
-    let stem = path.file_stem().map(|stem| stem.to_string_lossy().into_owned());
-    description.name = description.name.or(stem);
-    Ok(Some(description.found_from(path.parent().unwrap_or(Path::new("")))))
 }
 
 /// The suites of stores that are broken on purpose: their file names and texts.

@@ -108,6 +108,8 @@ fn refusals(it: &Description) -> Vec<Refusal> {
         "disk-error",
         "disk-slow",
         "disk-flip",
+        "disk-truncate",
+        "disk-rollback",
     ];
     let clocks = ["clock-drift", "clock-jump"];
     let needs: [(bool, &str, &[&str]); 8] = [
@@ -118,7 +120,7 @@ fn refusals(it: &Description) -> Vec<Refusal> {
         (it.time.is_some() && it.running.is_some(), "`time` and `running`", &clocks),
         (!elsewhere || it.kill.is_some(), "`kill` and `start`", &["kill"]),
         (!elsewhere || it.pause.is_some(), "`pause` and `resume`", &["pause"]),
-        (!elsewhere, "`run`: somebody else starts its processes", &started),
+        (!elsewhere, "`run`: this fault needs nodes that splitbrain starts", &started),
     ];
     for (_, keys, faults) in needs.into_iter().filter(|(is_there, ..)| !is_there) {
         let why = format!("its description has no {keys}");
@@ -153,7 +155,7 @@ impl TargetSpec {
             ..Description::default()
         };
         if description != only_set {
-            let nodes = description.nodes.unwrap_or(limits::NODES);
+            let nodes = description.nodes.unwrap_or(0);
             let kind = TargetKind::of(description);
             return TargetSpec {
                 nodes,
@@ -166,14 +168,33 @@ impl TargetSpec {
         TargetSpec { nodes, set: set.collect(), ..TargetSpec::of_kind("") }
     }
 
-    /// The same with the kind that a file describes.
+    /// The same with a whole description of its own.
     pub(super) fn with_description(
-        self,
-        description: Description,
-        switches: Option<Vec<String>>,
+        mut self,
+        mut description: Description,
+        kinds: &[TargetKind],
     ) -> TargetSpec {
+        // Only the built-in store has switches, and `{set}` passes them on.
+        let passes_switches = description.mentions(|name| name == "set");
+        let switches =
+            kinds.iter().find_map(|kind| kind.switches.clone()).filter(|_| passes_switches);
+        for switch in switches.iter().flatten() {
+            // A name that the description uses itself stays its setting.
+            if description.set.contains_key(switch)
+                && !description.mentions(|name| name == switch)
+                && let Some(setting) = description.set.remove(switch)
+            {
+                self.set.entry(switch.clone()).or_insert(setting.default);
+            }
+        }
         let kind = TargetKind { switches, ..TargetKind::of(description) };
+        self.sort_settings(&kind);
         TargetSpec { kind: kind.name.clone(), own: Some(Arc::new(kind)), ..self }
+    }
+
+    /// Moves the settings among `set` to the others, so that both ways to write one mean the same.
+    pub(super) fn sort_settings(&mut self, kind: &TargetKind) {
+        self.settings.extend(self.set.extract_if(.., |name, _| kind.settings.contains_key(name)));
     }
 
     /// What this comes to if it only changes another target: that one, changed.

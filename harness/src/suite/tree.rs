@@ -99,6 +99,24 @@ impl Node {
         Node { at, value, lost: Vec::new(), is_partial: false, is_nested: false }
     }
 
+    /// The same value as JSON. A number that JSON would write differently, such as the version `1.10`,
+    /// becomes text.
+    pub(super) fn to_json(&self) -> Json {
+        match &self.value {
+            Value::Scalar(Scalar::Null, _) => Json::Null,
+            Value::Scalar(Scalar::Bool(value), _) => Json::Bool(*value),
+            Value::Scalar(Scalar::Text, text) => Json::from(text.as_str()),
+            Value::Scalar(_, text) => match text.parse::<serde_json::Number>() {
+                Ok(number) if number.to_string() == *text => Json::Number(number),
+                _ => Json::from(text.as_str()),
+            },
+            Value::List(items) => items.iter().map(Node::to_json).collect(),
+            Value::Map(entries) => {
+                entries.iter().map(|entry| (entry.key.clone(), entry.value.to_json())).collect()
+            }
+        }
+    }
+
     /// What a step leads to.
     pub(super) fn child(&self, step: &Step) -> Option<&Node> {
         match (&self.value, step) {

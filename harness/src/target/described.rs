@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,19 +14,19 @@ use async_trait::async_trait;
 use serde_json::Value as Json;
 use splitbrain_reports::record::Role;
 use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::{Capability, NodeId, OpKind};
+use splitbrain_workloads::operation::{Capability, NodeId};
 
 use super::clock::{ClockControl, NodeClock};
-use super::description::{Description, Links};
+use super::description::{Description, to_json};
 use super::driver::DriverClient;
 use super::faketime::{self, Faketime};
 use super::http::{self, HttpClient};
-use super::names::{Names, is_known};
+use super::names::Names;
+use super::program::{output, program_of};
 use super::request::{self, Answered, Request};
-use super::{
-    Beside, Client, MemberChange, NodeStatus, Target, Unusable, Wiring, find_on_path, template,
-};
-use crate::suite::nearest;
+use super::{Beside, Client, MemberChange, NodeStatus, Target, Unanswered, Unusable, Wiring};
+use super::{keys, role, shell, template};
+use crate::secret;
 use crate::suite::target::TargetSpec;
 
 /// How long a proxy may take to find out that nobody listens behind it: a connection on this machine.
@@ -59,10 +58,11 @@ impl Described {
         description: &Description,
     ) -> Result<Described, Unusable> {
         let unusable = |what: String| Unusable {
-            what,
+            what: secret::masked(&what),
             help: "see the keys of a target description in docs/targets.md".to_string(),
         };
         let description = description.with(&spec.all_settings()).map_err(unusable)?;
+        let description = description.with_constants(&spec.all_settings()).map_err(unusable)?;
         // Nothing listens anywhere yet; only settings have a meaning.
         let nowhere = Wiring::default();
         let names = Names { wiring: &nowhere, node: NodeId(1), spec, member: None };
@@ -89,7 +89,9 @@ impl Described {
         };
         let progress = match line(&description.check)? {
             Some(words) => {
-                let answer = output(&words).map(|text| Answered::new(0, text)).map_err(unusable)?;
+                let refused =
+                    |why| format!("the target `{}` refuses these settings: {why}", spec.kind);
+                let answer = Answered::new(0, output(&words).map_err(refused).map_err(unusable)?);
                 description.progress || answer.find("/progress") == Json::Bool(true)
             }
             None => description.progress,
@@ -123,20 +125,24 @@ impl Described {
         node: NodeId,
         member: Option<NodeId>,
         limit: Duration,
-    ) -> Result<Answered, String> {
+    ) -> Result<Answered, Unanswered> {
+        use Unanswered::{Never, NotYet};
         let names = Names { wiring, node, spec: &self.spec, member };
         let endpoints = &wiring.nodes[&node];
         if let Some(text) = &request.log {
-            let is_logged = endpoints.logged(text).then(Answered::default);
-            return is_logged.ok_or_else(|| format!("{text:?} is not in its log"));
+            let is_logged = endpoints.logged(&names.text(text)).then(Answered::default);
+            return is_logged.ok_or_else(|| NotYet(format!("{text:?} is not in its log")));
         }
         let (answer, success) = if let Some(command) = &request.command {
-            let commands = wiring.commands.as_ref().ok_or("no command can be run")?;
-            let ended = commands.run(&names.words(command)?, limit).await;
-            let (status, text) = ended.map_err(|error| format!("{error:#}"))?;
+            let commands = wiring.commands.as_ref().ok_or(Never("no command can be run".into()))?;
+            let words = names.words(command).map_err(Never)?;
+            program_of(&words[0]).map_err(|missing| Never(secret::masked(&missing.what)))?;
+            let ended = commands.run(&words, limit).await;
+            let (status, text) = ended.map_err(|error| NotYet(format!("{error:#}")))?;
             (Answered::new(status, text), 0..1)
         } else if let Some(operation) = &request.driver {
-            let driver = wiring.driver.as_ref().ok_or("the target has no `driver`")?;
+            let driver =
+                wiring.driver.as_ref().ok_or(Never("the target has no `driver`".into()))?;
             (driver.tell(endpoints.client, operation, limit).await?, 200..300)
         } else if request.line().is_none() {
             let connected = tokio::net::TcpStream::connect(endpoints.client);
@@ -150,8 +156,8 @@ impl Described {
                 },
                 _ => false,
             };
-            let nobody = || format!("nobody listens at {}", endpoints.client);
-            return is_open.then(Answered::default).ok_or_else(nobody);
+            let closed = || NotYet(format!("nothing listens at {}", endpoints.client));
+            return is_open.then(Answered::default).ok_or_else(closed);
         } else {
             let base = self.description.base(endpoints.client);
             let values = |name: &str| match name {
@@ -160,14 +166,22 @@ impl Described {
             };
             let headers = &self.description.headers;
             let built = request.build(&self.sampler, (&base, headers), &values, limit);
-            let answer = request::send(built.ok_or("there is no request")?).await;
-            (answer.map_err(|_| format!("no answer within {} ms", limit.as_millis()))?, 200..300)
+            let answer = request::send(built.expect("the request has a method")).await;
+            let silent = |_| NotYet(format!("no answer within {} ms", limit.as_millis()));
+            (answer.map_err(silent)?, 200..300)
         };
         let is_success = request.ok.0.contains_key("status") || success.contains(&answer.status);
-        match is_success && request.ok.holds(&answer) {
-            true => Ok(answer),
-            false => Err(format!("status {}: {:.300}", answer.status, answer.text)),
+        if is_success && request.ok.holds(&answer) {
+            return Ok(answer);
         }
+        let (status, text) = (answer.status, answer.excerpt());
+        Err(match (&request.command, status) {
+            (None, _) => NotYet(format!("status {status}: {text}")),
+            // What a shell returns for a command that it cannot find or execute.
+            (Some(_), 126 | 127) => Never(format!("exit code {status}: {text}")),
+            (Some(_), _) if text.is_empty() => NotYet(format!("exit code {status} and no output")),
+            (Some(_), _) => NotYet(format!("exit code {status}: {text}")),
+        })
     }
 }
 
@@ -237,7 +251,8 @@ impl Target for Described {
     fn environment(&self, node: NodeId, wiring: &Wiring) -> BTreeMap<String, String> {
         let names = Names { wiring, node: wiring.owner(node), spec: &self.spec, member: None };
         let env = self.description.env.iter();
-        env.map(|(name, text)| (name.clone(), names.expand(text).join(","))).collect()
+        let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
+        wiring.environment().into_iter().chain(own).collect()
     }
 
     fn words(&self, line: &str, node: NodeId, wiring: &Wiring) -> anyhow::Result<Vec<String>> {
@@ -245,15 +260,17 @@ impl Target for Described {
         names.words(line).map_err(anyhow::Error::msg)
     }
 
-    fn files(&self, node: NodeId, wiring: &Wiring) -> BTreeMap<String, String> {
+    fn files(&self, node: NodeId, wiring: &Wiring) -> anyhow::Result<BTreeMap<String, String>> {
         let names = Names { wiring, node, spec: &self.spec, member: None };
-        let line = |text: &str| names.expand(text).join("\n");
-        let files = self.description.files.iter();
-        files
-            .map(|(name, text)| {
-                (name.clone(), text.lines().map(|text| line(text) + "\n").collect())
-            })
-            .collect()
+        let mut callers = Vec::new();
+        keys::visit(&mut to_json(&self.description), &mut |_, _, text| callers.push(text.clone()));
+        let file = |(name, text): (&String, &String)| {
+            let is_script = shell::is_script_file(name, text, callers.iter().map(String::as_str));
+            let text =
+                names.file(text, is_script).map_err(|why| anyhow::anyhow!("{name}: {why}"))?;
+            Ok((name.clone(), text))
+        };
+        self.description.files.iter().map(file).collect()
     }
 
     fn disk_layer(&self, folder: &Path) -> Option<Vec<String>> {
@@ -294,19 +311,17 @@ impl Target for Described {
         })
     }
 
-    async fn is_ready(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> bool {
-        let ready = match wiring.beside.get(&node) {
+    async fn ready(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Result<(), String> {
+        let Description { shared, ready, status, .. } = &*self.description;
+        let request = match wiring.beside.get(&node) {
             // An agent need not listen anywhere.
-            Some(Beside { of: Some(_), .. }) => return true,
-            Some(Beside { name, .. }) => {
-                self.description.shared[name].ready.clone().unwrap_or_default()
-            }
-            None => match &self.description.ready {
-                Some(ready) => ready.clone(),
-                None => return self.status(wiring, node, limit).await.is_some(),
-            },
+            Some(Beside { of: Some(_), .. }) => return Ok(()),
+            Some(Beside { name, .. }) => shared[name].ready.as_ref(),
+            None => ready.as_ref().or(status.as_ref()),
         };
-        self.ask(&ready, wiring, node, None, limit).await.is_ok()
+        let request = request.cloned().unwrap_or_default();
+        let answer = self.ask(&request, wiring, node, None, limit).await;
+        answer.map(drop).map_err(|why| format!("`{}`: {}", request.title(), String::from(why)))
     }
 
     async fn status(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Option<NodeStatus> {
@@ -329,7 +344,7 @@ impl Target for Described {
         }
         let named = part(&description.leader).map(|it| wiring.node_of(&template::plain(&it)));
         let role = match (part(&description.role), named) {
-            (Some(role), _) => role_of(&template::plain(&role)),
+            (Some(role), _) => role::of(&template::plain(&role), &description.leader_roles),
             (None, Some(leader)) if leader == Some(node) => Role::Leader,
             (None, Some(_)) => Role::Follower,
             (None, None) => Role::Up,
@@ -363,7 +378,7 @@ impl Target for Described {
         for node in NodeId::first(self.spec.nodes) {
             match self.ask(status.as_ref()?, wiring, node, None, limit).await {
                 Ok(answer) => answers.push(answer),
-                Err(said) => refused = Some(format!("{node} answered `status` with {said}")),
+                Err(why) => refused = Some(format!("`status` of {node}: {}", String::from(why))),
             }
         }
         let Some(last) = answers.last() else { return refused };
@@ -378,15 +393,20 @@ impl Target for Described {
         let nowhere = keys.into_iter().find_map(|(key, at)| {
             let at = at.as_ref()?;
             let is_nowhere = answers.iter().all(|answer| answer.find(at).is_null());
-            let what = || format!("`{key}: {at}` finds nothing in the status {:.300}", last.text);
+            let what = || format!("`{key}: {at}` finds nothing in the status {}", last.excerpt());
             is_nowhere.then(what)
         });
-        nowhere.or(is_late.then(|| format!("the last status was {:.300}", last.text)))
+        let time = self.description.time.as_ref().map(|at| template::plain(&last.find(at)));
+        let no_time = time.filter(|time| chrono::DateTime::parse_from_rfc3339(time).is_err());
+        let no_time = no_time.map(|time| {
+            format!("`time` finds `{time}`; expected RFC 3339, such as 2026-03-01T12:00:00.250Z")
+        });
+        nowhere.or(no_time).or(is_late.then(|| format!("the last status was {}", last.excerpt())))
     }
 
     async fn promote(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Result<(), String> {
         let request = self.description.promote.as_ref().ok_or("the target has no `promote`")?;
-        self.ask(request, wiring, node, None, limit).await.map(drop)
+        self.ask(request, wiring, node, None, limit).await.map(drop).map_err(String::from)
     }
 
     async fn change_members(
@@ -401,7 +421,7 @@ impl Target for Described {
             MemberChange::Remove(node) => (&self.description.remove, node),
         };
         let request = request.as_ref().ok_or("the target cannot change its members")?;
-        self.ask(request, wiring, via, Some(node), limit).await.map(drop)
+        self.ask(request, wiring, via, Some(node), limit).await.map(drop).map_err(String::from)
     }
 
     async fn join(
@@ -409,7 +429,7 @@ impl Target for Described {
         wiring: &Wiring,
         step: usize,
         limit: Duration,
-    ) -> Option<Result<String, String>> {
+    ) -> Option<Result<String, Unanswered>> {
         let request = self.description.after.get(step)?;
         Some(self.ask(request, wiring, NodeId(1), None, limit).await.map(|answer| answer.text))
     }
@@ -422,7 +442,7 @@ impl Target for Described {
         limit: Duration,
     ) -> Box<dyn Client> {
         if let Some(driver) = wiring.driver.clone() {
-            return Box::new(DriverClient { driver, address, limit });
+            return Box::new(DriverClient { driver, address, limit, last: None });
         }
         Box::new(HttpClient {
             description: self.description.clone(),
@@ -448,139 +468,15 @@ fn version_in(text: &str) -> String {
     line.split_whitespace().find(is_version).unwrap_or(line).to_string()
 }
 
-/// What a node says it is, in the words that stores have for it.
-fn role_of(word: &str) -> Role {
-    let word = word.to_lowercase();
-    let is = |words: &[&str]| words.iter().any(|known| word.contains(known));
-    match () {
-        () if is(&["candidate"]) => Role::Candidate,
-        () if is(&["leader", "primary", "master", "true"]) => Role::Leader,
-        () => Role::Follower,
-    }
-}
-
-/// A program by its path, or by its name on `PATH` or beside splitbrain.
-pub(crate) fn program_of(word: &str) -> Result<PathBuf, Unusable> {
-    let found = match word.contains('/') {
-        true => std::path::absolute(word).ok().filter(|path| path.is_file()),
-        false => find_on_path(word),
-    };
-    found.ok_or_else(|| Unusable {
-        what: match word.contains('/') {
-            true => format!("there is no program {word}"),
-            false => format!("{word} is neither on PATH nor beside splitbrain"),
-        },
-        help: "install it, or give its path; a path begins where splitbrain is started".to_string(),
-    })
-}
-
-/// What a command prints, which is asked before anything starts.
-fn output(words: &[String]) -> Result<String, String> {
-    let output = Command::new(program_of(&words[0]).map_err(|error| error.to_string())?)
-        .args(&words[1..])
-        .output()
-        .map_err(|error| format!("{}: {error}", words[0]))?;
-    match output.status.success() {
-        true => Ok(String::from_utf8_lossy(&output.stdout).trim().to_string()),
-        false => Err(String::from_utf8_lossy(&output.stderr).trim().to_string()),
-    }
-}
-
-/// What a description lacks, and what in it nobody understands: each with the keys that lead there.
-pub(crate) fn problems(description: &Description) -> Vec<(Vec<String>, String)> {
-    let Description { run, addresses, http, driver, .. } = description;
-    let mut problems = Vec::new();
-    let mut add = |key: &str, what: String| problems.push((vec![key.to_string()], what));
-    if run.is_none() && addresses.is_empty() {
-        add("name", "a target needs `run`, the command that starts a node".to_string());
-    }
-    if driver.is_none() && !(http.contains_key(&OpKind::Read) && http.contains_key(&OpKind::Write))
-    {
-        let what = "a target needs `http` with `read` and `write`, or a `driver`";
-        add("http", what.to_string());
-    }
-    let commands = [run, &description.first, &description.spare];
-    let commands = commands.into_iter().flatten().chain(description.env.values());
-    let commands = commands.chain(&description.before).chain(description.files.values());
-    let commands = commands.chain(description.beside.values());
-    let Description { set, shared, beside, .. } = description;
-    let known = || set.keys().chain(shared.keys()).chain(beside.keys());
-    for name in commands.flat_map(|text| template::names(text)) {
-        if !is_known(name, known()) {
-            let what = format!("`{{{name}}}` means nothing in a command; a setting needs `set`");
-            add("run", what);
-        }
-    }
-    let names = description.files.keys().map(|name| ("files", name));
-    let names = names.chain(beside.keys().map(|name| ("beside", name)));
-    for (key, name) in names.chain(shared.keys().map(|name| ("shared", name))) {
-        if !crate::nofollow::stays_below(std::path::Path::new(name)) {
-            add(key, format!("`{name}` leads out of the node's directory; use a plain name"));
-        }
-    }
-    let is_apart = description.links == Links::Namespaces;
-    if is_apart && !addresses.is_empty() {
-        let what = "nodes that somebody else starts cannot be put into namespaces";
-        add("links", what.to_string());
-    }
-    let direct = ["all.client", "all.peer", "others.client", "others.peer"];
-    let run = run.iter().flat_map(|run| template::names(run));
-    for name in run.filter(|name| direct.contains(name) && !is_apart) {
-        let what = format!("`{{{name}}}` leads past the proxies, so links could not be cut");
-        add("run", format!("{what}; write `dial` instead of `client` or `peer`"));
-    }
-    let it = description;
-    let pointers = [
-        ("id", &it.id),
-        ("leader", &it.leader),
-        ("role", &it.role),
-        ("epoch", &it.epoch),
-        ("applied", &it.applied),
-        ("committed", &it.committed),
-        ("lag", &it.lag),
-        ("seconds-behind", &it.seconds_behind),
-        ("voters", &it.voters),
-        ("learners", &it.learners),
-    ];
-    for (key, pointer) in pointers {
-        pointer.iter().filter_map(|it| no_pointer(it)).for_each(|what| add(key, what));
-    }
-    for (kind, request) in http {
-        let mut add = |key: &str, what| {
-            problems.push((vec!["http".into(), kind.to_string(), key.into()], what))
-        };
-        let names = [Some(request), request.create.as_deref()].into_iter().flatten();
-        for name in names.flat_map(Request::names) {
-            if !(http::NAMES.contains(&name) || description.set.contains_key(name)) {
-                let meant =
-                    nearest(name, http::NAMES).map(|it| format!("did you mean `{{{it}}}`?"));
-                let meant = meant.unwrap_or("a setting needs `set`".to_string());
-                let method = request.line().map_or(String::new(), |(method, _)| method.to_string());
-                add(&method, format!("`{{{name}}}` means nothing in a request; {meant}"));
-            }
-        }
-        let pointers =
-            [("value", &request.value), ("values", &request.values), ("version", &request.version)];
-        for (key, pointer) in pointers {
-            pointer.iter().filter_map(|it| no_pointer(it)).for_each(|what| add(key, what));
-        }
-    }
-    problems
-}
-
-/// Why a text leads nowhere in a JSON answer, if it does not (RFC 6901).
-fn no_pointer(text: &str) -> Option<String> {
-    let leads = text.is_empty() || text.starts_with(['/', ':', '{']);
-    (!leads).then(|| format!("`{text}` is no JSON pointer; write `/{text}`"))
-}
-
-/// Asks the target itself whether settings make sense, if it has a command for that.
+/// Runs the `check` of a description, if it has one. Settings from the environment are only checked when
+/// the target is opened.
 ///
 /// # Errors
 ///
 /// What the command says.
 pub(crate) fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
-    let Some(check) = &description.check else { return Ok(()) };
+    let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
+    let Some(check) = description.check.as_ref().filter(|_| is_known) else { return Ok(()) };
     let nowhere = Wiring::default();
     let names = Names { wiring: &nowhere, node: NodeId(1), spec, member: None };
     output(&names.words(check)?).map(drop)

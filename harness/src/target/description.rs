@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -15,7 +15,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use splitbrain_workloads::operation::{Capability, NodeId, OpKind};
 
-use super::request::{Check, Request};
+use super::keys::{self, Scope};
+use super::merge::merge;
+use super::request::{self, Check, Request};
 use super::{Beside, template};
 use crate::nemesis::{FilePattern, FileRole};
 use crate::suite::from_json;
@@ -55,6 +57,7 @@ pub struct Description {
     /// Commands that run once for each node, before its first start.
     pub before: Vec<String>,
     /// What is asked once, after the first start of all nodes: requests and commands.
+    #[serde(deserialize_with = "request::steps")]
     pub after: Vec<Request>,
     /// Whether each node is first started when the one before it answers.
     pub one_by_one: bool,
@@ -91,8 +94,10 @@ pub struct Description {
     pub status: Option<Request>,
     /// Whom the node takes for the leader: a name, a number, an address or an `id`.
     pub leader: Option<String>,
-    /// What the node says it is: a word with `leader`, `primary`, `master` or `candidate` in it.
+    /// What the node says it is, such as `leader`, `primary`, `master` or `candidate`.
     pub role: Option<String>,
+    /// The values of `role` that mean the leader, if the store has other words for it.
+    pub leader_roles: Vec<String>,
     /// By what `leader` names the node that answers, if that is none of the above.
     pub id: Option<String>,
     /// The epoch or term.
@@ -222,7 +227,7 @@ impl<'de> Deserialize<'de> for Setting {
         match Json::deserialize(deserializer)? {
             map @ Json::Object(_) => {
                 let Whole { default, values, counts, about } =
-                    serde_json::from_value(map).map_err(D::Error::custom)?;
+                    from_json(&map).map_err(D::Error::custom)?;
                 Ok(Setting { default, values, counts, about })
             }
             scalar => Ok(Setting { default: template::plain(&scalar), ..Setting::default() }),
@@ -270,6 +275,8 @@ impl Description {
         const INTERPRETERS: [&str; 6] = ["python3", "python", "node", "java", "sh", "bash"];
         let words = self.run.as_deref().unwrap_or_default().split_whitespace();
         let program = words.into_iter().find(|word| !INTERPRETERS.contains(word));
+        let path = program.and_then(|word| template::path(template::names(word).first()?));
+        let program = path.as_deref().or(program);
         let program = program.and_then(|program| Path::new(program).file_name()?.to_str());
         self.name.as_deref().or(program).unwrap_or("cluster").to_string()
     }
@@ -283,8 +290,12 @@ impl Description {
 
     /// Whether nodes listen for each other at a port of its own: whether anything names it.
     pub fn has_peer_port(&self) -> bool {
-        let text = to_json(self).to_string();
-        ["peer}", "peer.port}", "peer.host}"].iter().any(|name| text.contains(name))
+        self.mentions(|name| name.split('.').any(|part| part == "peer"))
+    }
+
+    /// Whether one of its texts has such a name in braces.
+    pub(crate) fn mentions(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+        template::names_in(&to_json(self)).into_iter().any(is_wanted)
     }
 
     /// Whether a process beside the nodes is told where to listen.
@@ -322,40 +333,39 @@ impl Description {
         self.lag.is_some() || (self.applied.is_some() && self.committed.is_some())
     }
 
-    /// What is not said here is as in another description.
-    pub fn over(&self, base: &Description) -> Description {
-        let mut json = to_json(base);
-        merge(&mut json, &to_json(self));
-        let merged = from_json::<Description>(&json);
-        Description { like: None, ..merged.expect("two descriptions make one") }
+    /// How many nodes it has if a suite does not say; `None` if it does not say either.
+    pub fn size(&self) -> Option<u16> {
+        let addresses = u16::try_from(self.addresses.len()).ok();
+        self.nodes.or(addresses.filter(|count| *count > 0))
     }
 
-    /// The same with the whole path of every file that its command lines name, seen from a folder or
-    /// from where splitbrain is started: the processes run elsewhere.
-    pub fn found_from(mut self, folder: &Path) -> Description {
-        let line = |line: &mut String| {
-            let words: Vec<String> = line.split(' ').map(|word| found_from(word, folder)).collect();
-            *line = words.join(" ");
-        };
-        let alone = [
-            &mut self.run,
-            &mut self.spare,
-            &mut self.version,
-            &mut self.check,
-            &mut self.driver,
-            &mut self.start,
-            &mut self.kill,
-            &mut self.pause,
-            &mut self.resume,
-            &mut self.logs,
-            &mut self.certificate,
-            &mut self.backup,
-        ];
-        alone.into_iter().flatten().for_each(line);
-        self.before.iter_mut().chain(self.beside.values_mut()).for_each(line);
-        self.env.values_mut().for_each(line);
-        self.shared.values_mut().for_each(|shared| line(&mut shared.run));
-        self
+    /// The description with settings and environment variables in the keys that are the same for every
+    /// node and every request, such as pointers and checks.
+    ///
+    /// # Errors
+    ///
+    /// When a variable that any key names is not set, or a value does not suit its key.
+    pub(super) fn with_constants(
+        &self,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<Description, String> {
+        let values = |name: &str| Some(Json::String(template::setting(settings.get(name)?)));
+        let mut variables =
+            settings.values().try_for_each(|value| template::require_environment(value));
+        let mut json = to_json(self);
+        keys::visit(&mut json, &mut |_, scope, text| {
+            if variables.is_ok() && !matches!(scope, Scope::Prose | Scope::Setting) {
+                variables = template::require_environment(text);
+            }
+            if let Scope::Constant(later) = scope {
+                *text = template::replace(text, |place| match later.contains(&place.name) {
+                    true => place.renamed(place.name),
+                    false => template::plain(&place.value(&values)),
+                });
+            }
+        });
+        variables?;
+        from_json(&json)
     }
 
     /// The description with what is different under some settings.
@@ -377,14 +387,6 @@ impl Description {
         }
         Ok(whole)
     }
-}
-
-/// The whole path of the file that a word names, seen from a folder or from where splitbrain is
-/// started; any other word as it is.
-pub(crate) fn found_from(word: &str, folder: &Path) -> String {
-    let file = [folder.join(word), PathBuf::from(word)].into_iter().find(|it| it.is_file());
-    let path = file.filter(|_| word.contains(['/', '.'])).and_then(|it| it.canonicalize().ok());
-    path.map_or(word.to_string(), |path| path.display().to_string())
 }
 
 /// A description as people write it: without what is not given.
@@ -420,34 +422,27 @@ pub(super) fn strip(json: &mut Json) {
         }
     }
     map.retain(|key, value| match value {
-        Json::Null | Json::Bool(false) => false,
+        Json::Null => false,
+        // These say something even if they are empty.
+        _ if ["body", "create", "ready"].contains(&key.as_str()) => true,
+        Json::Bool(false) => false,
         Json::Array(items) => !items.is_empty(),
-        Json::Object(map) => !map.is_empty() || key == "body",
+        Json::Object(map) => !map.is_empty(),
         _ => true,
     });
-}
-
-/// Applies a JSON merge patch (RFC 7396).
-fn merge(json: &mut Json, patch: &Json) {
-    let Json::Object(patch) = patch else {
-        *json = patch.clone();
-        return;
-    };
-    if !json.is_object() {
-        *json = Json::Object(Default::default());
-    }
-    let Json::Object(map) = json else { return };
-    for (key, value) in patch {
-        match value {
-            Json::Null => drop(map.remove(key)),
-            value => merge(map.entry(key.clone()).or_insert(Json::Null), value),
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_empty_create_is_the_compare_and_set_itself() {
+        let text = "http: { compare-and-set: { POST: /swap, create: {} } }";
+        let description = crate::suite::description(text).unwrap().with(&BTreeMap::new()).unwrap();
+        let create = description.http[&OpKind::CompareAndSet].create.as_ref();
+        assert_eq!(create.and_then(|create| create.post.as_deref()), Some("/swap"));
+    }
 
     #[test]
     fn a_slow_store_gets_more_time_and_no_store_gets_less() {

@@ -9,7 +9,7 @@
 //! docs/drivers.md has all of it. The program is not trusted: what it does not answer, or answers
 //! wrongly, has an unknown outcome, and the run says whose fault that was.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,12 +25,14 @@ use splitbrain_workloads::operation::{Op, Outcome, Reason, queue};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
+use tokio::task::AbortHandle;
 
-use super::Client;
 use super::answer::{Answer, unexpected};
-use super::described::program_of;
+use super::program::program_of;
 use super::request::Answered;
+use super::{Client, Unanswered};
 use crate::cluster::process::{Owner, Process, ProcessSpec, Processes};
+use crate::secret;
 
 /// How much later than its timeout an answer may come: a driver answers `unknown` when the time is
 /// over, and needs a moment to say so.
@@ -55,6 +57,14 @@ pub struct Driver {
     silences: AtomicU64,
     /// The first thing it did that it must not do.
     fault: Mutex<Option<String>>,
+    /// The task that reads its answers. That pipe is also open for writing here, so it never ends.
+    reader: AbortHandle,
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.reader.abort();
+    }
 }
 
 impl Driver {
@@ -67,6 +77,7 @@ impl Driver {
         processes: &Processes,
         folder: &Path,
         words: &[String],
+        env: BTreeMap<String, String>,
     ) -> anyhow::Result<Arc<Driver>> {
         let folder = std::path::absolute(folder)?;
         let (input, output) = (folder.join("driver.in"), folder.join("driver.out"));
@@ -91,12 +102,23 @@ impl Driver {
             owner: Owner::Command,
             program: "sh".into(),
             args,
-            env: Default::default(),
+            env,
             cwd: folder.clone(),
             stdout: output,
             stderr: folder.join("driver.log"),
         };
         let process = processes.spawn(spec).await?;
+        let (started, driver) = oneshot::channel::<std::sync::Weak<Driver>>();
+        let reader = tokio::spawn(async move {
+            let Ok(driver) = driver.await else { return };
+            let mut from = BufReader::new(from);
+            let mut line = Vec::new();
+            while let Ok(1..) = (&mut from).take(LINE_MAX).read_until(b'\n', &mut line).await {
+                let Some(driver) = driver.upgrade() else { return };
+                driver.hear(String::from_utf8_lossy(&line).trim_end());
+                line.clear();
+            }
+        });
         let driver = Arc::new(Driver {
             process,
             pipes,
@@ -105,16 +127,9 @@ impl Driver {
             next: AtomicU64::new(1),
             silences: AtomicU64::new(0),
             fault: Mutex::default(),
+            reader: reader.abort_handle(),
         });
-        let listener = driver.clone();
-        tokio::spawn(async move {
-            let mut from = BufReader::new(from);
-            let mut line = Vec::new();
-            while let Ok(1..) = (&mut from).take(LINE_MAX).read_until(b'\n', &mut line).await {
-                listener.hear(String::from_utf8_lossy(&line).trim_end());
-                line.clear();
-            }
-        });
+        started.send(Arc::downgrade(&driver)).ok();
         Ok(driver)
     }
 
@@ -127,16 +142,15 @@ impl Driver {
         let answer: Option<Json> = serde_json::from_str(line).ok();
         let id = answer.as_ref().and_then(|answer| answer.get("id")?.as_u64());
         let (Some(answer), Some(id)) = (answer, id) else {
-            return self.blame(format!("it wrote a line that is no answer: {line:.200}"));
+            return self.blame(format!("it wrote a line that is no answer: {}", excerpt(line)));
         };
         let waiting = self.waiting.lock().expect("no holder of this lock panics").remove(&id);
         match waiting {
             // Who gave up no longer listens.
             Some(caller) => drop(caller.send(answer)),
             None if id < self.next.load(Ordering::Relaxed) => {}
-            None => {
-                self.blame(format!("it answered a request that it was never given: {line:.200}"))
-            }
+            None => self
+                .blame(format!("it answered a request that it was never given: {}", excerpt(line))),
         }
     }
 
@@ -171,12 +185,17 @@ impl Driver {
         address: SocketAddr,
         what: &str,
         limit: Duration,
-    ) -> Result<Answered, String> {
-        let answer = self.exchange(address, json!({ what: {} }), limit).await;
-        let answer = answer.ok_or_else(|| format!("the driver did not answer `{what}`"))?;
+    ) -> Result<Answered, Unanswered> {
+        let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
+            return Err(match self.process.exit_status() {
+                Some(status) => Unanswered::Never(format!("the driver has ended ({status})")),
+                None => Unanswered::NotYet("the driver did not answer".to_string()),
+            });
+        };
+        let text = answer.to_string();
         match answer["ok"].as_bool() {
-            Some(true) => Ok(Answered::new(200, answer.to_string())),
-            _ => Err(format!("the driver answered `{what}` with {answer:.300}")),
+            Some(true) => Ok(Answered::new(200, text)),
+            _ => Err(Unanswered::NotYet(format!("the driver answered {}", excerpt(&text)))),
         }
     }
 
@@ -215,6 +234,16 @@ impl Driver {
         is_final: bool,
         limit: Duration,
     ) -> Outcome {
+        self.outcome(op, self.answer(address, op, is_final, limit).await)
+    }
+
+    async fn answer(
+        &self,
+        address: SocketAddr,
+        op: &Op,
+        is_final: bool,
+        limit: Duration,
+    ) -> Option<Json> {
         let mut asked = serde_json::to_value(op).expect("an operation is plain data");
         if let Some(parameters) = asked.as_object_mut().and_then(|it| it.values_mut().next())
             && is_final
@@ -222,14 +251,18 @@ impl Driver {
         {
             parameters["final"] = true.into();
         }
-        let Some(mut answer) = self.exchange(address, asked, limit).await else {
+        self.exchange(address, asked, limit).await
+    }
+
+    fn outcome(&self, op: &Op, answer: Option<Json>) -> Outcome {
+        let Some(mut answer) = answer else {
             return Outcome::Info(Reason::new("driver-silent"));
         };
         let told = answer.clone();
         let mut take = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
         take("id");
         let (ok, failed, unknown) = (take("ok"), take("failed"), take("unknown"));
-        let reason = |why: &Json| Reason::new(why.as_str().unwrap_or("not-told"));
+        let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
         let outcome = match (ok, failed, unknown) {
             (Some(Json::Bool(true)), None, None) => {
                 match serde_json::from_value::<Answer>(answer) {
@@ -242,10 +275,15 @@ impl Driver {
             _ => unexpected(),
         };
         if outcome == unexpected() {
-            self.blame(format!("it answered {told:.200} to `{op}`"));
+            self.blame(format!("it answered {} to `{op}`", excerpt(&told.to_string())));
         }
         outcome
     }
+}
+
+/// The beginning of a line of the driver without secrets, for messages.
+fn excerpt(line: &str) -> String {
+    format!("{:.300}", secret::masked(line))
 }
 
 /// One logical client of a driver.
@@ -253,6 +291,8 @@ pub(super) struct DriverClient {
     pub(super) driver: Arc<Driver>,
     pub(super) address: SocketAddr,
     pub(super) limit: Duration,
+    /// The driver's answer to the last operation.
+    pub(super) last: Option<Json>,
 }
 
 #[async_trait]
@@ -264,15 +304,21 @@ impl Client for DriverClient {
     async fn call_finally(&mut self, op: &Op) -> Outcome {
         self.ask(op, true).await
     }
+
+    fn answered(&self) -> String {
+        self.last.as_ref().map_or("nothing".to_string(), |answer| excerpt(&answer.to_string()))
+    }
 }
 
 impl DriverClient {
-    async fn ask(&self, op: &Op, is_final: bool) -> Outcome {
-        let Some(encoded) = queue::encoded(op) else {
-            return self.driver.ask(self.address, op, is_final, self.limit).await;
-        };
-        match self.driver.ask(self.address, &encoded, is_final, self.limit).await {
-            Outcome::Ok(reply) => queue::decoded(op, reply).map_or_else(unexpected, Outcome::Ok),
+    async fn ask(&mut self, op: &Op, is_final: bool) -> Outcome {
+        let encoded = queue::encoded(op);
+        let sent = encoded.as_ref().unwrap_or(op);
+        self.last = self.driver.answer(self.address, sent, is_final, self.limit).await;
+        match self.driver.outcome(sent, self.last.clone()) {
+            Outcome::Ok(reply) if encoded.is_some() => {
+                queue::decoded(op, reply).map_or_else(unexpected, Outcome::Ok)
+            }
             outcome => outcome,
         }
     }

@@ -22,31 +22,7 @@ use super::answer::{Answer, unexpected};
 use super::description::Description;
 use super::request::{self, Answered, Request, find, pointer};
 use super::{Client, Wiring, template};
-
-/// The names that requests of clients may use, beside settings.
-pub(super) const NAMES: [&str; 21] = [
-    "key",
-    "prefix",
-    "lock",
-    "resource",
-    "value",
-    "after",
-    "expect",
-    "version",
-    "by",
-    "holder",
-    "ttl-ms",
-    "token",
-    "conditions",
-    "then",
-    "else",
-    "consistency",
-    "cluster",
-    "login",
-    "seen",
-    "timeout-ms",
-    "deadline-us",
-];
+use crate::secret;
 
 /// How long a request that somebody types is good for, where it says until when.
 const BY_HAND: Duration = Duration::from_secs(3600);
@@ -117,7 +93,7 @@ impl Client for HttpClient {
     fn answered(&self) -> String {
         match self.last.status {
             0 => "nothing".to_string(),
-            status => format!("status {status} and {:.300}", self.last.text),
+            status => format!("status {status} and {}", self.last.excerpt()),
         }
     }
 
@@ -151,6 +127,7 @@ impl Client for HttpClient {
         if let Some(body) = request.body().and_then(|body| body.as_bytes()) {
             words.extend(["-d".to_string(), String::from_utf8_lossy(body).into_owned()]);
         }
+        let words: Vec<String> = words.iter().map(|word| secret::masked(word)).collect();
         shlex::try_join(words.iter().map(String::as_str)).ok()
     }
 
@@ -341,7 +318,7 @@ impl HttpClient {
                 .find(|it| it.is_string())
                 .unwrap_or_default(),
         };
-        let told = template::plain(&told);
+        let told = secret::masked(&template::plain(&told));
         // What the store is called is no reason.
         let told = told.split_once(": ").map_or(told.as_str(), |(_, rest)| rest);
         let short: String = told.chars().take(40).collect();
@@ -392,7 +369,6 @@ impl HttpClient {
                 self.side(name, op, transaction)
             }
             ("consistency", op) => self.consistency(op),
-            ("cluster", _) => text(&self.wiring.token),
             ("login", _) => self.login.clone(),
             ("seen", _) => self.seen.as_ref().and_then(|seen| text(seen)),
             ("timeout-ms", _) => {
@@ -402,8 +378,17 @@ impl HttpClient {
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 text(&(now + until.saturating_duration_since(Instant::now())).as_micros())
             }
-            _ => self.settings.get(name).and_then(|setting| text(setting)),
+            _ => self.constant(name),
         }
+    }
+
+    /// What a name means in every request of this run.
+    fn constant(&self, name: &str) -> Option<Json> {
+        Some(Json::String(match name {
+            "cluster" => self.wiring.token.clone(),
+            "cluster.password" => self.wiring.password.clone()?,
+            _ => template::setting(self.settings.get(name)?),
+        }))
     }
 
     /// The row of the description for the consistency that a read asks for.
@@ -426,7 +411,7 @@ impl HttpClient {
         let values = |name: &str| match (name, consistency) {
             ("seen", _) => self.seen.as_ref().map(|seen| json!(encoded(seen))),
             ("max-staleness-ms", Consistency::Bounded(ms)) => Some(json!(ms)),
-            _ => None,
+            _ => self.constant(name),
         };
         self.description.consistency.get(row).map(|row| template::json(row, &values))
     }
@@ -438,7 +423,7 @@ impl HttpClient {
             let values = |name: &str| match name {
                 "key" => Some(json!(key.to_string())),
                 "value" | "by" => Some(value.as_ref().map_or(Json::Null, |value| json!(value))),
-                _ => None,
+                _ => self.constant(name),
             };
             template::json(template, &values)
         };

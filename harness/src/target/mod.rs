@@ -13,8 +13,14 @@ pub mod disk;
 pub mod driver;
 mod faketime;
 pub(crate) mod http;
-pub(crate) mod names;
+pub(crate) mod keys;
+pub(crate) mod merge;
+mod names;
+pub(crate) mod problems;
+pub(crate) mod program;
 pub(crate) mod request;
+mod role;
+mod shell;
 pub(crate) mod store;
 pub(crate) mod template;
 
@@ -38,6 +44,7 @@ use self::clock::{ClockControl, NodeClock};
 use self::description::Description;
 use self::driver::Driver;
 use crate::cluster::command::Commands;
+use crate::secret;
 
 pub use store::{kinds, kinds_of, open};
 
@@ -100,7 +107,7 @@ impl Endpoints {
         let logs = logs.filter_map(|log| std::fs::read(self.folder.join(log)).ok());
         let found = logs.flat_map(|log| {
             let log = String::from_utf8_lossy(&log).into_owned();
-            log.lines().filter(is_wanted).map(str::to_string).collect::<Vec<_>>()
+            log.lines().filter(is_wanted).map(secret::masked).collect::<Vec<_>>()
         });
         found.collect()
     }
@@ -123,6 +130,11 @@ impl Endpoints {
 pub struct Wiring {
     /// Unique per run: a node of a former run that is still alive must not be believed.
     pub token: String,
+    /// `{cluster.password}`: random letters and digits, different in every run. `None` if the description
+    /// does not use it, because a store without a password can refuse a client that sends one.
+    pub password: Option<String>,
+    /// Holds the link through which the nodes' folders have plain paths, if they need one.
+    pub link_directory: Option<tempfile::TempDir>,
     /// By node: the members, the spares and then the processes that are no nodes.
     pub nodes: BTreeMap<NodeId, Endpoints>,
     /// Which of them are no nodes. Faults know them by their number.
@@ -134,6 +146,9 @@ pub struct Wiring {
     /// By which other names nodes call each other.
     pub learned: Mutex<BTreeMap<String, NodeId>>,
 }
+
+/// The environment variable in which every process of a run finds [`Wiring::password`].
+pub const PASSWORD_VARIABLE: &str = "SPLITBRAIN_PASSWORD";
 
 /// A process that is no node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -155,6 +170,11 @@ impl fmt::Display for Beside {
 }
 
 impl Wiring {
+    /// The environment variables that nodes, commands and the driver all get.
+    pub fn environment(&self) -> BTreeMap<String, String> {
+        self.password.iter().map(|password| (PASSWORD_VARIABLE.into(), password.clone())).collect()
+    }
+
     /// The node to which a process belongs; itself, unless it is an agent of one.
     pub fn owner(&self, process: NodeId) -> NodeId {
         self.beside.get(&process).and_then(|it| it.of).unwrap_or(process)
@@ -221,6 +241,21 @@ pub enum MemberChange {
     Add(NodeId),
     /// This one is none any more.
     Remove(NodeId),
+}
+
+/// Why a request to a node did not succeed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Unanswered {
+    /// It may succeed later.
+    NotYet(String),
+    /// It cannot succeed, for example because its program does not exist.
+    Never(String),
+}
+
+impl From<Unanswered> for String {
+    fn from((Unanswered::NotYet(why) | Unanswered::Never(why)): Unanswered) -> String {
+        why
+    }
 }
 
 /// A system under test. [`described`] has the one for all descriptions; tests have others.
@@ -290,8 +325,12 @@ pub trait Target: Send + Sync {
     }
 
     /// The files that a node finds in its folder at its first start.
-    fn files(&self, _node: NodeId, _wiring: &Wiring) -> BTreeMap<String, String> {
-        BTreeMap::new()
+    ///
+    /// # Errors
+    ///
+    /// When a value cannot be put into a script safely.
+    fn files(&self, _node: NodeId, _wiring: &Wiring) -> anyhow::Result<BTreeMap<String, String>> {
+        Ok(BTreeMap::new())
     }
 
     /// The words of a command line that is about a node.
@@ -341,23 +380,22 @@ pub trait Target: Send + Sync {
     /// within `limit`.
     async fn status(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Option<NodeStatus>;
 
-    /// Whether a node that was started is ready.
-    async fn is_ready(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> bool {
-        self.status(wiring, node, limit).await.is_some()
-    }
-
-    /// Takes one of the steps that join the nodes to a cluster after their first start, and says what
-    /// was answered; `None` when there is no such step.
+    /// Asks whether a node that was started is ready.
     ///
     /// # Errors
     ///
-    /// What was said instead.
+    /// Why it is not: what the node, the command or the driver answered.
+    async fn ready(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Result<(), String> {
+        self.status(wiring, node, limit).await.map(drop).ok_or_else(|| "no answer".to_string())
+    }
+
+    /// Tries one step of `after`, and returns its answer; `None` when there is no such step.
     async fn join(
         &self,
         _wiring: &Wiring,
         _step: usize,
         _limit: Duration,
-    ) -> Option<Result<String, String>> {
+    ) -> Option<Result<String, Unanswered>> {
         None
     }
 
@@ -429,15 +467,4 @@ pub trait Client: Send {
 
     /// It goes on for a client that has seen so much.
     fn goes_on_from(&mut self, _seen: Option<String>) {}
-}
-
-/// Searches the directories of `PATH` for a program, and then the one of splitbrain, where its drivers
-/// are.
-fn find_on_path(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let own = std::env::current_exe().ok().and_then(|it| it.parent().map(Path::to_path_buf));
-    std::env::split_paths(&path)
-        .chain(own)
-        .map(|directory| directory.join(program))
-        .find(|candidate| candidate.is_file())
 }

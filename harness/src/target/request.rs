@@ -13,13 +13,20 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use reqwest::{Client, Method, RequestBuilder};
-use serde::{Deserialize, Serialize};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use splitbrain_workloads::operation::{Outcome, Reason};
 
 use super::description::strip;
 use super::template::{self, Values};
+use crate::secret;
 use crate::suite::from_json;
+
+/// The keys that say what a request is. It has at most one of them.
+pub(super) const KINDS: [&str; 8] =
+    ["GET", "POST", "PUT", "PATCH", "DELETE", "command", "driver", "log"];
 
 /// A request. Every text is a template.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +92,33 @@ pub struct Request {
     pub steps: BTreeMap<String, Json>,
 }
 
+/// Reads a list of requests in which a text is short for `{ command: TEXT }`.
+pub(super) fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Request>, D::Error> {
+    struct Step(Request);
+    struct StepVisitor;
+    impl<'de> Visitor<'de> for StepVisitor {
+        type Value = Request;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("a command, or a request such as `{ POST: /join }`")
+        }
+
+        fn visit_str<E>(self, command: &str) -> Result<Request, E> {
+            Ok(Request { command: Some(command.to_string()), ..Request::default() })
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Request, A::Error> {
+            Request::deserialize(MapAccessDeserializer::new(map))
+        }
+    }
+    impl<'de> Deserialize<'de> for Step {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Step, D::Error> {
+            deserializer.deserialize_any(StepVisitor).map(Step)
+        }
+    }
+    Ok(Vec::<Step>::deserialize(deserializer)?.into_iter().map(|step| step.0).collect())
+}
+
 /// What an answer must say: `status` is its status or one of several, `text` stands in its body, and
 /// a JSON pointer (RFC 6901) leads to a value, to anything (`*`) or to nothing (an empty text). All must
 /// hold.
@@ -128,6 +162,11 @@ impl Answered {
     pub(crate) fn new(status: u16, text: String) -> Answered {
         let json = serde_json::from_str(&text).unwrap_or_default();
         Answered { status, text, json }
+    }
+
+    /// The beginning of its text without secrets, for messages.
+    pub(crate) fn excerpt(&self) -> String {
+        format!("{:.300}", secret::masked(&self.text))
     }
 
     /// What a pointer leads to, `null` for nothing; a list, if it has a `*`. The empty pointer leads
@@ -196,9 +235,26 @@ impl Request {
         lines.into_iter().find_map(|(method, path)| Some((method, path.as_deref()?)))
     }
 
+    /// Those of [`KINDS`] that it has.
+    pub(super) fn kinds(&self) -> Vec<&'static str> {
+        let Request { get, post, put, patch, delete, command, driver, log, .. } = self;
+        let given = KINDS.into_iter().zip([get, post, put, patch, delete, command, driver, log]);
+        given.filter_map(|(kind, value)| value.as_ref().map(|_| kind)).collect()
+    }
+
+    /// The request as it is written, for messages.
+    pub(crate) fn title(&self) -> String {
+        match (self.line(), &self.command, &self.driver, &self.log) {
+            (Some((method, path)), ..) => format!("{method} {path}"),
+            (_, Some(command), ..) => command.clone(),
+            (_, _, Some(operation), _) => format!("driver: {operation}"),
+            (_, _, _, Some(text)) => format!("log: {text}"),
+            _ => "a connection".to_string(),
+        }
+    }
+
     /// The same with whatever it does not say as another request says it.
     pub(super) fn over(&self, base: &Request) -> Request {
-        const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
         let said = |request: &Request| {
             let mut json = serde_json::to_value(request).expect("plain data");
             strip(&mut json);
@@ -206,7 +262,7 @@ impl Request {
         };
         let (mut whole, own) = (said(&Request { create: None, ..base.clone() }), said(self));
         if self.line().is_some() {
-            whole.retain(|key, _| !METHODS.contains(&key.as_str()));
+            whole.retain(|key, _| !KINDS.contains(&key.as_str()));
         }
         whole.extend(own);
         from_json(&Json::Object(whole)).expect("two requests make one")
@@ -268,10 +324,11 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<Answered, Outcome> {
     let url = tracing::enabled!(tracing::Level::DEBUG).then(|| response.url().to_string());
     let bytes = response.bytes().await.map_err(|error| indefinite(&error))?;
     let text = String::from_utf8_lossy(&bytes).into_owned();
+    let answer = Answered::new(status, text);
     if let Some(url) = url {
-        tracing::debug!("{url}: status {status}, {text:.300}");
+        tracing::debug!("{}: status {status}, {}", secret::masked(&url), answer.excerpt());
     }
-    Ok(Answered::new(status, text))
+    Ok(answer)
 }
 
 fn indefinite(error: &reqwest::Error) -> Outcome {

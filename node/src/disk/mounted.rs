@@ -26,7 +26,7 @@ use fuser::consts::FOPEN_KEEP_CACHE;
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, OFlag};
 use nix::sys::signal::Signal;
-use nix::sys::stat::{UtimensatFlags, utimensat};
+use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
 use nix::sys::time::TimeSpec;
 
 use super::faulty::Faulty;
@@ -252,6 +252,27 @@ impl FilesystemMT for Mounted {
         let path = self.real(folder).join(name);
         self.add(asked, &path, |path| {
             fs::create_dir(path)?;
+            fs::set_permissions(path, fs::Permissions::from_mode(mode))
+        })?;
+        self.entry(&path)
+    }
+
+    /// Makes the name of a Unix socket or of a FIFO. The kernel carries their data itself.
+    fn mknod(
+        &self,
+        asked: RequestInfo,
+        folder: &Path,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+    ) -> ResultEntry {
+        let kind = SFlag::from_bits_truncate(mode) & SFlag::S_IFMT;
+        if ![SFlag::S_IFSOCK, SFlag::S_IFIFO].contains(&kind) {
+            return Err(Errno::EPERM as i32);
+        }
+        let path = self.real(folder).join(name);
+        self.add(asked, &path, |path| {
+            mknod(path, kind, Mode::empty(), 0)?;
             fs::set_permissions(path, fs::Permissions::from_mode(mode))
         })?;
         self.entry(&path)

@@ -124,6 +124,11 @@ pub fn usage(expected: &str) -> ! {
     std::process::exit(2);
 }
 
+/// The password of the store: `{cluster.password}` of its description, if that uses one.
+pub fn password() -> Option<String> {
+    std::env::var("SPLITBRAIN_PASSWORD").ok()
+}
+
 /// The result of a step in a transaction: what the same operation would have answered alone, without its name.
 pub fn result(answer: Json) -> Json {
     match answer {
@@ -224,10 +229,17 @@ async fn ask<S: Store>(
     deadline: Instant,
 ) -> Result<Json, Trouble> {
     if connection.is_none() {
-        let Ok(Ok(connected)) = timeout_at(deadline, store.connect(node)).await else {
-            // The word that splitbrain has for this.
-            return Err(Trouble::Failed("not-sent".to_string()));
-        };
+        let connected = timeout_at(deadline, store.connect(node)).await;
+        let late = |_| Err(Trouble::Failed("timeout".to_string()));
+        let connected = connected.unwrap_or_else(late).map_err(|trouble| {
+            let (Trouble::Failed(why) | Trouble::Unknown(why)) = trouble;
+            Trouble::Failed(match operation {
+                // The user reads this when a cluster does not start.
+                Operation::Status {} | Operation::Prepare {} => format!("cannot connect: {why}"),
+                // The word that splitbrain has for this.
+                _ => "not-sent".to_string(),
+            })
+        })?;
         *connection = Some(connected);
     }
     let connected = connection.as_mut().expect("it is connected");

@@ -12,7 +12,7 @@ use crate::cluster::ExitStatus;
 use crate::cluster::process::{Cause, Exit, Owner, Process};
 use crate::nemesis::Testbed as _;
 use crate::run::journal::Journal;
-use crate::run::last_words::last_words;
+use crate::run::last_words::last_words_of_node;
 use crate::run::tolerance::Tolerance;
 
 impl Cluster {
@@ -45,16 +45,8 @@ impl Cluster {
     pub(super) fn ended_by_itself(&self, owner: Owner, status: ExitStatus, when: &str) -> String {
         let Owner::Node(node) = owner else { return format!("{owner} ended ({status}) {when}") };
         let (folder, program) = (self.directory.node(node), self.program_of(node));
-        // Some programs log to their standard output.
-        let [stdout, stderr] = ["stdout.log", "stderr.log"].map(|log| folder.join(log));
-        let is_silent = std::fs::metadata(&stderr).is_ok_and(|it| it.len() == 0);
-        let log = if is_silent { stdout } else { stderr };
-        format!(
-            "{owner} ended by itself ({status}) {when}; it was {}{}\n  = help: see {}",
-            program.display(),
-            last_words(&log),
-            log.display()
-        )
+        let logs = last_words_of_node(&folder);
+        format!("{owner} ended by itself ({status}) {when}; it was {}{logs}", program.display())
     }
 
     /// Writes down what became of a process.

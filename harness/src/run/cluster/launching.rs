@@ -17,8 +17,10 @@ use crate::cluster::census::Root;
 use crate::cluster::process::{Owner, ProcessSpec};
 use crate::nemesis::{Instrument, TargetFailed, Testbed};
 use crate::nofollow::{self, Access};
+use crate::run::last_words::{last_words, last_words_of_node};
+use crate::secret;
 use crate::target::clock::{self, ClockControl};
-use crate::target::disk;
+use crate::target::{Unanswered, disk};
 
 /// How long a node that was started may take to answer. A healthy one takes milliseconds; a machine
 /// busy with a compiler has been seen to take seconds.
@@ -33,6 +35,9 @@ const STEP_BOUND: Duration = Duration::from_secs(60);
 /// How long one try of such a step may take; a cluster that elects may let a request wait.
 const STEP_TRY: Duration = Duration::from_secs(5);
 
+/// After how long the user is told that a step still fails.
+const STEP_NOTICE: Duration = Duration::from_secs(15);
+
 impl Cluster {
     /// Starts everything for the first time: what the nodes share, then the nodes, then the steps
     /// that join them.
@@ -44,7 +49,7 @@ impl Cluster {
             }
         }
         for node in NodeId::first(self.target.nodes()) {
-            if self.is_elsewhere() && self.target.is_ready(&self.wiring, node, ASK_BOUND).await {
+            if self.is_elsewhere() && self.is_ready(node).await {
                 continue;
             }
             self.prepare(node).await?;
@@ -61,49 +66,87 @@ impl Cluster {
         }
     }
 
-    /// Takes the steps that join the nodes to a cluster.
+    /// Runs the steps of `after`, each until it succeeds.
     async fn join_all(&self) -> anyhow::Result<()> {
-        // The first steps of many stores wait until all nodes are ready.
         let bound = self.target.description().start_bound(STEP_BOUND);
+        let log = self.directory.path().join("after.log");
+        let mut unready: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
         for step in 0.. {
-            let deadline = Instant::now() + bound;
+            let request = self.target.description().after.get(step);
+            let title = request.map(|request| format!(" (`{}`)", request.title()));
+            let title = format!("step {} of `after`{}", step + 1, title.unwrap_or_default());
+            let mut deadline = Instant::now() + bound;
+            let (mut notice, mut last) = (Some(Instant::now() + STEP_NOTICE), String::new());
             loop {
-                match self.target.join(&self.wiring, step, STEP_TRY).await {
+                let (why, is_final) = match self.target.join(&self.wiring, step, STEP_TRY).await {
                     None => return Ok(()),
-                    Some(Ok(answer)) => {
-                        note(&self.directory.path().join("after.log"), &answer)?;
-                        break;
-                    }
-                    Some(Err(_)) if Instant::now() < deadline => {
-                        tokio::time::sleep(ASK_INTERVAL * 5).await;
-                    }
-                    Some(Err(said)) => bail!(
-                        "step {} of `after` did not succeed within {} s; the last answer was {said}",
-                        step + 1,
-                        bound.as_secs()
-                    ),
+                    Some(Ok(answer)) => break note(&log, &format!("{title} succeeded: {answer}"))?,
+                    Some(Err(Unanswered::NotYet(why))) => (why, false),
+                    Some(Err(Unanswered::Never(why))) => (why, true),
+                };
+                if why != last {
+                    note(&log, &format!("{title} failed: {why}"))?;
                 }
+                // A step can need ready nodes, and nodes can need a step to become ready. So steps begin
+                // at once, and their time begins again when all nodes are ready.
+                while !is_final
+                    && let Some(node) = unready.last()
+                    && self.is_ready(*node).await
+                {
+                    unready.pop();
+                    if unready.is_empty() {
+                        deadline = Instant::now() + bound;
+                    }
+                }
+                if is_final {
+                    bail!("{title} failed: {why}\n  = help: see {}", log.display());
+                } else if Instant::now() >= deadline {
+                    let cause = match unready.last() {
+                        Some(node) => format!("\n  {}", self.why_not_ready(*node).await),
+                        None => format!("\n  = help: see {}", log.display()),
+                    };
+                    bail!("{title} did not succeed within {} s: {why}{cause}", bound.as_secs());
+                } else if notice.take_if(|notice| Instant::now() >= *notice).is_some() {
+                    tracing::warn!("{title} still fails, and is tried again: {why}");
+                }
+                last = why;
+                tokio::time::sleep(ASK_INTERVAL * 5).await;
             }
         }
         Ok(())
     }
 
+    /// What a node answers instead of being ready, and the last lines of its logs.
+    pub async fn why_not_ready(&self, node: NodeId) -> String {
+        let answer = self.target.ready(&self.wiring, node, ASK_BOUND).await;
+        let answer = answer.map_or_else(|why| format!(" failed {why}"), |()| " is ready".into());
+        format!("{node}{answer}{}", last_words_of_node(&self.directory.node(node)))
+    }
+
     /// Writes the files of a node and runs its commands, before its first start.
     async fn prepare(&self, node: NodeId) -> anyhow::Result<()> {
         let _may = self.stillness.read().await;
-        let folder = &self.wiring.nodes[&node].folder;
-        for (name, text) in self.target.files(node, &self.wiring) {
-            let written =
-                self.directory.open_node(node).and_then(|dir| dir.write(&name, text.as_bytes()));
+        let folder = self.directory.node(node);
+        for (name, text) in self.target.files(node, &self.wiring)? {
+            let has_password =
+                self.wiring.password.as_ref().is_some_and(|password| text.contains(password));
+            let is_private = has_password || secret::masked(&text) != text;
+            let written = self.directory.open_node(node).and_then(|dir| match is_private {
+                true => dir.write_private(&name, text.as_bytes()),
+                false => dir.write(&name, text.as_bytes()),
+            });
             written.with_context(|| format!("cannot write `{name}` in {}", folder.display()))?;
         }
         for line in &self.target.description().before {
             let words = self.target.words(line, node, &self.wiring)?;
             let commands = self.wiring.commands.as_ref().context("no command can be run")?;
-            let (status, text) = commands.run(&words, STEP_BOUND).await?;
-            note(&folder.join("before.log"), &text)?;
+            let failed = || format!("`before` of {node} failed: `{line}`");
+            let (status, text) = commands.run(&words, STEP_BOUND).await.with_context(failed)?;
+            let log = folder.join("before.log");
+            note(&log, &text)?;
             if status != 0 {
-                bail!("`{}` failed with exit code {status}: {text}", words.join(" "));
+                let (lines, log) = (last_words(&log), log.display());
+                bail!("{} ended with exit code {status}{lines}\n  = help: see {log}", failed());
             }
         }
         Ok(())
@@ -222,23 +265,18 @@ impl Cluster {
     pub(super) async fn answers(&self, node: NodeId) -> anyhow::Result<bool> {
         let bound = self.target.description().start_bound(ANSWER_BOUND);
         let deadline = Instant::now() + bound;
-        while !self.target.is_ready(&self.wiring, node, ASK_BOUND).await {
+        while !self.is_ready(node).await {
             if Testbed::process(self, node).is_none() {
                 return Ok(false);
             }
             if Instant::now() >= deadline {
-                let (waited, log) = (bound.as_secs(), self.log_of(node));
-                let what = format!("{node} did not answer for {waited} s\n  = help: see {log}");
+                let (waited, why) = (bound.as_secs(), self.why_not_ready(node).await);
+                let what = format!("{node} did not answer for {waited} s\n  {why}");
                 return Err(TargetFailed(what).into());
             }
             tokio::time::sleep(ASK_INTERVAL).await;
         }
         Ok(true)
-    }
-
-    /// Where a node says why it does not answer.
-    pub(super) fn log_of(&self, node: NodeId) -> String {
-        self.directory.node(node).join("stderr.log").display().to_string()
     }
 
     /// What a node is started as.
@@ -248,10 +286,10 @@ impl Cluster {
     }
 }
 
-/// Keeps what a step said, for whoever wonders later.
+/// Appends the output of a step to a log.
 fn note(log: &Path, text: &str) -> anyhow::Result<()> {
     let file = nofollow::open(log, Access::Append);
-    file.and_then(|mut file| writeln!(file, "{text}"))
+    file.and_then(|mut file| writeln!(file, "{}", secret::masked(text)))
         .with_context(|| format!("cannot write {}", log.display()))
 }
 

@@ -23,6 +23,7 @@ use crate::nemesis::{
 };
 use crate::network::link::Link;
 use crate::network::{Dials, HalfOpen, LinkEvidence, Shape};
+use crate::run::last_words::last_words_of_node;
 use crate::run::sparse;
 use crate::target::clock::ClockReading;
 use crate::target::disk::{self, DiskOrders, DiskReport};
@@ -83,7 +84,7 @@ impl Testbed for Cluster {
         }
         // A second server beside the old one would fail to start, through no fault of the store.
         let left = Testbed::processes(self, node);
-        if !left.is_empty() && self.target.is_ready(&self.wiring, node, ASK_BOUND).await {
+        if !left.is_empty() && self.target.ready(&self.wiring, node, ASK_BOUND).await.is_ok() {
             left.iter().for_each(|process| process.signal(Signal::SIGKILL));
             bail!(
                 "{node} still answers after {signal} ended its first process; process {} had to be killed\n  \
@@ -113,9 +114,8 @@ impl Testbed for Cluster {
         if !self.answers(node).await? {
             self.start_node(node).await?;
             if !self.answers(node).await? {
-                let log = self.log_of(node);
-                let what =
-                    format!("{node} ends again every time it is started\n  = help: see {log}");
+                let logs = last_words_of_node(&self.directory.node(node));
+                let what = format!("{node} ends again every time it is started{logs}");
                 return Err(TargetFailed(what).into());
             }
         }
@@ -247,7 +247,7 @@ impl Testbed for Cluster {
     }
 
     async fn is_ready(&self, node: NodeId) -> bool {
-        self.target.is_ready(&self.wiring, node, ASK_BOUND).await
+        self.target.ready(&self.wiring, node, ASK_BOUND).await.is_ok()
     }
 
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()> {
@@ -335,7 +335,8 @@ impl Testbed for Cluster {
         let line = line.replace("{pid}", &pid.to_string());
         let words = self.target.words(&line, node, &self.wiring)?;
         let commands = self.wiring.commands.as_ref().context("no command can be run")?;
-        commands.run(&words, END_BOUND).await
+        let (status, text) = commands.run(&words, END_BOUND).await?;
+        Ok((status, crate::secret::masked(&text)))
     }
 
     async fn probe(&self, node: NodeId, line: &str) -> anyhow::Result<u16> {

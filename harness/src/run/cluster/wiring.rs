@@ -5,9 +5,16 @@
 //! proxies have the addresses of the others.
 
 use std::collections::BTreeMap;
+use std::fs::Permissions;
 use std::net::SocketAddr;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
+use rand::TryRng as _;
+use rand::rngs::SysRng;
 use splitbrain_workloads::operation::NodeId;
+use tempfile::TempDir;
 
 use super::launching;
 use crate::cluster::address::RunAddress;
@@ -15,7 +22,7 @@ use crate::cluster::namespace::Namespace;
 use crate::network::Network;
 use crate::run::directory::RunDirectory;
 use crate::target::description::Links;
-use crate::target::{Endpoints, Target, Wiring};
+use crate::target::{Endpoints, Target, Wiring, template};
 
 /// Gives every process its addresses, and opens the proxies between them.
 pub(super) async fn wire(
@@ -27,7 +34,11 @@ pub(super) async fn wire(
 ) -> anyhow::Result<Wiring> {
     let description = target.description();
     let (members, has_peer_port) = (target.nodes() + target.spares(), description.has_peer_port());
-    let mut wiring = Wiring { token, beside: target.beside(), ..Wiring::default() };
+    let (root, link_directory) = plain_path(launching::absolute(directory.path())?)?;
+    let password =
+        description.mentions(|name| name == "cluster.password").then(password).transpose()?;
+    let beside = target.beside();
+    let mut wiring = Wiring { token, password, link_directory, beside, ..Wiring::default() };
     let mut nodes = BTreeMap::new();
     for node in NodeId::first(target.processes()) {
         let owner = wiring.owner(node);
@@ -56,7 +67,7 @@ pub(super) async fn wire(
         nodes.iter().map(|(id, at)| (*id, at.peer, at.client)).collect();
     for (node, endpoints) in &mut nodes {
         let owner = wiring.owner(*node);
-        endpoints.folder = launching::absolute(&directory.node(*node))?;
+        endpoints.folder = root.join(directory.node(*node).strip_prefix(directory.path())?);
         let is_apart = network.namespace(owner).is_some();
         endpoints.advertised = Some(if is_apart {
             network.open_door(owner, endpoints.client).await?;
@@ -82,4 +93,33 @@ pub(super) async fn wire(
     }
     wiring.nodes = nodes;
     Ok(wiring)
+}
+
+/// 128 random bits in hexadecimal. They do not come from the seed, which reports publish.
+fn password() -> anyhow::Result<String> {
+    let mut bytes = [0; 16];
+    SysRng.try_fill_bytes(&mut bytes).context("the kernel gives no random bytes")?;
+    Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
+}
+
+/// A path to a directory that needs no quoting: its own, or a link in a temporary directory.
+///
+/// Descriptions put `{folder}` into configuration files of any syntax, into `LD_PRELOAD` and into shell
+/// variables, and the scripts of stores pass it on. No quoting would be right in all of these places.
+fn plain_path(directory: PathBuf) -> anyhow::Result<(PathBuf, Option<TempDir>)> {
+    if template::is_plain(&directory) {
+        return Ok((directory, None));
+    }
+    let temporary =
+        Some(std::env::temp_dir()).filter(|path| path.is_absolute() && template::is_plain(path));
+    let link = || -> std::io::Result<_> {
+        let parent = temporary.as_deref().unwrap_or(Path::new("/tmp"));
+        let holder = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent)?;
+        // Some stores run as a user of their own.
+        std::fs::set_permissions(holder.path(), Permissions::from_mode(0o755))?;
+        let link = holder.path().join("run");
+        symlink(&directory, &link)?;
+        Ok((link, Some(holder)))
+    };
+    link().with_context(|| format!("cannot make a temporary link to {}", directory.display()))
 }

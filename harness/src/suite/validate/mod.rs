@@ -25,6 +25,7 @@ use super::target::{TargetKind, TargetSpec};
 use super::units::{Rate, Time};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 use crate::run::backup;
+use crate::target::problems::Known;
 
 /// Everything that makes no sense in a suite for these kinds of target; empty when all is well.
 pub(super) fn validate(suite: &Suite, kinds: &[TargetKind]) -> Vec<Finding> {
@@ -145,8 +146,11 @@ fn check_run(findings: &mut Findings, path: &Path, suite: &Suite, run: &Run, kin
     }
     let description = kind.map(|kind| kind.description.with(&spec.all_settings()));
     let description = description.and_then(Result::ok).unwrap_or_default();
-    if kind.is_some() {
+    if let Some(kind) = kind {
         target::check_files(findings, path, run, &description);
+        let switches = kind.switches.as_deref().unwrap_or_default();
+        let known = Known { description: &description, spec, switches };
+        target::check_commands(findings, path, run, &known);
     }
     regions::check(findings, path, suite, run, (spec, &description));
     schedule::check(findings, path, run, (spec, &description), load.duration);

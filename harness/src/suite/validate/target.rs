@@ -11,6 +11,8 @@ use crate::suite::problem::similar;
 use crate::suite::target::{SPARES, TargetKind, TargetSpec};
 use crate::target::described;
 use crate::target::description::{Counted, Description, Setting};
+use crate::target::keys::{self, Scope};
+use crate::target::problems::{Known, problems};
 
 pub(super) fn check(findings: &mut Findings, path: &Path, spec: &TargetSpec, kinds: &[TargetKind]) {
     let Some(kind) = spec.kind_in(kinds) else {
@@ -52,10 +54,20 @@ pub(super) fn check(findings: &mut Findings, path: &Path, spec: &TargetSpec, kin
     if let Some(finding) = findings.range(path.key("nodes"), size, spec.nodes, range) {
         finding.help("each node is a process on this machine");
     }
-    if let Some(own) = &spec.own {
-        for (keys, problem) in described::problems(&own.description) {
-            let place = keys.iter().fold(target.clone(), |place, key| place.key(key));
+    let switches = kind.switches.as_deref().unwrap_or_default();
+    if spec.own.is_some() && findings.len() == before {
+        for (keys, problem) in problems(&spec.with_defaults(kinds), &kind.description, switches) {
+            let place = keys.iter().fold(target.clone(), |place, key| match key.parse() {
+                Ok(index) if ["before", "after"].contains(&keys[0].as_str()) => place.index(index),
+                _ => place.key(key),
+            });
             findings.add(place, problem).help("docs/targets.md explains every key");
+        }
+    }
+    let known = Known { description: &kind.description, spec, switches };
+    for (name, value) in spec.all_settings() {
+        for problem in known.unknown_in(&value, Scope::Setting) {
+            findings.add(path.key(&name), problem).help("docs/targets.md explains settings");
         }
     }
     for (name, value) in &spec.settings {
@@ -82,7 +94,9 @@ pub(super) fn check(findings: &mut Findings, path: &Path, spec: &TargetSpec, kin
         check_nodes(findings, &path.key(name), (name, value), setting, spec);
     }
     check_switches(findings, &path, spec, kind);
-    if findings.len() == before {
+    // A suite may come from a stranger, so only a `check` that comes with the program runs here.
+    let is_ours = kinds.iter().any(|ours| ours.description.check == kind.description.check);
+    if findings.len() == before && is_ours {
         check_sense(findings, &path, &spec.with_defaults(kinds), kind);
     }
 }
@@ -205,6 +219,17 @@ pub(super) fn check_faults(findings: &mut Findings, path: &Path, run: &Run, kind
                 true => "name a node, or `random`, `minority`, `majority` or `all`".to_string(),
                 false => format!("it supports {}", can.collect::<Vec<_>>().join(", ")),
             });
+    }
+}
+
+/// Whether the names in the command lines of faults have a meaning.
+pub(super) fn check_commands(findings: &mut Findings, path: &Path, run: &Run, known: &Known<'_>) {
+    for (path, spec) in placed(path, run) {
+        for (key, line) in spec.fault.command_lines() {
+            for problem in known.unknown_in(line, keys::FAULT) {
+                findings.add(path.key(key), problem).help("docs/targets.md lists the names");
+            }
+        }
     }
 }
 

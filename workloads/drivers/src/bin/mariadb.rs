@@ -51,6 +51,7 @@ impl Store for MariaDb {
             .tcp_port(port.parse()?)
             .prefer_socket(false)
             .user(Some("splitbrain"))
+            .pass(splitbrain_drivers::password())
             .db_name(Some("splitbrain"));
         Ok(Conn::new(options).await?)
     }

@@ -30,8 +30,9 @@ impl Store for Nats {
     type Connection = Connection;
 
     async fn connect(&self, node: &str) -> Result<Connection, Trouble> {
+        let options = splitbrain_drivers::password().map(ConnectOptions::with_token);
         // Other servers would be reached past the proxies.
-        let client = ConnectOptions::new().ignore_discovered_servers().connect(node).await?;
+        let client = options.unwrap_or_default().ignore_discovered_servers().connect(node).await?;
         let server = client.server_info().server_name;
         Ok(Connection { server, jetstream: jetstream::new(client), bucket: None })
     }

@@ -114,6 +114,9 @@ impl Store for Postgres {
         let (host, port) = node.split_once(':').expect("an address has a port");
         let mut config = Config::new();
         config.host(host).port(port.parse()?).user("postgres").dbname("postgres");
+        if let Some(password) = splitbrain_drivers::password() {
+            config.password(password);
+        }
         let (client, mut messages) = config.connect(NoTls).await?;
         let warnings = Arc::new(Mutex::new(Vec::new()));
         let (heard, mut carrier) = (warnings.clone(), JoinSet::new());

@@ -42,8 +42,10 @@ impl Store for RabbitMq {
     type Connection = Connection;
 
     async fn connect(&self, node: &str) -> Result<Connection, Trouble> {
-        let amqp =
-            Amqp::connect(&format!("amqp://{node}/%2f"), ConnectionProperties::default()).await?;
+        let login =
+            splitbrain_drivers::password().map(|password| format!("splitbrain:{password}@"));
+        let address = format!("amqp://{}{node}/%2f", login.unwrap_or_default());
+        let amqp = Amqp::connect(&address, ConnectionProperties::default()).await?;
         let channel = amqp.create_channel().await?;
         channel.confirm_select(ConfirmSelectOptions::default()).await?;
         Ok(Connection { channel, amqp })

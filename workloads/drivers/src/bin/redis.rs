@@ -39,7 +39,8 @@ impl Store for Redis {
 
     async fn connect(&self, node: &str) -> Result<MultiplexedConnection, Trouble> {
         let config = AsyncConnectionConfig::new().set_response_timeout(None);
-        let client = Client::open(format!("redis://{node}"))?;
+        let login = splitbrain_drivers::password().map(|password| format!("default:{password}@"));
+        let client = Client::open(format!("redis://{}{node}", login.unwrap_or_default()))?;
         Ok(client.get_multiplexed_async_connection_with_config(&config).await?)
     }
 

@@ -1,0 +1,141 @@
+//! What the text of each key of a description is used for, and so which names in braces it can have.
+//!
+//! One function, [`scope`], decides this for every key. A key that it does not list can only have
+//! settings, so no name is ever ignored.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::Value as Json;
+use splitbrain_workloads::operation::OpKind;
+
+use super::template;
+
+/// When a text is filled in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Never: it is for people, or a patch that is looked at after it was applied.
+    Prose,
+    /// The value of a setting.
+    Setting,
+    /// Once, when the target is opened. The harness adds these names later.
+    Constant(&'static [&'static str]),
+    /// In a command that runs before there is a cluster.
+    BeforeCluster,
+    /// For one node, with these names in addition.
+    Node(&'static [&'static str]),
+    /// In the request of a client; `None` if it is not of one operation.
+    Client(Option<OpKind>),
+    /// In a condition or a step of a transaction.
+    Step,
+    /// In a row of `consistency`.
+    Consistency,
+}
+
+/// The scope of the commands of faults.
+pub(crate) const FAULT: Scope = Scope::Node(&["pid"]);
+
+fn is_sent(key: &str) -> bool {
+    ["GET", "POST", "PUT", "PATCH", "DELETE", "headers", "body", "form"].contains(&key)
+}
+
+/// The scope of the text that a path of keys leads to.
+fn scope(path: &[&str]) -> Scope {
+    let of_operator = |key: &str, more| match is_sent(key) || ["command", "log"].contains(&key) {
+        true => Scope::Node(more),
+        false => Scope::Constant(&[]),
+    };
+    let of_client = |key: &str, kind| match key {
+        "value" | "values" | "token" | "holder" | "results" => Scope::Client(kind),
+        "condition" | "missing" | "steps" => Scope::Step,
+        key if is_sent(key) => Scope::Client(kind),
+        _ => Scope::Constant(&[]),
+    };
+    match path {
+        ["name" | "like" | "about" | "install" | "refuses" | "when", ..] | ["set", _, "about"] => {
+            Scope::Prose
+        }
+        ["set", ..] => Scope::Setting,
+        ["version" | "check"] => Scope::BeforeCluster,
+        ["disk"] => Scope::Constant(&["folder"]),
+        ["clock"] => Scope::Constant(&["file"]),
+        ["run" | "first" | "spare" | "console" | "backup" | "driver"]
+        | ["beside" | "env" | "files" | "before" | "after", _]
+        | ["shared", _, "run"] => Scope::Node(&[]),
+        ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
+        ["add" | "remove", key, ..] => of_operator(key, &["timeout-ms", "member"]),
+        ["ready" | "status" | "promote", key, ..]
+        | ["after", _, key, ..]
+        | ["shared", _, "ready", key, ..] => of_operator(key, &["timeout-ms"]),
+        ["http", kind, "create", key, ..] | ["http", kind, key, ..] => {
+            of_client(key, serde_json::from_value(Json::from(*kind)).ok())
+        }
+        ["login", key, ..] => of_client(key, None),
+        ["headers", _] => Scope::Client(None),
+        ["consistency", ..] => Scope::Consistency,
+        _ => Scope::Constant(&[]),
+    }
+}
+
+/// The scope of the keys of the map at a path. Only those of JSON that is sent are filled in as often as
+/// their values.
+fn scope_of_keys(path: &[&str]) -> Scope {
+    let is_json = |key: &&str| ["body", "condition", "missing", "steps"].contains(key);
+    match scope(path) {
+        Scope::Prose => Scope::Prose,
+        scope if path.iter().any(is_json) => scope,
+        _ => Scope::Constant(&[]),
+    }
+}
+
+/// Calls `visit` with every text of a description, also with the keys of its maps.
+pub(super) fn visit(description: &mut Json, visit: &mut dyn FnMut(&[&str], Scope, &mut String)) {
+    visit_at(&[], description, visit);
+}
+
+fn visit_at(path: &[&str], json: &mut Json, visit: &mut dyn FnMut(&[&str], Scope, &mut String)) {
+    match json {
+        Json::String(text) => visit(path, scope(path), text),
+        Json::Array(items) => {
+            for (index, item) in items.iter_mut().enumerate() {
+                visit_at(&[path, &[&index.to_string()]].concat(), item, visit);
+            }
+        }
+        Json::Object(map) => {
+            for (mut key, mut value) in std::mem::take(map) {
+                visit_at(&[path, &[&key]].concat(), &mut value, visit);
+                visit(path, scope_of_keys(path), &mut key);
+                map.insert(key, value);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Gives every file that the commands of a description name its absolute path, because the processes
+/// run in other directories. `directory` is that of the description.
+pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
+    visit(description, &mut |path, _, text| {
+        let path = if let ["when", _, _, patched @ ..] = path { patched } else { path };
+        let anchored = |word: &str| match file_named(word, directory) {
+            Some(file) => template::of_path(&file),
+            None => word.to_string(),
+        };
+        match (path, scope(path)) {
+            (["certificate"], _) => *text = anchored(text),
+            (["files", ..], _) => {}
+            ([_] | [_, _] | [.., "command" | "run"], Scope::Node(_) | Scope::BeforeCluster)
+                if !path.last().is_some_and(|key| is_sent(key) || *key == "log") =>
+            {
+                *text = text.split(' ').map(anchored).collect::<Vec<_>>().join(" ");
+            }
+            _ => {}
+        }
+    });
+}
+
+/// The absolute path of the file that a word names, seen from a directory or from the working directory.
+/// Links are kept: programs behave differently depending on the name by which they are called.
+pub(crate) fn file_named(word: &str, directory: &Path) -> Option<PathBuf> {
+    let file = [directory.join(word), PathBuf::from(word)].into_iter().find(|path| path.is_file());
+    std::path::absolute(file.filter(|_| word.contains(['/', '.']))?).ok()
+}

@@ -1,0 +1,51 @@
+//! Changes a description with a patch, for `like` and `when`.
+//!
+//! It is JSON Merge Patch (RFC 7396): maps are merged, `null` removes a key, and everything else replaces
+//! what was there. Beyond that, a key also replaces those that it excludes, as `PUT` does `POST`.
+
+use serde_json::{Map, Value as Json, json};
+
+use super::request::KINDS;
+
+/// Applies a patch to a description.
+pub(crate) fn merge(description: &mut Json, patch: &Json) {
+    merge_at(&[], description, patch);
+}
+
+fn merge_at(path: &[&str], value: &mut Json, patch: &Json) {
+    let patch = match (path, patch) {
+        (_, Json::Object(patch)) => patch,
+        // The short form of a setting only changes its default.
+        (["set", _], default) => return merge_at(path, value, &json!({ "default": default })),
+        _ => return *value = patch.clone(),
+    };
+    if !value.is_object() {
+        *value = Json::Object(Map::new());
+    }
+    let map = value.as_object_mut().expect("it was made a map");
+    let alternatives = alternatives(path);
+    if alternatives.iter().any(|key| patch.get(*key).is_some_and(|given| !given.is_null())) {
+        map.retain(|key, _| !alternatives.contains(&key.as_str()));
+    }
+    for (key, patch) in patch {
+        // Below `when`, a `null` belongs to a patch that is applied later.
+        if patch.is_null() && !matches!(path, ["when", _, _, ..]) {
+            map.remove(key);
+        } else {
+            let path = [path, &[key.as_str()]].concat();
+            merge_at(&path, map.entry(key.clone()).or_insert(Json::Null), patch);
+        }
+    }
+}
+
+/// The keys of the map at a path of which only one can be given.
+fn alternatives(path: &[&str]) -> &'static [&'static str] {
+    match path {
+        [] => &["run", "addresses"],
+        ["ready" | "status" | "promote" | "add" | "remove" | "login"]
+        | ["shared", _, "ready"]
+        | ["http", _]
+        | ["http", _, "create"] => &KINDS,
+        _ => &[],
+    }
+}

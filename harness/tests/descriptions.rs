@@ -1,0 +1,333 @@
+//! Target descriptions do what they say and no harm: names, `like`, shell text, secrets, and the errors
+//! of a cluster that does not start.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use splitbrain::suite;
+use splitbrain::target::description::{Description, Links};
+use splitbrain_workloads::operation::OpKind;
+use tempfile::TempDir;
+
+const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
+
+const RUNS: &str = "runs: [{ name: calm, workload: { register: { compare-and-sets: 0, keys: 2 } }, \
+                    clients: 2, rate: 100, duration: 2s, timeout: 2s }]";
+
+/// The keys of a description that has nothing wrong.
+const MINIMAL: &str = "run: kv, http: { read: { GET: / }, write: { PUT: / } }";
+
+/// A directory with a suite, whose name needs quoting in a shell.
+struct Project {
+    root: TempDir,
+    directory: PathBuf,
+}
+
+impl Project {
+    fn with_target(target: &str) -> Project {
+        let root = tempfile::tempdir().unwrap();
+        let directory = root.path().join("My Projects $(touch owned) {x}");
+        fs::create_dir(&directory).unwrap();
+        let project = Project { root, directory };
+        project.write("suite.yaml", &format!("suite: s\ntarget: {target}\n{RUNS}\n"));
+        project
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        let path = self.directory.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.directory.join(name)).unwrap()
+    }
+
+    /// Runs the program, which must end with this code, and returns what it printed.
+    fn call(&self, args: &[&str], env: &[(&str, &str)], code: i32) -> String {
+        let mut command = Command::new(SPLITBRAIN);
+        command.current_dir(&self.directory).args(args).env_remove("USER");
+        let output = command.env("COLUMNS", "400").envs(env.iter().copied()).output().unwrap();
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        text
+    }
+
+    fn parse(&self) -> Result<suite::Suite, String> {
+        let kinds = splitbrain::target::kinds_of(Path::new(SPLITBRAIN)).unwrap();
+        let file = self.directory.join("suite.yaml").display().to_string();
+        suite::parse(&file, &self.read("suite.yaml"), &kinds).map_err(|error| error.to_string())
+    }
+
+    fn description(&self) -> Description {
+        let target = self.parse().unwrap_or_else(|error| panic!("{error}")).target.unwrap();
+        Description::clone(&target.own.unwrap().description)
+    }
+
+    fn files(&self) -> Vec<PathBuf> {
+        let (mut files, mut open) = (Vec::new(), vec![self.root.path().to_path_buf()]);
+        while let Some(directory) = open.pop() {
+            for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
+                match entry.file_type().unwrap() {
+                    kind if kind.is_dir() => open.push(entry.path()),
+                    kind if kind.is_file() => files.push(entry.path()),
+                    _ => {}
+                }
+            }
+        }
+        files
+    }
+}
+
+#[track_caller]
+fn assert_says(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no {part:?} in\n{text}");
+    }
+}
+
+#[test]
+fn a_name_without_a_meaning_is_refused_in_every_key() {
+    let wrong = [
+        ("driver: 'd {tpyo}'", "`{tpyo}` means nothing"),
+        ("after: [{ POST: /join, body: { '{tpyo}': 1 } }]", "`{tpyo}` means nothing"),
+        ("after: ['join {n7.client}']", "`{n7.client}` means nothing"),
+        ("promote: { command: 'lead {member}' }", "`{member}` means nothing"),
+        ("backup: 'save {data.port}'", "`{data.port}` means nothing"),
+        ("kill: 'stop {nod}'", "did you mean `{node}`?"),
+        ("version: 'kv {folder}'", "before there is a cluster"),
+        ("consistency: { local: '{tpyo}' }", "`{tpyo}` means nothing"),
+        ("headers: { token: '{login}' }", "`{login}` means nothing"),
+        ("fails: [{ text: '{key}' }]", "only settings"),
+        ("shared: { locks: { run: 'l {tpyo}' } }", "`{tpyo}` means nothing"),
+        ("set: { a: '{data}' }", "in the value of a setting"),
+        ("set: { a: 1 }, when: { a: { 2: { first: '{tpyo}' } } }", "`{tpyo}` means nothing"),
+        ("when: { a: { 2: { first: x } } }", "`a` is no setting"),
+        ("first: '{Data}'", "write `{data}`"),
+        ("first: '{node:hex}'", "write `{node}`"),
+        ("files: { '{node}.conf': x }", "cannot have a name in braces"),
+        ("status: { GET: /, POST: / }", "either `GET` or `POST`"),
+    ];
+    for (keys, expected) in wrong {
+        let error = Project::with_target(&format!("{{ {MINIMAL}, {keys} }}")).parse().unwrap_err();
+        assert_says(&error, &[expected]);
+    }
+    let read = "{ run: kv, http: { read: { GET: '/{value}' }, write: { PUT: / } } }";
+    assert_says(&Project::with_target(read).parse().unwrap_err(), &["`{value}` means nothing"]);
+    let right =
+        "first: '${x} {print:literal} {env.A} {all.dial.port}', role: '/{a}', set: { a: 1 }";
+    let project = Project::with_target(&format!("{{ {MINIMAL}, {right} }}"));
+    project.parse().unwrap();
+    let fault =
+        "faults: [{ command: { node: n1, inject: 'x {pid}', proof: 'y {pdi}', at: 1s } }], rate";
+    project.write("suite.yaml", &project.read("suite.yaml").replace("rate", fault));
+    assert_says(&project.parse().unwrap_err(), &["`{pdi}` means nothing"]);
+}
+
+#[test]
+fn like_changes_exactly_the_keys_that_are_written() {
+    let project = Project::with_target(
+        "{ like: more/middle.yaml, progress: false, status: null, set: { sync: 0 }, \
+           http: { write: { PUT: /new }, delete: null } }",
+    );
+    project.write("more/middle.yaml", "like: base.yaml\nabout: middle\n");
+    project.write(
+        "more/base.yaml",
+        "run: kv {all.peer}\nlinks: namespaces\nnodes: 5\nprogress: true\nstatus: { GET: / }\n\
+         set: { sync: { default: '1', about: when to sync } }\n\
+         http: { read: { GET: / }, write: { POST: /old, body: x }, delete: { DELETE: / } }\n",
+    );
+    let whole = project.description();
+    assert_eq!((whole.links, whole.progress, &whole.status), (Links::Namespaces, false, &None));
+    assert_eq!((&*whole.set["sync"].default, &*whole.set["sync"].about), ("0", "when to sync"));
+    let write = &whole.http[&OpKind::Write];
+    assert_eq!((write.put.as_deref(), &write.post), (Some("/new"), &None));
+    assert!(write.body.is_some() && !whole.http.contains_key(&OpKind::Delete));
+    assert_eq!(project.parse().unwrap().target.unwrap().nodes, 5);
+
+    project.write("more/base.yaml", "like: middle.yaml\n");
+    assert_says(&project.parse().unwrap_err(), &["leads back to this description"]);
+    let unknown = Project::with_target(&format!("{{ like: stoer, {MINIMAL} }}"));
+    assert_says(&unknown.parse().unwrap_err(), &["no description `stoer`", "`store`"]);
+}
+
+#[test]
+fn settings_and_switches_can_be_written_under_set_in_every_form_of_target() {
+    let project = Project::with_target("{ kv.yaml: { set: { bug: none } } }");
+    project.write("kv.yaml", &format!("{{ {MINIMAL}, set: {{ bug: some }} }}"));
+    assert_eq!(project.parse().unwrap().target.unwrap().settings["bug"], "none");
+    // A saved plan has this form.
+    let switched = Project::with_target("{ like: store, check: null, set: { election: lease } }");
+    assert_eq!(switched.parse().unwrap().target.unwrap().set["election"], "lease");
+}
+
+#[test]
+fn an_external_cluster_has_one_node_for_each_address_and_no_disk_faults() {
+    let target = "{ addresses: ['127.0.0.1:1'], http: { read: { GET: / }, write: { PUT: / } } }";
+    let project = Project::with_target(target);
+    assert_eq!(project.parse().unwrap().target.unwrap().nodes, 1);
+    let suite = project.read("suite.yaml");
+    project.write("suite.yaml", &suite.replace("addresses", "nodes: 3, addresses"));
+    assert_says(&project.parse().unwrap_err(), &["one address for each of 3 nodes"]);
+    for fault in ["disk-truncate: { node: n1", "disk-rollback: { node: n1, age: 1s"] {
+        let faults = format!("faults: [{{ {fault}, at: 1s }} }}], rate");
+        project.write("suite.yaml", &suite.replace("rate", &faults));
+        assert_says(&project.parse().unwrap_err(), &["needs nodes that splitbrain starts"]);
+    }
+}
+
+#[test]
+fn validate_and_plan_run_no_command_of_the_suite() {
+    let commands = ["check", "version", "driver", "backup"].map(|key| format!("{key}: touch ran"));
+    let project = Project::with_target(&format!("{{ {MINIMAL}, {} }}", commands.join(", ")));
+    let shadowing = Project::with_target("{ like: store, set: { splitbrain: ./evil } }");
+    shadowing.write("evil", "#!/bin/sh\ntouch ran\n");
+    fs::set_permissions(shadowing.directory.join("evil"), PermissionsExt::from_mode(0o755))
+        .unwrap();
+    for command in ["validate", "plan"] {
+        project.call(&[command, "suite.yaml"], &[], 0);
+        shadowing.call(&[command, "suite.yaml"], &[], 2);
+    }
+    assert!(!project.directory.join("ran").exists() && !shadowing.directory.join("ran").exists());
+    let refusing = Project::with_target("{ like: store, check: sh -c 'echo too few >&2; exit 1' }");
+    assert_says(
+        &refusing.call(&["run", "suite.yaml"], &[], 4),
+        &["refuses these settings: too few"],
+    );
+    let empty = Project::with_target("{ like: store, set: { x: '' }, check: '[{x}]' }");
+    assert_says(&empty.call(&["run", "suite.yaml"], &[], 4), &["nothing is left of `[{x}]`"]);
+}
+
+#[test]
+fn paths_and_settings_are_never_shell_code() {
+    let project = Project::with_target(
+        r#"
+  like: store
+  nodes: 1
+  set: { label: "", reads: local }
+  consistency: { linearizable: "{reads}" }
+  files:
+    note.sh: |
+      cd {folder}
+      printf '%s\n' {label} "{label}" '{label}' {user} >from-file
+  before:
+    - sh {folder}/note.sh
+    - sh -c "printf %s {label} >{folder}/from-command"
+    - sh -c "sh ./linked.sh {folder}"
+"#,
+    );
+    project.write("real.sh", "basename \"$0\" >$1/called-as\n");
+    symlink("real.sh", project.directory.join("linked.sh")).unwrap();
+    let label = "a  b'; touch owned; \"$(touch owned)`touch owned`";
+    let (out, set) = ("o-$(touch owned) `touch owned`", format!("label={label}"));
+    project.call(&["run", "suite.yaml", "--out", out, "--set", &set], &[], 0);
+    let of_node = |name: &str| project.read(&format!("{out}/latest/calm/nodes/n1/{name}"));
+    let from_file = of_node("from-file");
+    let lines: Vec<&str> = from_file.lines().collect();
+    assert_eq!(lines[..3], [label; 3]);
+    assert!(!lines[3].is_empty(), "the user has a name without USER");
+    assert_eq!(of_node("from-command"), label);
+    assert_eq!(of_node("called-as"), "linked.sh\n");
+    assert_eq!(project.files().iter().find(|file| file.ends_with("owned")), None);
+    let script = of_node("note.sh");
+    let link = script.lines().next().unwrap().rsplit(' ').next().unwrap();
+    assert!(fs::symlink_metadata(link.strip_suffix("/nodes/n1").unwrap()).is_err(), "{script}");
+}
+
+#[test]
+fn a_secret_reaches_the_store_and_is_saved_nowhere() {
+    let project = Project::with_target(
+        r#"
+  like: store
+  nodes: 1
+  headers: { Authorization: "Bearer {env.KV_TOKEN}" }
+  env: { TOKEN: "{env.KV_TOKEN}" }
+  files: { kv.conf: "token = {env.KV_TOKEN}", login.conf: "{cluster.password}" }
+  beside: { talker: "sh -c 'echo $TOKEN; exec sleep 1000' {env.KV_TOKEN}" }
+  before: ["sh -c 'cat {folder}/kv.conf; printf %s {env.KV_TOKEN} | wc -c >{folder}/length'"]
+  after: ["sh -c 'echo {env.KV_TOKEN:base64} {env.KV_TOKEN}; test -z \"$FAILS\" || exit 127'"]
+"#,
+    );
+    let secret = "walrus $(x) 4711";
+    let env = [("KV_TOKEN", secret)];
+    project.call(&["validate", "suite.yaml"], &[], 0);
+    assert_says(&project.call(&["run", "suite.yaml"], &[], 4), &["KV_TOKEN is not set"]);
+    let mut printed = project.call(&["run", "suite.yaml", "-vv", "--out", "first"], &env, 0);
+    let node = "first/latest/calm/nodes/n1";
+    assert_eq!(project.read(&format!("{node}/length")).trim(), secret.len().to_string());
+    for file in ["kv.conf", "login.conf"] {
+        let metadata = fs::metadata(project.directory.join(node).join(file)).unwrap();
+        assert_eq!(metadata.permissions().mode() & 0o077, 0, "{file}");
+    }
+    let failing = [env[0], ("FAILS", "1")];
+    let replayed = project.call(&["replay", "first/latest", "--out", "second"], &failing, 4);
+    assert_says(&replayed, &["exit code 127: {env.KV_TOKEN} {env.KV_TOKEN}"]);
+    printed.push_str(&replayed);
+    assert!(!printed.contains("walrus"), "{printed}");
+    let mut passwords = Vec::new();
+    for file in project.files() {
+        let text = String::from_utf8_lossy(&fs::read(&file).unwrap()).into_owned();
+        assert!(!text.contains("walrus") && !text.contains("d2FscnVz"), "{}", file.display());
+        passwords.extend(file.ends_with("login.conf").then_some(text));
+    }
+    assert!(passwords[0].len() > 32 && passwords[0] != passwords[1], "{passwords:?}");
+}
+
+#[test]
+fn a_failed_start_shows_its_cause() {
+    let run = "run: sh -c 'echo only a warning >&2; echo bad node id; exit 1'";
+    let both = Project::with_target(&format!("{{ like: store, nodes: 1, {run} }}"));
+    assert_says(&both.call(&["run", "suite.yaml"], &[], 4), &["bad node id", "only a warning"]);
+
+    let step =
+        Project::with_target("{ like: store, nodes: 1, after: [echo fine, sh -c no-such-tool] }");
+    let expected = ["step 2 of `after` (`sh -c no-such-tool`)", "not found"];
+    assert_says(&step.call(&["run", "suite.yaml"], &[], 4), &expected);
+    assert_says(&step.read("runs/latest/calm/after.log"), &expected);
+}
+
+/// A driver that answers every request with an error of the store.
+const REFUSING: &str = r#"while read -r line; do
+    id=${line#*\"id\":}
+    echo "{\"id\":${id%%[,\}]*},\"failed\":\"unknown variable\"}"
+done"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
+    use splitbrain::cluster::process::Reaper;
+    use splitbrain::target::driver::Driver;
+    use splitbrain::target::{Endpoints, Wiring};
+    use splitbrain_workloads::operation::NodeId;
+
+    let project = Project::with_target("{ driver: sh, run: sh, status: { driver: status } }");
+    let target = splitbrain::target::open(&project.parse().unwrap().target.unwrap()).unwrap();
+    let processes = Reaper::start_program(Path::new(SPLITBRAIN)).unwrap().into_async().unwrap();
+    let words = ["sh", "-c", REFUSING].map(str::to_string);
+    let driver = Driver::start(&processes, &project.directory, &words, Default::default());
+    let driver = driver.await.unwrap();
+    let address = "127.0.0.1:1".parse().unwrap();
+    let nodes = [(NodeId(1), Endpoints::at(address, address))].into();
+    let wiring = Wiring { nodes, driver: Some(driver.clone()), ..Wiring::default() };
+    let limit = std::time::Duration::from_secs(30);
+    let why = target.ready(&wiring, NodeId(1), limit).await.unwrap_err();
+    assert_says(&why, &["driver: status", "unknown variable"]);
+
+    let holds_a_pipe = || {
+        let links = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        links
+            .flat_map(|link| fs::read_link(link.path()))
+            .any(|to| to.starts_with(&project.directory))
+    };
+    assert!(holds_a_pipe());
+    driver.stop().await;
+    drop((driver, wiring));
+    let closed = async {
+        while holds_a_pipe() {
+            tokio::time::sleep(limit / 1000).await;
+        }
+    };
+    tokio::time::timeout(limit, closed).await.expect("the pipes are closed");
+    processes.shutdown().await.unwrap();
+}
