@@ -90,21 +90,24 @@ impl Driver {
         let open = || pipe::OpenOptions::new().read_write(true).clone();
         let requests = open().open_sender(&input).context("cannot open a pipe")?;
         let from = open().open_receiver(&output).context("cannot open a pipe")?;
-        let mut args =
-            vec!["-c".to_string(), "exec \"$@\" <driver.in".to_string(), "sh".to_string()];
+        let mut args = vec![
+            "-c".to_string(),
+            "exec \"$@\" <driver.in >driver.out".to_string(),
+            "sh".to_string(),
+        ];
         args.extend(words.iter().cloned());
         // Beside splitbrain a shell would not look for it.
         if let Ok(program) = program_of(&words[0]) {
             args[3] = program.display().to_string();
         }
-        let pipes = [input, output.clone()];
+        let pipes = [input, output];
         let spec = ProcessSpec {
             owner: Owner::Command,
             program: "sh".into(),
             args,
             env,
             cwd: folder.clone(),
-            stdout: output,
+            stdout: folder.join("driver.log"),
             stderr: folder.join("driver.log"),
         };
         let process = processes.spawn(spec).await?;
