@@ -70,6 +70,10 @@ pub fn judge(
         records.push(question("backup", rule, keys, traces.copied.is_some_and(|keys| keys > 0)));
     }
     records.extend(traces.regions.as_ref().map(distances));
+    if let Some(found) = traces.unproxied.found() {
+        let is_clean = traces.unproxied.bypasses.as_ref().is_none_or(Vec::is_empty);
+        records.push(question("proxies", "no traffic evades the faults of links", found, is_clean));
+    }
     let settled = traces.settled_after.is_some();
     records.push(question(
         "settled",

@@ -3,6 +3,7 @@
 mod again;
 mod architecture;
 mod broken_stores;
+mod bypass;
 mod check;
 mod ci;
 mod clean;

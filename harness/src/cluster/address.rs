@@ -200,7 +200,7 @@ fn draw() -> Result<Ipv4Addr, AddressError> {
     Ok(Ipv4Addr::new(127, a, b, c))
 }
 
-fn ephemeral_range() -> Result<RangeInclusive<u16>, AddressError> {
+pub(crate) fn ephemeral_range() -> Result<RangeInclusive<u16>, AddressError> {
     const PATH: &str = "/proc/sys/net/ipv4/ip_local_port_range";
     let unreadable = |source| AddressError::Unreadable { path: PATH, source };
     let text = fs::read_to_string(PATH).map_err(unreadable)?;

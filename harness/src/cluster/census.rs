@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -88,13 +88,18 @@ fn has_signal(status: &str, mask: &str, signal: Signal) -> bool {
     bits.is_some_and(|bits| bits >> (signal as i32 - 1) & 1 == 1)
 }
 
+/// The inodes of the sockets that a process holds; none if we may not look.
+pub(crate) fn sockets(pid: u32) -> impl Iterator<Item = u32> {
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    descriptors.filter_map(|descriptor| {
+        let target = fs::read_link(descriptor.path()).ok()?;
+        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    })
+}
+
 /// Whether one of the descriptors of a process is the socket with this inode.
 pub(crate) fn holds(pid: u32, inode: u32) -> bool {
-    let wanted = format!("socket:[{inode}]");
-    let Ok(descriptors) = fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    descriptors.flatten().any(|descriptor| {
-        fs::read_link(descriptor.path()).is_ok_and(|target| target == Path::new(&wanted))
-    })
+    sockets(pid).any(|held| held == inode)
 }
 
 /// An address of `/proc/net/tcp` or `tcp6`: 32-bit words in host byte order, then the port.

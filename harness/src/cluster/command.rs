@@ -32,6 +32,11 @@ impl Commands {
         Commands { processes, folder, env, number: Arc::default() }
     }
 
+    /// How many commands were started so far.
+    pub fn started(&self) -> u64 {
+        self.number.load(Ordering::Relaxed)
+    }
+
     /// Runs a command to its end: its exit code, and what it printed. A signal counts as 128 and its
     /// number, as in a shell.
     ///

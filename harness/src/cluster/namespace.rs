@@ -43,6 +43,31 @@ pub(crate) const HELP: &str = "run as root, or let users make namespaces, for ex
      kernel.unprivileged_userns_clone=1` or `sysctl kernel.apparmor_restrict_unprivileged_userns=0`; \
      `user.max_net_namespaces` must not be 0";
 
+/// The kinds of sockets that can be had from a namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SocketKind {
+    Tcp,
+    Udp,
+    /// For `sock_diag`.
+    Diag,
+}
+
+impl SocketKind {
+    const ALL: [SocketKind; 3] = [SocketKind::Tcp, SocketKind::Udp, SocketKind::Diag];
+
+    /// Creates one in the namespace of this process.
+    pub(crate) fn open(self) -> io::Result<OwnedFd> {
+        let (family, kind, protocol) = match self {
+            SocketKind::Tcp => (AddressFamily::Inet, SockType::Stream, None),
+            SocketKind::Udp => (AddressFamily::Inet, SockType::Datagram, None),
+            SocketKind::Diag => {
+                (AddressFamily::Netlink, SockType::Datagram, Some(SockProtocol::NetlinkSockDiag))
+            }
+        };
+        Ok(socket(family, kind, SockFlag::SOCK_CLOEXEC, protocol)?)
+    }
+}
+
 /// The network of one node. Cheap to clone; gone with the last copy.
 #[derive(Clone, Debug)]
 pub struct Namespace {
@@ -54,7 +79,7 @@ struct Inside {
     /// The node's own, which no other node has.
     address: RunAddress,
     process: Child,
-    /// Sends a socket for every byte.
+    /// Answers every byte, which is a [`SocketKind`], with a socket.
     sockets: Mutex<UnixStream>,
 }
 
@@ -119,7 +144,7 @@ impl Namespace {
         let SocketAddr::V4(address) = address else {
             return Err(io::Error::other(format!("{address} is no IPv4 address")));
         };
-        let socket = self.socket()?;
+        let socket = self.socket(SocketKind::Tcp)?;
         setsockopt(&socket, ReuseAddr, &true)?;
         bind(socket.as_raw_fd(), &SockaddrIn::from(address))?;
         listen(&socket, Backlog::MAXCONN)?;
@@ -132,12 +157,13 @@ impl Namespace {
     ///
     /// When the process in the namespace is gone, or has no descriptor left.
     pub fn unconnected(&self) -> io::Result<TcpStream> {
-        self.socket().map(TcpStream::from)
+        self.socket(SocketKind::Tcp).map(TcpStream::from)
     }
 
-    fn socket(&self) -> io::Result<OwnedFd> {
+    /// A new socket in it.
+    pub(crate) fn socket(&self, kind: SocketKind) -> io::Result<OwnedFd> {
         let mut sockets = self.inside.sockets.lock().unwrap_or_else(PoisonError::into_inner);
-        sockets.write_all(b"!")?;
+        sockets.write_all(&[kind as u8])?;
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
         let mut byte = [0];
@@ -185,7 +211,7 @@ fn make() -> Result<()> {
 fn serve(harness: &mut UnixStream) -> io::Result<()> {
     let mut byte = [0];
     while harness.read(&mut byte)? > 0 {
-        let socket = socket(AddressFamily::Inet, SockType::Stream, SockFlag::SOCK_CLOEXEC, None)?;
+        let socket = SocketKind::ALL[usize::from(byte[0])].open()?;
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut control = SendAncillaryBuffer::new(&mut space);
         let descriptors = [socket.as_fd()];

@@ -83,8 +83,8 @@ impl Fault for Bandwidth {
         format!("{}, {}/s", self.reach().shape(), self.limit)
     }
 
-    fn on_links(&self) -> OnLinks {
-        OnLinks::Slowed
+    fn on_links(&self) -> Option<OnLinks> {
+        Some(OnLinks::Slowed)
     }
 
     fn own_problems(&self, nodes: u16) -> Vec<Problem> {

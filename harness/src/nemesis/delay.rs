@@ -46,8 +46,8 @@ impl Fault for Delay {
         format!("{}, {}{jitter}", self.reach().shape(), self.by)
     }
 
-    fn on_links(&self) -> OnLinks {
-        OnLinks::Slowed
+    fn on_links(&self) -> Option<OnLinks> {
+        Some(OnLinks::Slowed)
     }
 
     fn own_problems(&self, nodes: u16) -> Vec<Problem> {

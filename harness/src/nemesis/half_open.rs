@@ -12,7 +12,7 @@ use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
 use super::reach::Reach;
-use super::traffic::{Counters, connections};
+use super::traffic::{Counters, connections, each_part};
 use super::{Action, Evidence, Fault, Problem, Resolved, Scope, Selector, Site, Skip, View};
 use crate::network::HalfOpen as Silence;
 
@@ -38,8 +38,8 @@ impl Fault for HalfOpen {
         self.reach().shape()
     }
 
-    fn on_links(&self) -> OnLinks {
-        OnLinks::Reset
+    fn on_links(&self) -> Option<OnLinks> {
+        Some(OnLinks::Reset)
     }
 
     fn own_problems(&self, nodes: u16) -> Vec<Problem> {
@@ -74,14 +74,16 @@ impl Action for Forgetting {
 
     fn effect(&self, site: &Site<'_>) -> Evidence {
         let seen = self.before.since(site)?;
-        let bytes = seen.values().map(|link| link.into_silence).sum();
-        match connections(&seen, |link| link.connections_half_open) {
-            0 => Err("no connection was left half open".to_string()),
-            count => Ok(format!(
-                "{} left half open, {} sent into them in vain",
-                units::counted(count, "connection"),
-                units::counted(bytes, "byte")
-            )),
+        let nothing = "no connection was left half open";
+        let count = connections(&seen, |link| link.connections_half_open);
+        if count == 0 {
+            return Err(nothing.to_string());
         }
+        each_part(site, site.links, |link| seen[&link].connections_half_open > 0, nothing)?;
+        Ok(format!(
+            "{} left half open, {} sent into them in vain",
+            units::counted(count, "connection"),
+            units::counted(seen.values().map(|link| link.into_silence).sum(), "byte")
+        ))
     }
 }

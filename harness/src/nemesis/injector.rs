@@ -255,7 +255,7 @@ impl Task {
         FaultRecord {
             shape: self.fault.shape(),
             form: fault.form().to_string(),
-            on_links: fault.on_links(),
+            on_links: fault.on_links().unwrap_or_default(),
             drawn: self.fault.drawn,
             planned: match start {
                 Start::At(at) => Some(micros(at.duration())),

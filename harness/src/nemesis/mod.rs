@@ -154,9 +154,9 @@ pub trait Fault: Aimed {
         ""
     }
 
-    /// What is done to the links that it names.
-    fn on_links(&self) -> OnLinks {
-        OnLinks::Cut
+    /// What is done to the links that it names; `None` if it is no fault of links.
+    fn on_links(&self) -> Option<OnLinks> {
+        None
     }
 
     /// What the nodes must be started with.

@@ -9,7 +9,7 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use super::partition::links_of;
-use super::traffic::Counters;
+use super::traffic::{Counters, each_part};
 use super::{Action, Direction, Evidence, Resolved, Scope, Selector, Site, Skip, View};
 use crate::network::link::Link;
 use crate::network::{Shape, Slowed};
@@ -57,6 +57,7 @@ impl Reach {
             before: Counters::default(),
             began: Instant::now(),
             seen: Err("nothing was measured".to_string()),
+            hit: Vec::new(),
             lasted: Duration::ZERO,
         };
         Ok(Resolved { links, ..Resolved::new(victims, slowing) })
@@ -72,6 +73,8 @@ struct Slowing {
     /// What all links together showed, and how many bytes passed them in all; or why that proves
     /// nothing.
     seen: Result<(Slowed, u64), String>,
+    /// The links on which something was slowed.
+    hit: Vec<Link>,
     lasted: Duration,
 }
 
@@ -83,7 +86,7 @@ const UNDER_WAY: f64 = 256.0 * 1024.0;
 pub(super) type Judge = fn(&Shape, Slowed, Duration) -> Evidence;
 
 impl Slowing {
-    fn look(&self, site: &Site<'_>) -> Result<(Slowed, u64), String> {
+    fn look(&mut self, site: &Site<'_>) -> Result<(Slowed, u64), String> {
         let mut all = Slowed::default();
         let mut passed = 0;
         for (link, since) in self.before.since(site)? {
@@ -91,6 +94,10 @@ impl Slowing {
                 && since.passed as f64 > limit as f64 * self.lasted.as_secs_f64() + UNDER_WAY
             {
                 return Err(format!("{} bytes passed on {link}, above the limit", since.passed));
+            }
+            let Slowed { chunks, ends, .. } = since.slowed;
+            if (if self.shape.close.is_zero() { chunks } else { ends }) > 0 {
+                self.hit.push(link);
             }
             all.add(since.slowed);
             passed += since.passed;
@@ -114,7 +121,7 @@ impl Action for Slowing {
         site.unshape(site.links, self.shape).await
     }
 
-    fn effect(&self, _site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &Site<'_>) -> Evidence {
         match self.seen.clone()? {
             (Slowed { chunks: 0, ends: 0, .. }, 0) => {
                 Err("no bytes were sent on the links".to_string())
@@ -122,7 +129,16 @@ impl Action for Slowing {
             (Slowed { chunks: 0, ends: 0, .. }, passed) => {
                 Err(format!("{passed} bytes passed, and none were delayed"))
             }
-            (slowed, _) => (self.judge)(&self.shape, slowed, self.lasted),
+            (slowed, _) => {
+                let seen = (self.judge)(&self.shape, slowed, self.lasted)?;
+                each_part(
+                    site,
+                    site.links,
+                    |link| self.hit.contains(&link),
+                    "nothing was delayed",
+                )?;
+                Ok(seen)
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
 use super::reach::Reach;
-use super::traffic::{Counters, connections};
+use super::traffic::{Counters, connections, each_part};
 use super::{
     Action, Evidence, Fault, InForce, Problem, Resolved, Scope, Selector, Site, Skip, View,
 };
@@ -42,8 +42,8 @@ impl Fault for Reset {
         format!("{}{}", self.reach().shape(), again.unwrap_or_default())
     }
 
-    fn on_links(&self) -> OnLinks {
-        OnLinks::Reset
+    fn on_links(&self) -> Option<OnLinks> {
+        Some(OnLinks::Reset)
     }
 
     fn own_problems(&self, nodes: u16) -> Vec<Problem> {
@@ -84,9 +84,12 @@ impl Action for Resetting {
     }
 
     fn effect(&self, site: &Site<'_>) -> Evidence {
-        match connections(&self.before.since(site)?, |link| link.connections_reset) {
-            0 => Err("no connection was reset".to_string()),
-            count => Ok(format!("{} reset", units::counted(count, "connection"))),
+        let (seen, nothing) = (self.before.since(site)?, "no connection was reset");
+        let count = connections(&seen, |link| link.connections_reset);
+        if count == 0 {
+            return Err(nothing.to_string());
         }
+        each_part(site, site.links, |link| seen[&link].connections_reset > 0, nothing)?;
+        Ok(format!("{} reset", units::counted(count, "connection")))
     }
 }

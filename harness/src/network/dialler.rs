@@ -11,19 +11,15 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use nix::errno::Errno;
-use nix::sys::socket::sockopt::ReceiveTimeout;
-use nix::sys::socket::{
-    AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, SockaddrIn,
-    getpeername, getsockname, recv, sendto, setsockopt, socket,
-};
-use nix::sys::time::{TimeVal, TimeValLike};
+use nix::sys::socket::{SockaddrIn, getpeername, getsockname};
 
+use super::diag::Diag;
 use super::link::Party;
 use crate::cluster::census::{Census, Root, holds};
 
@@ -104,7 +100,7 @@ impl Diallers {
     }
 
     /// All known first processes; the harness itself is the clients.
-    fn known(&self) -> Vec<(Party, Root)> {
+    pub(super) fn known(&self) -> Vec<(Party, Root)> {
         let table = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
         let mut known = Vec::new();
         for (party, roots) in table.iter() {
@@ -196,79 +192,11 @@ fn describe(found: Found, holder: Option<u32>) -> String {
     }
 }
 
-// linux/netlink.h, linux/sock_diag.h, linux/inet_diag.h
-const NLM_F_REQUEST: u16 = 1;
-const NLMSG_ERROR: u16 = 2;
-const SOCK_DIAG_BY_FAMILY: u16 = 20;
-const AF_INET: u8 = 2;
-const IPPROTO_TCP: u8 = 6;
-const TCP_LISTEN: u8 = 10;
-const HEADER: usize = 16;
-const REQUEST: usize = HEADER + 56;
-const REPLY: usize = HEADER + 72;
-
 /// Asks the kernel for the socket with exactly these two ends. `None` if there is none, or if it
 /// belongs to no process any more.
 fn look_up(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<Option<Found>> {
-    let netlink = socket(
-        AddressFamily::Netlink,
-        SockType::Datagram,
-        SockFlag::SOCK_CLOEXEC,
-        SockProtocol::NetlinkSockDiag,
-    )?;
-    // The kernel answers within the call; the bound is for the case that it never does.
-    setsockopt(&netlink, ReceiveTimeout, &TimeVal::seconds(1))?;
-    let request = request(local, remote);
-    sendto(netlink.as_raw_fd(), &request, &NetlinkAddr::new(0, 0), MsgFlags::empty())?;
-    let mut reply = [0; 512];
-    let length = recv(netlink.as_raw_fd(), &mut reply, MsgFlags::empty())?;
-    parse(&reply[..length.min(reply.len())])
-}
-
-/// `struct nlmsghdr` and `struct inet_diag_req_v2`.
-fn request(local: SocketAddrV4, remote: SocketAddrV4) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(REQUEST);
-    bytes.extend((REQUEST as u32).to_ne_bytes());
-    bytes.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
-    bytes.extend(NLM_F_REQUEST.to_ne_bytes());
-    bytes.extend([0; 8]); // sequence, port id
-    bytes.extend([AF_INET, IPPROTO_TCP, 0, 0]); // no extensions
-    bytes.extend(u32::MAX.to_ne_bytes()); // in whatever state
-    bytes.extend(local.port().to_be_bytes());
-    bytes.extend(remote.port().to_be_bytes());
-    bytes.extend(local.ip().octets());
-    bytes.extend([0; 12]);
-    bytes.extend(remote.ip().octets());
-    bytes.extend([0; 12]);
-    bytes.extend([0; 4]); // on whatever interface
-    bytes.extend([0xff; 8]); // no cookie
-    bytes
-}
-
-/// `struct nlmsghdr` and `struct inet_diag_msg`, or `struct nlmsgerr`.
-fn parse(reply: &[u8]) -> io::Result<Option<Found>> {
-    let short = || io::Error::other(format!("sock_diag: a reply of {} bytes", reply.len()));
-    let word = |at: usize| -> io::Result<u32> {
-        let bytes = reply.get(at..at + 4).ok_or_else(short)?;
-        Ok(u32::from_ne_bytes(bytes.try_into().map_err(|_| short())?))
-    };
-    let kind = reply.get(4..6).ok_or_else(short)?;
-    match u16::from_ne_bytes([kind[0], kind[1]]) {
-        NLMSG_ERROR => {
-            let error = io::Error::from_raw_os_error((word(HEADER)? as i32).saturating_neg());
-            match error.kind() {
-                io::ErrorKind::NotFound => Ok(None),
-                _ => Err(error),
-            }
-        }
-        SOCK_DIAG_BY_FAMILY if reply.len() >= REPLY => {
-            let (uid, inode) = (word(HEADER + 64)?, word(HEADER + 68)?);
-            // The lookup falls back on a listener; a caller is connected. No inode: no owner.
-            let orphan = inode == 0 || reply[HEADER + 1] == TCP_LISTEN;
-            Ok((!orphan).then_some(Found { inode, uid }))
-        }
-        other => Err(io::Error::other(format!("sock_diag: a reply of unknown type {other}"))),
-    }
+    let socket = Diag::open()?.look_up(local, remote)?;
+    Ok(socket.and_then(|socket| Some(Found { inode: socket.inode?, uid: socket.uid })))
 }
 
 #[cfg(test)]

@@ -53,6 +53,11 @@ impl Link {
         Link { from: Party::Node(node), to: Party::Clients }
     }
 
+    /// Whether both ends are nodes.
+    pub fn is_between_nodes(&self) -> bool {
+        self.from != Party::Clients && self.to != Party::Clients
+    }
+
     /// The link the other way.
     pub fn reverse(self) -> Link {
         Link { from: self.to, to: self.from }

@@ -5,33 +5,40 @@
 //! list of peers per node, each directed pair has a port of its own; where nodes advertise one
 //! address to all, the kernel is asked who dialled (`dialler`); where each node has a network of its
 //! own, the listener stands in that; each client has a
-//! [`Lane`]. Nothing here knows faults, plans or targets: it is told to cut, to slow, to reset and to
-//! heal, and tells what it saw.
+//! [`Lane`]. `monitor` looks for traffic that goes past the proxies. Nothing here knows faults, plans or
+//! targets: it is told to cut, to slow, to reset and to heal, and tells what it saw.
 
+mod bypass;
+mod diag;
 mod dialler;
 mod flood;
 mod gate;
 mod lane;
 pub mod link;
+mod monitor;
 mod proxy;
 mod pump;
 mod shape;
 mod timer;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use nix::errno::Errno;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, connect, socket_with};
 use splitbrain_workloads::operation::NodeId;
+use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
+pub use bypass::{Bypass, DroppedUdp};
 pub(crate) use dialler::check as check_callers;
 pub use gate::{Dials, LinkEvidence, Slowed};
 pub use lane::Lane;
+pub use monitor::Monitor;
 pub use shape::Shape;
 
 use crate::cluster::RunAddress;
@@ -115,6 +122,8 @@ pub(crate) struct Shared {
     strangers: mpsc::Sender<Stranger>,
     /// The first connection that the machine had no means for.
     exhausted: OnceLock<String>,
+    /// The connections that proxies have made to nodes. Ports are reused, which bounds it.
+    dialled: Mutex<HashSet<monitor::Ends>>,
     table: Mutex<Table>,
 }
 
@@ -127,6 +136,8 @@ struct Table {
     /// Listeners between nodes, by dialler (`None` for any) and acceptor.
     entrances: BTreeMap<(Option<NodeId>, SocketAddr), Proxy>,
     lanes: Vec<Proxy>,
+    /// A UDP socket at the address of each of these listeners, only to notice datagrams.
+    sinks: Vec<(DroppedUdp, UdpSocket)>,
 }
 
 /// Where a node really listens.
@@ -143,6 +154,30 @@ impl Shared {
 
     pub(crate) fn namespace(&self, node: NodeId) -> Option<Namespace> {
         self.table().namespaces.get(&node).cloned()
+    }
+
+    /// Connects a proxy to a node. The connection is noted before the first `await`, so that the
+    /// monitor knows it as ours even if the task is canceled.
+    async fn dial(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+        let socket = socket_with(family, SocketType::STREAM, flags, None)?;
+        match connect(&socket, &address) {
+            Ok(()) | Err(rustix::io::Errno::INPROGRESS) => {}
+            Err(error) => return Err(error.into()),
+        }
+        let stream = TcpStream::from_std(socket.into())?;
+        let ends = (stream.local_addr()?, address);
+        self.dialled.lock().unwrap_or_else(PoisonError::into_inner).insert(ends);
+        stream.writable().await?;
+        stream.take_error()?.map_or(Ok(stream), Err)
+    }
+
+    /// The nodes that have an address for their peers alone, by that address.
+    fn peer_addresses(&self) -> BTreeMap<SocketAddr, NodeId> {
+        let table = self.table();
+        let apart = table.nodes.iter().filter(|(_, ports)| ports.peer != ports.client);
+        apart.map(|(node, ports)| (ports.peer, *node)).collect()
     }
 
     pub(crate) fn report(&self, stranger: Stranger) {
@@ -183,6 +218,7 @@ impl Network {
             diallers: Diallers::default(),
             strangers,
             exhausted: OnceLock::new(),
+            dialled: Mutex::default(),
             table: Mutex::new(Table::default()),
         };
         (Network { shared: Arc::new(shared) }, heard)
@@ -325,6 +361,21 @@ impl Network {
     /// there was one: what clients saw from then on says nothing of the nodes.
     pub fn exhausted(&self) -> Option<&str> {
         self.shared.exhausted.get().map(String::as_str)
+    }
+
+    /// Starts to watch for nodes that talk to each other past the proxies.
+    ///
+    /// # Errors
+    /// When no thread can be started.
+    pub fn monitor(&self) -> io::Result<Monitor> {
+        Monitor::start(self.shared.clone())
+    }
+
+    /// The datagrams that were sent to the addresses of proxies so far.
+    pub fn dropped_udp(&self) -> Vec<DroppedUdp> {
+        let table = self.shared.table();
+        let hit = table.sinks.iter().filter(|(_, sink)| sink.peek(&mut [0]).is_ok());
+        hit.map(|(dropped, _)| *dropped).collect()
     }
 
     /// Cuts links; returns when that is in force on all of them, so that from then on no byte
@@ -485,8 +536,17 @@ impl Network {
         if let Some(proxy) = self.shared.table().entrances.get(&key) {
             return Ok(proxy.address);
         }
-        let entrance = Entrance { dialler: dialler.map(Party::Node), acceptor, upstream, place };
+        let entrance = Entrance {
+            dialler: dialler.map(Party::Node),
+            acceptor,
+            upstream,
+            place: place.clone(),
+        };
         let proxy = self.listen(entrance, Arc::default()).await?;
+        // Without it datagrams are dropped just the same, and only the explanation is missing.
+        if let Some(sink) = place.udp_sink(proxy.address) {
+            self.shared.table().sinks.push((DroppedUdp { from: dialler, to: acceptor }, sink));
+        }
         // Of two that were opened at once the first stays; the other ends when it is dropped.
         Ok(self.shared.table().entrances.entry(key).or_insert(proxy).address)
     }

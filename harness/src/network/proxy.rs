@@ -22,7 +22,7 @@ use super::gate::Gate;
 use super::link::{Link, Party};
 use super::pump::{self, Upstream, Way};
 use super::{Shared, Stranger};
-use crate::cluster::namespace::Namespace;
+use crate::cluster::namespace::{Namespace, SocketKind};
 
 /// Open connections per listener. A node dials another a few times; a hundred times that is a leak
 /// in the target, which would otherwise take all descriptors of the harness.
@@ -54,6 +54,19 @@ pub(crate) enum Place {
 }
 
 impl Place {
+    /// A non-blocking UDP socket at the address of a listener that nodes dial.
+    pub(crate) fn udp_sink(&self, address: SocketAddr) -> Option<std::net::UdpSocket> {
+        let socket = match self {
+            Place::Shared => SocketKind::Udp.open(),
+            Place::Inside(namespace) => namespace.socket(SocketKind::Udp),
+            Place::Door => return None,
+        };
+        let socket = std::net::UdpSocket::from(socket.ok()?);
+        rustix::net::bind(&socket, &address).ok()?;
+        socket.set_nonblocking(true).ok()?;
+        Some(socket)
+    }
+
     async fn listen(&self, address: SocketAddr) -> io::Result<TcpListener> {
         let Place::Inside(namespace) = self else { return TcpListener::bind(address).await };
         let listener = namespace.listen(address)?;
@@ -243,6 +256,7 @@ impl Doorman {
             Way { there, back }
         };
         let upstream = Upstream {
+            shared: self.shared.clone(),
             address: self.entrance.upstream,
             namespace: self.shared.namespace(acceptor),
             caller: match &self.entrance.place {

@@ -25,6 +25,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
+use super::Shared;
 use super::flood::Flood;
 use super::gate::{Ending, Gate};
 use super::shape::Due;
@@ -63,6 +64,7 @@ pub(crate) struct Way {
 
 /// Where an acceptor listens.
 pub(crate) struct Upstream {
+    pub(crate) shared: Arc<Shared>,
     pub(crate) address: SocketAddr,
     /// The network in which that is, if it is not ours.
     pub(crate) namespace: Option<Namespace>,
@@ -74,7 +76,7 @@ pub(crate) struct Upstream {
 impl Upstream {
     async fn connect(&self) -> io::Result<TcpStream> {
         let Some(namespace) = self.namespace.clone() else {
-            return TcpStream::connect(self.address).await;
+            return self.shared.dial(self.address).await;
         };
         let socket = tokio::task::spawn_blocking(move || namespace.unconnected());
         let socket = socket.await.map_err(io::Error::other)??;

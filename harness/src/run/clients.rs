@@ -6,6 +6,7 @@
 //! availability. Without a rate every client asks as soon as it has its answer. A client never
 //! retries; one whose operation ended in the unknown goes on under a new id and on a new connection.
 
+use std::collections::BTreeSet;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -22,7 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::recorder::{Clock, Recorder, micros};
-use crate::network::Lane;
+use crate::network::{Bypass, Lane};
 use crate::target::{Client, Target, Wiring};
 
 /// What all clients of a run share.
@@ -36,6 +37,8 @@ pub struct Callers {
     /// When an operation is given up.
     pub timeout: Duration,
     next: AtomicU32,
+    /// The nodes at which an operation succeeded without a byte on its lane.
+    bypassed: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Callers {
@@ -46,7 +49,20 @@ impl Callers {
         recorder: Arc<Recorder>,
         timeout: Duration,
     ) -> Callers {
-        Callers { target, wiring, recorder, timeout, next: AtomicU32::new(0) }
+        Callers {
+            target,
+            wiring,
+            recorder,
+            timeout,
+            next: AtomicU32::new(0),
+            bypassed: Mutex::default(),
+        }
+    }
+
+    /// The nodes that the driver has reached past the proxies.
+    pub(super) fn bypasses(&self) -> Vec<Bypass> {
+        let bypassed = self.bypassed.lock().expect("no holder of this lock panics");
+        bypassed.iter().map(|node| Bypass::Driver { to: *node }).collect()
     }
 
     /// A new logical client over a lane.
@@ -104,6 +120,9 @@ impl Caller {
             true => self.client.call_finally(op).await,
             false => self.client.call(op).await,
         };
+        if matches!(outcome, Outcome::Ok(_)) && self.lane.forwarded() == before {
+            self.callers.bypassed.lock().expect("no holder of this lock panics").insert(node);
+        }
         let Outcome::Info(_) = outcome else {
             recorder.complete(self.id, node, op, &outcome);
             return outcome;

@@ -9,6 +9,7 @@ mod freeze;
 mod hashes;
 mod launching;
 mod testbed;
+mod watching;
 mod wiring;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,6 +73,7 @@ pub struct Cluster {
     clocks: Mutex<BTreeMap<NodeId, ClockControl>>,
     /// What the nodes are started with.
     instruments: BTreeSet<Instrument>,
+    watch: Mutex<Option<watching::Watch>>,
 }
 
 impl Cluster {
@@ -125,6 +127,7 @@ impl Cluster {
             stillness: RwLock::default(),
             clocks: Mutex::default(),
             instruments: plan.instruments(),
+            watch: Mutex::default(),
         };
         // A process that is being started is known to nobody yet, so nobody could end it.
         let interrupted = async {
@@ -139,7 +142,10 @@ impl Cluster {
             Ok(()) => Ok(cluster),
             Err(error) => {
                 cluster.stop().await.ok();
-                Err(error)
+                Err(match cluster.dropped_udp().first() {
+                    Some(dropped) => anyhow::anyhow!("{error:#}\n  = note: {dropped}"),
+                    None => error,
+                })
             }
         }
     }

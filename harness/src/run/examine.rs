@@ -147,7 +147,10 @@ fn judged(
         Some(stopped) => result::with_stop(result::decide(&facts), &facts, stopped),
         None => result::decide(&facts),
     };
-    let (result, why) = with_trouble(decided, verdict, &traces);
+    let (result, why) = match with_trouble(decided, verdict, &traces) {
+        (RunResult::Fail, why) if is_proven(verdict, &traces) => (RunResult::Fail, why),
+        decided => traces.unproxied.correct(decided),
+    };
     let recheck = shown(&judgements, plan.expect.anomaly())
         .map(|shown| second_opinion(history, shown, Some(&directory.minimal())));
     let (result, why) = match &recheck {
@@ -184,6 +187,11 @@ fn judged(
     }
 }
 
+/// Whether the store did something wrong that no problem of the environment explains.
+fn is_proven(verdict: Verdict, traces: &Traces) -> bool {
+    verdict == Verdict::Fail || traces.crashes().next().is_some()
+}
+
 /// What ended a run early explains why nothing was decided, and why gates do not hold; it never
 /// hides what the checkers have proven, nor that a node ended by itself.
 fn with_trouble(
@@ -195,8 +203,7 @@ fn with_trouble(
     if let (Some(trouble), None) = (&traces.trouble, traces.load) {
         return (RunResult::Environment, trouble.clone());
     }
-    let proven = verdict == Verdict::Fail || traces.crashes().next().is_some();
-    if result == RunResult::Fail && proven {
+    if result == RunResult::Fail && is_proven(verdict, traces) {
         return (result, why);
     }
     if let Some(exit) = traces.foreign_kills().next() {

@@ -33,6 +33,7 @@ pub mod stale;
 pub mod states;
 mod tolerance;
 pub mod trials;
+pub mod unproxied;
 mod write_behind;
 
 use std::pin::pin;
@@ -124,6 +125,8 @@ pub struct Traces {
     pub watch: Option<WatchRecord>,
     /// What ended it early from inside, in words.
     pub trouble: Option<String>,
+    /// The traffic that the proxies did not carry.
+    pub unproxied: unproxied::Unproxied,
     /// All events.
     pub events: Vec<EventRecord>,
 }
@@ -254,6 +257,7 @@ impl Run<'_> {
             full = space::runs_out(self.directory.path()) => Err(full),
             never = self.journal.keep_telling() => match never {},
         };
+        let watched = self.note_unproxied(traces).await;
         self.sampler.stop().await;
         let fetched = self.cluster.fetch_logs().await;
         traces.regions = self.plan.regions.as_ref().map(|it| self.cluster.distances(it));
@@ -262,7 +266,22 @@ impl Run<'_> {
         traces.ends = self.cluster.unasked_ends();
         traces.logged = self.cluster.crashes_in_logs();
         // What broke while the cluster was kept explains whatever went wrong with it.
-        stopped.and(fetched).and(result)
+        stopped.and(fetched).and(result).and(watched)
+    }
+
+    /// Ends the watch for traffic past the proxies, and holds what it found against the faults.
+    async fn note_unproxied(&self, traces: &mut Traces) -> anyhow::Result<()> {
+        traces.unproxied.dropped = self.cluster.dropped_udp();
+        let Some(mut found) = self.cluster.bypasses().await? else { return Ok(()) };
+        found.extend(self.callers.bypasses());
+        for bypass in &found {
+            self.journal.report(Event::Note(bypass.to_string()));
+        }
+        let members = NodeId::first(self.target.nodes() + self.target.spares()).collect();
+        let has_regions = self.plan.regions.is_some();
+        traces.unproxied.bypasses =
+            Some(unproxied::apply(found, &members, has_regions, &mut traces.faults));
+        Ok(())
     }
 
     async fn with_leader(&self, traces: &mut Traces) -> anyhow::Result<()> {
@@ -366,6 +385,9 @@ impl Run<'_> {
             arrivals: self.plan.seed.stream("arrivals"),
             clock: self.clock,
         };
+        if unproxied::needs_proxies(self.plan) {
+            self.cluster.watch_traffic()?;
+        }
         self.journal.report(Event::Phase(Phase::Load));
         let began = self.clock.now();
         let processors = ProcessorTime::now();

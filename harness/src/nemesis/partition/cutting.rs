@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use splitbrain_reports::units;
 
 use super::Flap;
-use crate::nemesis::traffic::Counters;
+use crate::nemesis::traffic::{Counters, each_part, has_carried};
 use crate::nemesis::{Action, Evidence, InForce, Site};
 use crate::network::link::Link;
 use crate::network::{Dials, LinkEvidence};
@@ -89,8 +89,8 @@ impl Seen {
         self.turned_away += seen.dials_turned_away;
     }
 
-    /// At least one cut link was offered bytes, and none passed on any of them.
-    fn effect(&self, flap: Option<Flap>) -> Evidence {
+    /// Every part of the cut was offered bytes, and none passed on any link.
+    fn effect(&self, site: &Site<'_>, flap: Option<Flap>) -> Evidence {
         if let Some(why) = &self.unknown {
             return Err(why.clone());
         }
@@ -100,6 +100,12 @@ impl Seen {
         if self.used.is_empty() {
             return Err("no bytes were sent on a cut link".to_string());
         }
+        // A client that waits for an answer sends nothing, which may last as long as the cut.
+        let was_hit = |link: Link| {
+            self.used.contains(&link) || !link.is_between_nodes() && has_carried(site, link)
+        };
+        let cut: Vec<Link> = self.cut.iter().copied().collect();
+        each_part(site, &cut, was_hit, "no bytes were sent on a cut link")?;
         if flap.is_some() && self.cuts < 2 {
             return Err("the links were cut only once".to_string());
         }
@@ -149,7 +155,7 @@ impl Action for Cutting {
         self.heal(site).await
     }
 
-    fn effect(&self, _site: &Site<'_>) -> Evidence {
-        self.seen.effect(self.flap)
+    fn effect(&self, site: &Site<'_>) -> Evidence {
+        self.seen.effect(site, self.flap)
     }
 }

@@ -211,8 +211,8 @@ impl Fault for Partition {
         }
     }
 
-    fn on_links(&self) -> OnLinks {
-        if self.flap.is_some() { OnLinks::CutByTurns } else { OnLinks::Cut }
+    fn on_links(&self) -> Option<OnLinks> {
+        Some(if self.flap.is_some() { OnLinks::CutByTurns } else { OnLinks::Cut })
     }
 
     fn is_aimed_at_the_leader(&self) -> bool {

@@ -1,0 +1,117 @@
+//! Traffic that does not pass the proxies, so that no fault of links acts on it.
+//!
+//! [`monitor`](super::monitor) finds it between nodes, the clients find it for a driver, and
+//! [`Network`](super::Network) finds datagrams at its own addresses.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use splitbrain_workloads::operation::NodeId;
+
+use super::link::{Link, Party};
+
+/// One way past the proxies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Bypass {
+    /// A process of one node held a connection to another node.
+    Connection {
+        /// Who connected.
+        from: NodeId,
+        /// Who accepted.
+        to: NodeId,
+        /// Over what and where, such as `TCP, 127.0.0.9:2380`.
+        way: String,
+    },
+    /// Connections to a node's peer address that no proxy made, too short to find their process.
+    Unidentified {
+        /// Who accepted.
+        to: NodeId,
+        /// Its peer address.
+        address: SocketAddr,
+    },
+    /// A node listens for UDP, and datagrams were delivered. The kernel does not record senders.
+    Datagrams {
+        /// Who listens.
+        to: NodeId,
+        /// Where.
+        address: SocketAddr,
+    },
+    /// Operations at a node succeeded although their proxy carried no byte of them.
+    Driver {
+        /// The node of these operations.
+        to: NodeId,
+    },
+}
+
+impl Bypass {
+    /// Who sent, if that is known, and who received.
+    pub fn parties(&self) -> (Option<Party>, NodeId) {
+        match *self {
+            Bypass::Connection { from, to, .. } => (Some(Party::Node(from)), to),
+            Bypass::Unidentified { to, .. } | Bypass::Datagrams { to, .. } => (None, to),
+            Bypass::Driver { to } => (Some(Party::Clients), to),
+        }
+    }
+
+    /// Whether this traffic may belong to a link, in either direction.
+    pub fn evades(&self, link: Link) -> bool {
+        let (from, to) = self.parties();
+        let is_sender = |party| from.map_or(party != Party::Clients, |from| from == party);
+        [link, link.reverse()].iter().any(|link| link.to == Party::Node(to) && is_sender(link.from))
+    }
+
+    /// What the user can change.
+    pub fn help(&self) -> &'static str {
+        match self {
+            Bypass::Connection { .. } | Bypass::Unidentified { .. } => {
+                "let nodes reach each other only at `{NODE.dial}` or `{NODE.advertised}`, or set \
+                 `links: namespaces` in the target"
+            }
+            Bypass::Datagrams { .. } => {
+                "the proxies carry and cut only TCP: switch UDP off in the store, or set `links: \
+                 namespaces`, which drops it"
+            }
+            Bypass::Driver { .. } => {
+                "let the driver send each operation to the address in its request, and switch off its \
+                 discovery of nodes"
+            }
+        }
+    }
+}
+
+impl fmt::Display for Bypass {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Bypass::Connection { from, to, way } => {
+                write!(f, "{from} talked to {to} directly ({way}), past the proxies")
+            }
+            Bypass::Unidentified { to, address } => write!(
+                f,
+                "{to} accepted connections at its peer address {address} past the proxies, too \
+                 short to see from which node"
+            ),
+            Bypass::Datagrams { to, address } => {
+                write!(f, "{to} takes UDP at {address}, past the proxies")
+            }
+            Bypass::Driver { to } => {
+                write!(f, "the driver completed operations at {to} past the proxies")
+            }
+        }
+    }
+}
+
+/// Datagrams that a node sent to the address of a proxy, where they were dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DroppedUdp {
+    /// The sender, if only one node is given that address.
+    pub from: Option<NodeId>,
+    /// The node behind the proxy.
+    pub to: NodeId,
+}
+
+impl fmt::Display for DroppedUdp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let from = self.from.map_or("a node".to_string(), |from| from.to_string());
+        write!(f, "{from} sent UDP to {}, which was dropped: the proxies carry only TCP", self.to)
+    }
+}

@@ -1,0 +1,96 @@
+//! A fault of links counts only if it meets all traffic that it is meant for.
+//!
+//! The toy store replicates through the proxies, so every cut here holds some bytes. `side_channel.py`
+//! adds traffic that goes another way.
+
+use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/side_channel.py");
+
+const CUT: &str = "faults: [{ partition: { isolate: n2, at: 1s, for: 700ms } }]";
+
+fn pair() -> Toy {
+    Toy::new().nodes(2).run("duration: 3s")
+}
+
+fn with_side_channel(way: &str, address: &str) -> Toy {
+    let line = format!("python3 \"{SCRIPT}\" {way} {{node}} {address} {{peer}}");
+    pair().target(&format!("beside: {{ side: '{line}' }}"))
+}
+
+#[test]
+fn a_lasting_connection_past_the_proxies_is_named() {
+    with_side_channel("lasting", "{n1.peer}")
+        .run(CUT)
+        .ends(UNDECIDED, &["NO EFFECT: n2 talked to n1 directly (TCP, 127.", "{NODE.dial}"]);
+}
+
+#[test]
+fn short_connections_past_the_proxies_are_found() {
+    with_side_channel("instant", "{n1.peer}").run(CUT).ends(UNDECIDED, &["past the proxies"]);
+}
+
+#[test]
+fn a_unix_socket_between_nodes_is_found() {
+    with_side_channel("unix", "-").run(CUT).ends(UNDECIDED, &["n2 talked to n1 directly (Unix"]);
+}
+
+#[test]
+fn udp_past_the_proxies_is_found() {
+    with_side_channel("udp", "{n1.peer}").run(CUT).ends(UNDECIDED, &["takes UDP", "only TCP"]);
+}
+
+#[test]
+fn udp_to_a_proxy_is_named_in_place_of_other_advice() {
+    let report = with_side_channel("udp", "{n1.dial}")
+        .run("rate: 2")
+        .ends(UNDECIDED, &["n2 sent UDP to n1, which was dropped"]);
+    assert!(!report.contains("longer `duration`"), "{report}");
+}
+
+#[test]
+fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
+    let own = format!("python3 \"{SCRIPT}\" short {{node}} {{n1.dial}}");
+    let idle = format!("python3 \"{SCRIPT}\" idle {{node}} {{n1.client}}");
+    pair()
+        .target(&format!("beside: {{ own: '{own}', idle: '{idle}' }}"))
+        // The set-up lasts until that connection has been used.
+        .target("after: [{ command: 'test -e {n2.folder}/../idle-2/joined' }]")
+        .run(CUT)
+        .ends(PASS, &[]);
+}
+
+#[test]
+fn a_bypass_does_not_matter_to_a_run_that_leaves_links_alone() {
+    with_side_channel("lasting", "{n1.peer}")
+        .run("faults: [{ pause: { node: n2, at: 1s, for: 300ms } }]")
+        .ends(PASS, &[]);
+}
+
+#[test]
+fn a_driver_that_calls_a_node_directly_evades_a_cut_of_clients() {
+    pair()
+        .target(&format!("driver: 'python3 \"{SCRIPT}\" driver - {{n1.client}}'"))
+        .run("faults: [{ partition: { isolate: n1, scope: clients, at: 500ms, for: 500ms } }]")
+        .ends(UNDECIDED, &["the driver completed operations at n1 past the proxies"]);
+}
+
+#[test]
+fn bytes_of_clients_do_not_prove_a_fault_between_nodes() {
+    pair()
+        // Every node takes itself for n1, so they never talk, and lose each other's writes.
+        .command("python3 toy_store.py n1 {client} {peer}")
+        .run("faults: [{ partition: { isolate: n2, scope: peers+clients, at: 1s, for: 1s } }]")
+        .ends(FAIL, &["NO EFFECT: no bytes were sent on a cut link between nodes"]);
+}
+
+#[test]
+fn a_fault_on_several_nodes_must_meet_each() {
+    Toy::new()
+        .nodes(3)
+        // n3 takes itself for n1, and talks to no other node.
+        .command("sh {folder}/start.sh {client} {peer} [{others.node}={others.dial}...]")
+        .target(r#"files: { start.sh: 'exec python3 ../../../../../toy_store.py $(echo {node} | tr 3 1) "$@"' }"#)
+        .run("faults: [{ delay: { node: all, by: 5ms, at: 500ms, for: 1s } }]")
+        .ends(FAIL, &["NO EFFECT: nothing was delayed between n3 and other nodes"]);
+}
