@@ -76,15 +76,6 @@ fn a_driver_that_calls_a_node_directly_evades_a_cut_of_clients() {
 }
 
 #[test]
-fn bytes_of_clients_do_not_prove_a_fault_between_nodes() {
-    pair()
-        // Every node takes itself for n1, so they never talk, and lose each other's writes.
-        .command("python3 toy_store.py n1 {client} {peer}")
-        .run("faults: [{ partition: { isolate: n2, scope: peers+clients, at: 1s, for: 1s } }]")
-        .ends(FAIL, &["NO EFFECT: no bytes were sent on a cut link between nodes"]);
-}
-
-#[test]
 fn a_fault_on_several_nodes_must_meet_each() {
     Toy::new()
         .nodes(3)

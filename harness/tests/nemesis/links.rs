@@ -14,7 +14,7 @@ use super::sleepers::{Sleepers, inject, sink};
 /// Faults of links beside a plain cut, and what a no-op of each is betrayed by.
 const OF_LINKS: [(&str, &str, &str); 7] = [
     (
-        "partition: { isolate: n1, scope: peers+clients, flap: { cut: 60ms, healed: 40ms }, \
+        "partition: { isolate: n1, scope: clients, flap: { cut: 60ms, healed: 40ms }, \
          at: 100ms, for: 500ms }",
         " times, held ",
         "bytes passed on client->n1",
@@ -160,7 +160,7 @@ async fn talk(sleepers: &Arc<Sleepers>) -> tokio::task::JoinHandle<()> {
     })
 }
 
-const CUT: &str = "partition: { isolate: n1, scope: peers+clients, at: 100ms, for: 500ms }";
+const CUT: &str = "partition: { isolate: n1, scope: clients, at: 100ms, for: 500ms }";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cut_is_seen_by_what_it_held() {
@@ -172,6 +172,27 @@ async fn a_cut_is_seen_by_what_it_held() {
         evidence.contains("nothing passed") && evidence.contains("nothing was sent on "),
         "{evidence}"
     );
+    talking.abort();
+    sleepers.processes.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_traffic_of_clients_proves_no_fault_between_nodes() {
+    let sleepers = Sleepers::start(true).await;
+    let talking = talk(&sleepers).await;
+    for fault in [
+        "partition: { isolate: n1",
+        "delay: { node: n1, by: 20ms",
+        "reset: { node: n1, again: 50ms",
+        "half-open: { node: n1",
+    ] {
+        let fault = format!("{fault}, scope: peers+clients, at: 100ms, for: 500ms }}");
+        let effect = inject(&sleepers, &fault).await.effect;
+        assert!(
+            matches!(&effect, Effect::None(why) if why.ends_with("between nodes")),
+            "{effect:?}"
+        );
+    }
     talking.abort();
     sleepers.processes.shutdown().await.unwrap();
 }

@@ -472,8 +472,9 @@ pub(crate) async fn everybody_talks(sleepers: &Arc<Sleepers>) -> Talking {
         sleepers.network.add_node(node, peer, client);
         sleepers.network.set_processes(node, &[Root::alone(std::process::id())]);
     }
-    let mut ways = vec![sleepers.network.client_lane(NodeId(1)).await.unwrap().addr()];
+    let mut ways = Vec::new();
     for from in NodeId::first(3) {
+        ways.push(sleepers.network.client_lane(from).await.unwrap().addr());
         for to in NodeId::first(3).filter(|to| *to != from) {
             ways.push(sleepers.network.peer_port(from, to).await.unwrap());
         }
