@@ -7,12 +7,15 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use splitbrain_reports::measure::Window;
 use splitbrain_reports::measure::cluster::Cluster;
 use splitbrain_reports::measure::coverage::{self, Coverage};
 use splitbrain_reports::measure::fault_coverage::Hit;
-use splitbrain_reports::record::{Effect, EvidenceRecord, FaultRecord, Part, RegionsRecord};
+use splitbrain_reports::record::{
+    Effect, EvidenceRecord, FaultRecord, Part, RegionsRecord, Sufficiency,
+};
 use splitbrain_reports::units;
-use splitbrain_workloads::history::{History, Operation};
+use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{NodeId, Op, OpKind};
 
 use crate::run::Traces;
@@ -39,6 +42,15 @@ const BY_EACH_NODE: u64 = 1;
 /// ran into tested nothing.
 const INTO_EACH_FAULT: u64 = 1;
 
+/// Operations that must have succeeded shortly before or during each fault, and again after it began.
+/// A fault that hits a store which is not serving, or after which nothing is served, tests little.
+const AROUND_EACH_FAULT: u64 = 5;
+
+/// How far "shortly before" reaches back, unless the rate is so low that it holds fewer than 20
+/// arrivals. The load must also go on this long after a heal for successes to be required after the
+/// fault; otherwise the final reads and the final write show what became of the store.
+const MARGIN: Micros = Micros(2_000_000);
+
 /// Asks every question. `hits` are the faults that took effect, and the circumstances.
 pub fn judge(
     plan: &PlannedRun,
@@ -56,8 +68,9 @@ pub fn judge(
     if !traces.faults.is_empty() {
         records.push(effects(&traces.faults));
         records.push(traffic(history, &traces.faults));
+        records.extend(served(history, &traces.faults, plan.rate.per_second()));
     }
-    records.extend(failovers(plan, traces));
+    records.extend(failovers(plan, history, traces));
     records.extend(plan.require.iter().map(|required| covered(required, hits)));
     let mut final_questions = plan.workload.final_operations();
     if !traces.incomparable {
@@ -65,25 +78,24 @@ pub fn judge(
     }
     records.push(final_reads(history, &final_questions));
     if plan.backup.is_some() {
-        let keys = traces.copied.map_or("no copy".to_string(), |keys| format!("{keys} keys"));
+        let copied = traces.copied.clone().and_then(Result::ok);
+        let keys = copied.map_or("no copy".to_string(), |keys| format!("{keys} keys"));
         let rule = "a backup is restored, and the copy has keys";
-        records.push(question("backup", rule, keys, traces.copied.is_some_and(|keys| keys > 0)));
+        records.push(question("backup", rule, keys, copied.is_some_and(|keys| keys > 0)));
     }
     records.extend(traces.regions.as_ref().map(distances));
     if let Some(found) = traces.unproxied.found() {
         let is_clean = traces.unproxied.bypasses.as_ref().is_none_or(Vec::is_empty);
         records.push(question("proxies", "no traffic evades the faults of links", found, is_clean));
     }
-    let settled = traces.settled_after.is_some();
-    records.push(question(
-        "settled",
-        "every node applies all committed entries after the heal",
-        if settled { "yes" } else { "no" },
-        settled,
-    ));
-    if traces.incomparable {
-        let rule = "nodes are compared if the target offers local reads";
-        records.push(question("agreement", rule, "it does not", true));
+    if traces.incomparable && history.header.nodes > 1 {
+        let record = question(
+            "agreement",
+            "all nodes hold the same data",
+            "the target has no local reads",
+            true,
+        );
+        records.push(EvidenceRecord { outcome: Sufficiency::NotMeasured, ..record });
     }
     records
 }
@@ -94,7 +106,8 @@ fn question(
     observed: impl Into<String>,
     enough: bool,
 ) -> EvidenceRecord {
-    EvidenceRecord { name: name.to_string(), rule: rule.into(), observed: observed.into(), enough }
+    let (name, outcome) = (name.to_string(), Some(enough).into());
+    EvidenceRecord { name, rule: rule.into(), observed: observed.into(), outcome }
 }
 
 /// Bytes between regions must have been as long under way as the suite says. Two regions that had nothing
@@ -129,12 +142,19 @@ fn branches(coverage: &Coverage) -> EvidenceRecord {
 }
 
 fn nodes(coverage: &Coverage, history: &History) -> EvidenceRecord {
-    let answered = &coverage.ok_by_node;
-    let observed = listed(answered.iter().map(|(node, count)| format!("{node} {count}")));
-    let enough = answered
-        .iter()
-        .all(|(node, count)| *count >= BY_EACH_NODE || refuses_as_a_follower(history, *node));
-    question("nodes", format!("each answered >= {BY_EACH_NODE}"), observed, enough)
+    let of_node = |(node, served): (&NodeId, &u64)| match *served >= BY_EACH_NODE {
+        true => (format!("{node} {served}"), true),
+        false if refuses_as_a_follower(history, *node) => (format!("{node} only refused"), true),
+        false => (format!("{node} {served}"), false),
+    };
+    let nodes = || coverage.ok_by_node.iter().map(of_node);
+    let rule = format!("each served or refused >= {BY_EACH_NODE}");
+    question(
+        "nodes",
+        rule,
+        listed(nodes().map(|(text, _)| text)),
+        nodes().all(|(_, enough)| enough),
+    )
 }
 
 /// Whether a node was reached although it served nobody: where only the leader serves, a follower
@@ -212,10 +232,38 @@ fn traffic(history: &History, faults: &[FaultRecord]) -> EvidenceRecord {
     question("traffic-into-faults", rule, observed, enough)
 }
 
+/// The store must have served around every fault that the suite names. A mix may draw a fault while
+/// the store is still down from the last one, so one of its faults is enough.
+fn served(history: &History, faults: &[FaultRecord], rate: Option<u32>) -> Option<EvidenceRecord> {
+    let margin = rate.map_or(0, |rate| 20_000_000 / u64::from(rate.max(1))).max(MARGIN.0);
+    let load = history.operations.iter().filter(|operation| !operation.is_final);
+    let last_sent = load.map(|operation| operation.invoked.at).max().unwrap_or_default();
+    let least = |fault: &FaultRecord| {
+        let (began, healed) = (fault.in_force?, fault.healed.unwrap_or(last_sent));
+        let count = |from, to| coverage::succeeded_in(history, Window { from, to });
+        let requested = fault.requested.unwrap_or(began);
+        // Nothing can succeed before a fault at the very start of the load.
+        let first_sent = history.operations.first()?.invoked.at;
+        let to = healed.max(Micros(first_sent.0 + margin));
+        let before = count(Micros(requested.0.saturating_sub(margin)), to);
+        let after = (last_sent.0 >= healed.0 + margin).then(|| count(began, Micros(u64::MAX)));
+        Some(match after.filter(|after| *after < before) {
+            Some(after) => (after, fault.id.0, "since the start of"),
+            None => (before, fault.id.0, "just before and during"),
+        })
+    };
+    let of = |drawn| faults.iter().filter(move |fault| fault.drawn == drawn).filter_map(least);
+    let (count, fault, when) = of(false).chain(of(true).max()).min()?;
+    let rule = format!("successful operations before and after each fault >= {AROUND_EACH_FAULT}");
+    let observed = format!("lowest: {count} {when} fault {fault}");
+    Some(question("served-around-faults", rule, observed, count >= AROUND_EACH_FAULT))
+}
+
 /// A test whose fault waits for another leader is a test of a failover. If the fault ran into its limit
-/// and nobody took over, the store may just need longer than the suite waits. A control may refuse a
+/// and nobody took over, the store may just need longer than the suite waits. The same
+/// holds if it waits for acknowledged writes and there was none. A control may refuse a
 /// failover, and a mix may draw a fault under which none is possible.
-fn failovers(plan: &PlannedRun, traces: &Traces) -> Option<EvidenceRecord> {
+fn failovers(plan: &PlannedRun, history: &History, traces: &Traces) -> Option<EvidenceRecord> {
     let cluster = Cluster::of(plan.target.nodes, &traces.events, &traces.faults);
     let in_vain = |planned: &PlannedFault| {
         let End::Until { condition, at_most } = &planned.end else { return None };
@@ -223,11 +271,25 @@ fn failovers(plan: &PlannedRun, traces: &Traces) -> Option<EvidenceRecord> {
         let (began, ended) = (fault.requested?, fault.heal_requested?);
         let is_replaced = cluster.next_leader(began).is_some_and(|(_, at)| at <= ended);
         let is_at_limit = ended.0 - began.0 >= u64::from(at_most.as_millis()) * 1000;
-        (condition.other_leader && !planned.drawn && is_at_limit && !is_replaced)
-            .then(|| format!("none within {at_most} of fault {}", fault.id.0))
+        let is_acknowledged = |write: &Operation| {
+            let is_during =
+                write.completed.is_some_and(|stamp| began <= stamp.at && stamp.at <= ended);
+            is_during && !write.op.is_read() && write.reply().is_some()
+        };
+        let missing = if condition.other_leader && !is_replaced {
+            "no new leader"
+        } else if condition.acknowledged.is_some()
+            && !history.operations.iter().any(is_acknowledged)
+        {
+            "no acknowledged write"
+        } else {
+            return None;
+        };
+        (!planned.drawn && is_at_limit)
+            .then(|| format!("{missing} within {at_most} of fault {}", fault.id.0))
     };
     let in_vain: Vec<String> = plan.faults.iter().filter_map(in_vain).collect();
-    let rule = "a new leader before `at_most` is over";
+    let rule = "a new leader, or a write, as `until` asks";
     (plan.part == Part::Test && !in_vain.is_empty())
         .then(|| question("failover", rule, in_vain.join(", "), false))
 }
@@ -284,7 +346,7 @@ mod tests {
     fn a_kind_that_the_suite_asks_for_and_that_never_began_leaves_the_run_undecided() {
         let faults = [fault(1, "pause", false, seen()), fault(2, "kill", false, skipped())];
         let question = effects(&faults);
-        assert!(!question.enough);
+        assert!(question.is_missed());
         let why = "because nobody leads, waited 5 s";
         assert_eq!(question.observed, format!("1 of 2, 1 skipped; no kill took effect, {why}"));
     }
@@ -293,10 +355,10 @@ mod tests {
     fn a_kind_that_chance_drew_and_that_never_began_is_named_and_not_missed() {
         let faults = [fault(1, "pause", true, seen()), fault(2, "kill", true, skipped())];
         let question = effects(&faults);
-        assert!(question.enough);
+        assert!(!question.is_missed());
         assert_eq!(question.observed, "1 of 2, 1 skipped; in the mix, but never begun: #2 kill");
         let nothing = effects(&[fault(1, "kill", true, skipped())]);
-        assert!(!nothing.enough, "a mix of which nothing began tested nothing");
+        assert!(nothing.is_missed(), "a mix of which nothing began tested nothing");
     }
 
     #[test]
@@ -304,7 +366,7 @@ mod tests {
         let none = Effect::None("n1 is still process 4".to_string());
         let faults = [fault(1, "pause", true, seen()), fault(2, "kill", true, none)];
         let question = effects(&faults);
-        assert!(!question.enough);
+        assert!(question.is_missed());
         assert_eq!(question.observed, "1 of 2; no effect: #2 kill");
     }
 }

@@ -1,14 +1,14 @@
-//! Holds the rules of a run against what was observed: whether nodes crashed or did not come back,
-//! whether the cluster came to rest, and the suite's own gates on measures. What the checkers say needs no rule of its
-//! own.
+//! Evaluates the gates of a run: those that every run has (no node crashes, every node comes back,
+//! the cluster settles), and the suite's own gates on measures.
 //!
-//! A rule without a sample is `not evaluated`, never held. What the outcomes come to is decided in
-//! `result`.
+//! A gate is held, broken or not measured. It is not measured without a sample, and also if the time
+//! in which Splitbrain itself was starved explains why it is broken. `result` decides what follows.
 
-use splitbrain_reports::measure::RunMeasures;
 use splitbrain_reports::measure::recovery::{Recovery, Service};
 use splitbrain_reports::measure::restored::Served;
-use splitbrain_reports::record::{FaultRecord, GateOutcome, GateRecord, StopRecord};
+use splitbrain_reports::measure::starvation::Starvation;
+use splitbrain_reports::measure::{RunMeasures, Window};
+use splitbrain_reports::record::{FaultRecord, GateOutcome, GateRecord, Settling, StopRecord};
 use splitbrain_reports::units;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::{Judgement, Verdict};
@@ -18,6 +18,10 @@ use crate::run::recorder::micros;
 use crate::run::{SETTLE_BOUND, Traces};
 use crate::suite::gates::{Bound, Comparison, Gate, Gates, Metric};
 
+/// Starvation for this long within a second can cause an election: it is about the shortest election
+/// timeout in use.
+const DISTURBING: Micros = Micros(250_000);
+
 /// Evaluates every gate: those that every run has, then the suite's own.
 pub fn evaluate(
     gates: &Gates,
@@ -25,20 +29,78 @@ pub fn evaluate(
     measures: &RunMeasures,
     traces: &Traces,
 ) -> Vec<GateRecord> {
+    let (from, to) = traces.load.unwrap_or_default();
+    let starvation = Starvation::of(&traces.events, from);
     // The first one that is broken is the headline, and this one says why a node ended.
     let mut records = Vec::from_iter(came_back(&traces.faults));
-    records.extend([crashes(traces), settled(traces)]);
+    records.extend([crashes(traces), settled(traces, &starvation)]);
     records.extend(gates.iter().map(|gate| {
         let sample = sample(gate.metric, judgements, measures);
         let (observed, outcome) = match traces.stopped() {
             // What was measured on a part of a run says nothing of the whole.
-            Some(stopped) => (stopped_at(stopped), GateOutcome::NotEvaluated),
+            Some(stopped) => (stopped_at(stopped), GateOutcome::NotMeasured),
             None => held_against(gate, &sample),
         };
-        let is_close = outcome == GateOutcome::Held && is_close(gate, &sample);
-        GateRecord { name: gate.metric.to_string(), rule: rule(gate), observed, outcome, is_close }
+        let record = GateRecord {
+            is_close: outcome == GateOutcome::Held && is_close(gate, &sample),
+            is_implicit: false,
+            ..implicit(gate.metric.name(), rule(gate), observed, outcome)
+        };
+        unless_starved(record, explaining(gate, &sample, &starvation, Window { from, to }))
     }));
     records
+}
+
+/// The record of a gate that the suite did not ask for.
+pub(crate) fn implicit(
+    name: &str,
+    rule: impl Into<String>,
+    observed: impl Into<String>,
+    outcome: GateOutcome,
+) -> GateRecord {
+    let (name, rule, observed) = (name.to_string(), rule.into(), observed.into());
+    GateRecord { name, rule, observed, outcome, is_close: false, is_implicit: true }
+}
+
+/// Does not charge a broken gate to the store if `starved` time of Splitbrain explains it. The run
+/// does not pass either.
+pub(crate) fn unless_starved(record: GateRecord, starved: Option<Micros>) -> GateRecord {
+    let Some(starved) = starved.filter(|_| record.outcome == GateOutcome::Broken) else {
+        return record;
+    };
+    let observed = format!(
+        "{}, but the machine did not let Splitbrain run for {}",
+        record.observed,
+        units::duration(starved)
+    );
+    GateRecord { observed, outcome: GateOutcome::NotMeasured, is_implicit: false, ..record }
+}
+
+/// The starved time that is at least half of a wait of this length, if there is one.
+pub(crate) fn most_of(wait: Micros, starvation: &Starvation) -> Option<Micros> {
+    Some(starvation.at_most_in(wait)).filter(|starved| starved.0 * 2 >= wait.0)
+}
+
+/// The starved time without which the gate might not have been broken, if there is one.
+fn explaining(gate: &Gate, sample: &Sample, starved: &Starvation, load: Window) -> Option<Micros> {
+    let is_not_broken = |sample| held_against(gate, &sample).1 != GateOutcome::Broken;
+    match (gate.metric, sample) {
+        // Lost writes are proven, however slow the machine was.
+        (Metric::LostWrites | Metric::RecoveryPoint, _) | (_, Sample::Nothing(_)) => None,
+        (_, Sample::Time(time) | Sample::AtLeast(time, _)) => {
+            let starved = starved.at_most_in(*time);
+            let rest = Micros(time.0 - starved.0);
+            (starved.0 > 0 && is_not_broken(Sample::Time(rest))).then_some(starved)
+        }
+        (_, Sample::Share(share)) => {
+            let starved = starved.within(load);
+            let share = share + starved.as_secs_f64() / load.length().as_secs_f64();
+            (starved.0 > 0 && is_not_broken(Sample::Share(share.min(1.0)))).then_some(starved)
+        }
+        (_, Sample::Count(_) | Sample::Served(_)) => {
+            Some(starved.at_most_in(Micros(1_000_000))).filter(|starved| *starved >= DISTURBING)
+        }
+    }
 }
 
 /// A rule in the units of what stands beside it: `<= 4.00 s`, `>= 30 %`.
@@ -79,13 +141,14 @@ fn is_close(gate: &Gate, sample: &Sample) -> bool {
 fn crashes(traces: &Traces) -> GateRecord {
     let ends = traces.crashes().map(|exit| format!("{} {}", exit.owner, exit.status));
     let ends: Vec<String> = ends.chain(traces.logged.iter().cloned()).collect();
-    GateRecord {
-        name: "no-crash".to_string(),
-        rule: "no node ends by itself".to_string(),
-        observed: if ends.is_empty() { "0".to_string() } else { ends.join(", ") },
-        outcome: held(ends.is_empty()),
-        is_close: false,
-    }
+    let (observed, outcome) = match ends.is_empty() {
+        false => (ends.join(", "), GateOutcome::Broken),
+        true if traces.is_external => {
+            ("Splitbrain did not start the nodes".to_string(), GateOutcome::NotMeasured)
+        }
+        true => ("0".to_string(), GateOutcome::Held),
+    };
+    implicit("no-crash", "no node ends by itself", observed, outcome)
 }
 
 /// What the target failed to do when a fault was injected or healed; no gate where it failed at nothing.
@@ -100,36 +163,31 @@ fn came_back(faults: &[FaultRecord]) -> Option<GateRecord> {
         Some(format!("{what} (fault {}, {}){quoted}", fault.id.0, fault.kind))
     });
     let failed: Vec<String> = failed.collect();
-    (!failed.is_empty()).then(|| GateRecord {
-        name: "came-back".to_string(),
-        rule: "every node comes back from a fault".to_string(),
-        observed: failed.join("; "),
-        outcome: GateOutcome::Broken,
-        is_close: false,
-    })
+    let rule = "every node comes back from a fault";
+    (!failed.is_empty())
+        .then(|| implicit("came-back", rule, failed.join("; "), GateOutcome::Broken))
 }
 
-/// Liveness: a cluster that is whole again serves again, within a bound.
-fn settled(traces: &Traces) -> GateRecord {
-    GateRecord {
-        name: "settled".to_string(),
-        rule: format!(
-            "every node applies all committed entries <= {} after the heal",
-            units::duration(micros(SETTLE_BOUND))
-        ),
-        observed: match traces.settled_after {
-            Some(after) => units::after(after),
-            None if traces.awaited => "never".to_string(),
-            None => "the run ended before this".to_string(),
-        },
-        outcome: match traces.settled_after {
-            Some(_) => GateOutcome::Held,
-            None if traces.awaited => GateOutcome::Broken,
-            None => GateOutcome::NotEvaluated,
-        },
-        is_close: false,
-    }
+/// Liveness of replication: in a healed cluster every node catches up, within a bound.
+fn settled(traces: &Traces, starvation: &Starvation) -> GateRecord {
+    let bound = micros(SETTLE_BOUND);
+    let rule = format!(
+        "every node applies all committed entries <= {} after the heal",
+        units::duration(bound)
+    );
+    let (observed, outcome) = match traces.settling() {
+        Some(Settling::After(after)) => (units::after(*after), GateOutcome::Held),
+        Some(Settling::Never { why, .. }) => (format!("never: {why}"), GateOutcome::Broken),
+        Some(Settling::NoPositions) => (NO_POSITIONS.to_string(), GateOutcome::NotMeasured),
+        None => (ENDED_BEFORE.to_string(), GateOutcome::NotMeasured),
+    };
+    unless_starved(implicit("settled", rule, observed, outcome), most_of(bound, starvation))
 }
+
+const NO_POSITIONS: &str = "the target reports no `applied` and `committed`, and no `lag`";
+
+/// What was observed of a gate whose phase the run did not reach.
+pub(crate) const ENDED_BEFORE: &str = "the run ended before this";
 
 /// Why nothing was measured.
 pub(crate) fn stopped_at(stopped: &StopRecord) -> String {
@@ -143,9 +201,7 @@ enum Sample {
     Count(u64),
     /// How well the service was in each second after the last heal.
     Served(Vec<Served>),
-    /// It was to happen and did not within the run, which is beyond every bound.
-    Never(String),
-    /// Nobody could measure more than that it was at least so long, and why not.
+    /// Only a lower bound is known, for this reason.
     AtLeast(Micros, String),
     /// Nothing was there to measure.
     Nothing(String),
@@ -182,7 +238,7 @@ fn held_against(gate: &Gate, sample: &Sample) -> (String, GateOutcome) {
                     let until = units::duration(last.map_or(Micros(0), |it| it.after));
                     let text =
                         format!("at most {best} until the load ended {until} after the heal");
-                    (text, GateOutcome::NotEvaluated)
+                    (text, GateOutcome::NotMeasured)
                 }
             }
         }
@@ -192,12 +248,11 @@ fn held_against(gate: &Gate, sample: &Sample) -> (String, GateOutcome) {
             let outcome = match gate.comparison.holds(time.0, bound) {
                 // However much longer it was, it was too long.
                 false if is_upper => GateOutcome::Broken,
-                _ => GateOutcome::NotEvaluated,
+                _ => GateOutcome::NotMeasured,
             };
             (format!("at least {}; {why}", units::duration(*time)), outcome)
         }
-        (Sample::Never(why), _) => (why.clone(), GateOutcome::Broken),
-        (Sample::Nothing(why), _) => (why.clone(), GateOutcome::NotEvaluated),
+        (Sample::Nothing(why), _) => (why.clone(), GateOutcome::NotMeasured),
         // Suites are read by metric, so a bound always has its metric's unit.
         (_, bound) => unreachable!("{} is bounded by {bound}", gate.metric),
     }
@@ -225,7 +280,7 @@ fn sample(metric: Metric, judgements: &[Judgement], measures: &RunMeasures) -> S
         },
         Metric::Lag => match measures.lag {
             Some(lag) => Sample::Time(lag),
-            None => Sample::Nothing("no node said how far it was".to_string()),
+            None => Sample::Nothing("not every node reported its position".to_string()),
         },
         Metric::Restored => match &measures.restored {
             Ok(seconds) => Sample::Served(seconds.clone()),
@@ -235,44 +290,44 @@ fn sample(metric: Metric, judgements: &[Judgement], measures: &RunMeasures) -> S
 }
 
 fn recovery(measures: &RunMeasures) -> Sample {
-    let mut longest = None;
-    for fault in &measures.faults {
-        match &fault.recovery {
-            Recovery::After(time) => longest = longest.max(Some(*time)),
-            Recovery::Never { missing } => {
-                let missing: Vec<String> = missing.iter().map(ToString::to_string).collect();
-                return Sample::Never(format!("{} never came back", missing.join(", ")));
-            }
-            Recovery::NotWatched => {}
+    let samples = measures.faults.iter().filter_map(|fault| match &fault.recovery {
+        Recovery::After(time) => Some((*time, None)),
+        Recovery::Served(time) => Some((*time, Some(NO_POSITIONS.to_string()))),
+        Recovery::Never { missing, at_least } => {
+            let missing: Vec<String> = missing.iter().map(ToString::to_string).collect();
+            Some((*at_least, Some(format!("{} had not come back by then", missing.join(", ")))))
         }
-    }
-    longest.map_or_else(
-        || Sample::Nothing("no request was sent after a heal".to_string()),
-        Sample::Time,
-    )
+        Recovery::NotWatched => None,
+    });
+    longest(samples, "no request was sent after a heal")
 }
 
 fn unavailability(measures: &RunMeasures) -> Sample {
-    let mut longest = None;
-    let mut unknown: Option<(Micros, Micros)> = None;
-    for fault in &measures.faults {
-        match fault.service {
-            Service::Lost { .. } => longest = longest.max(fault.service.lost_for()),
-            Service::Kept => longest = longest.max(Some(Micros(0))),
-            Service::NotRestored { .. } => {
-                return Sample::Never("writes never succeeded again".to_string());
-            }
-            Service::NotWatched { last_asked: Some(last), at_least: Some(time) } => {
-                unknown = unknown.max(Some((time, last)));
-            }
-            Service::NoFault | Service::NotWatched { .. } => {}
+    let samples = measures.faults.iter().filter_map(|fault| match fault.service {
+        Service::Lost { .. } => Some((fault.service.lost_for()?, None)),
+        Service::Kept => Some((Micros(0), None)),
+        Service::NotRestored { at_least, .. } => {
+            Some((at_least, Some("no write succeeded until the load ended".to_string())))
         }
+        Service::NotWatched { last_asked: Some(last), at_least: Some(time) } => {
+            Some((time, Some(format!("no write was sent after {}", units::moment(last)))))
+        }
+        Service::NoFault | Service::NotWatched { .. } => None,
+    });
+    longest(samples, "no fault was active")
+}
+
+/// The longest of the times of all faults. A time with a reason is only a lower bound, and then so is
+/// the result.
+fn longest(samples: impl Iterator<Item = (Micros, Option<String>)>, if_none: &str) -> Sample {
+    let samples: Vec<_> = samples.collect();
+    let Some(longest) = samples.iter().map(|(time, _)| *time).max() else {
+        return Sample::Nothing(if_none.to_string());
+    };
+    match samples.into_iter().filter(|(_, why)| why.is_some()).max().and_then(|(_, why)| why) {
+        Some(why) => Sample::AtLeast(longest, why),
+        None => Sample::Time(longest),
     }
-    if let Some((time, last)) = unknown {
-        let why = format!("no write was sent after {}", units::moment(last));
-        return Sample::AtLeast(time.max(longest.unwrap_or_default()), why);
-    }
-    longest.map_or_else(|| Sample::Nothing("no fault was active".to_string()), Sample::Time)
 }
 
 fn latency(quantile: Option<Micros>) -> Sample {
@@ -308,6 +363,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn starvation_excuses_a_gate_only_if_it_explains_the_excess() {
+        use splitbrain_reports::record::{Event, EventRecord};
+        let gates: Gates = serde_json::from_value(serde_json::json!({ "p99": "<= 1s" })).unwrap();
+        let events =
+            [EventRecord { us: Micros(3_000_000), event: Event::Starved(Micros(800_000)) }];
+        let (starvation, load) =
+            (Starvation::of(&events, Micros(0)), Window { from: Micros(0), to: Micros(5_000_000) });
+        let excuse = |p99| {
+            explaining(gates.iter().next().unwrap(), &Sample::Time(Micros(p99)), &starvation, load)
+        };
+        assert_eq!(excuse(1_700_000), Some(Micros(800_000)));
+        assert_eq!(excuse(1_900_000), None);
+    }
+
+    #[test]
     fn a_store_that_nobody_asked_any_more_is_not_accused_of_staying_away() {
         let gate = |rule: &str| {
             let gates: Gates =
@@ -319,7 +389,7 @@ mod tests {
             Sample::AtLeast(Micros(2_300_000), why)
         };
         let (text, outcome) = held_against(&gate("<= 4s"), &waited());
-        assert_eq!(outcome, GateOutcome::NotEvaluated);
+        assert_eq!(outcome, GateOutcome::NotMeasured);
         assert_eq!(text, "at least 2.30 s; no write was sent after 4.079 s");
         let (_, outcome) = held_against(&gate("<= 2s"), &waited());
         assert_eq!(outcome, GateOutcome::Broken, "however long it went on");

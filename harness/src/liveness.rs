@@ -1,14 +1,15 @@
-//! Judges liveness: a majority that is up and connected must serve, within a bound.
+//! Judges liveness: a healed cluster must accept a write, and a majority that is up and connected must
+//! serve within a bound.
 //!
-//! It reads events, faults and history, never a verdict, and has no part in one. What is demanded
-//! and when is defined in `measure/progress.rs`; nothing is demanded of a target that does not
-//! promise to serve with a majority, unless the suite asks for it.
+//! It reads events, faults and history, never a verdict. `measure/progress.rs` defines when a majority
+//! must serve. That is required only if the target promises it or the suite asks for it.
 
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::measure::progress::{self, Progress, Stall};
-use splitbrain_reports::record::{GateOutcome, GateRecord};
+use splitbrain_reports::measure::starvation::Starvation;
+use splitbrain_reports::record::{FinalWrite, GateOutcome, GateRecord};
 use splitbrain_reports::units;
-use splitbrain_workloads::history::History;
+use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::NodeId;
 
 use crate::gate;
@@ -16,57 +17,96 @@ use crate::run::recorder::micros;
 use crate::run::{SETTLE_BOUND, Traces};
 use crate::suite::units::Time;
 
-/// How many stalls are told one by one.
+/// How many stalls are listed one by one.
 const STALLS_MAX: usize = 3;
 
-/// The rule and what came of it; `None` where neither suite nor target promises anything, or where
-/// nobody asked and nothing was demanded for long enough.
+/// The smallest default bound on a wait: several elections, at the usual timeout of one second.
+const BOUND_MIN: Micros = Micros(5_000_000);
+
+/// The gates `progress`, where it applies, and `final-write`. `asked` is the run's `liveness`.
 pub fn judge(
     asked: Option<Time>,
     nodes: u16,
     history: &History,
     traces: &Traces,
-) -> Option<GateRecord> {
-    let bound = match asked {
-        Some(bound) => micros(bound.duration()),
-        None if traces.promises_progress => micros(SETTLE_BOUND),
-        None => return None,
+) -> Vec<GateRecord> {
+    let (from, to) = traces.load.unwrap_or_default();
+    let starvation = Starvation::of(&traces.events, from);
+    let asked = asked.map(|bound| micros(bound.duration()));
+    let final_write = final_write(asked.unwrap_or(micros(SETTLE_BOUND)), traces, &starvation);
+    if asked.is_none() && !traces.promises_progress {
+        return vec![final_write];
+    }
+    let load = Window { from, to };
+    // A wait can exceed half of the load, so the default bound can be broken in a short run too.
+    let bound = asked.unwrap_or(Micros(load.length().0 / 2).clamp(BOUND_MIN, micros(SETTLE_BOUND)));
+    let demanded = progress::demanded(nodes, load, &traces.events, &traces.faults);
+    let progress = progress::progress(history, &demanded, bound);
+    let (observed, outcome) = match traces.stopped() {
+        Some(stopped) => (gate::stopped_at(stopped), GateOutcome::NotMeasured),
+        None => observed(&progress, asked.is_some(), &final_write),
     };
-    let (observed, outcome) = if let Some(stopped) = traces.stopped() {
-        asked?;
-        (gate::stopped_at(stopped), GateOutcome::NotEvaluated)
-    } else {
-        let (from, to) = traces.load.unwrap_or_default();
-        let load = Window { from, to };
-        let demanded = progress::demanded(nodes, load, &traces.events, &traces.faults);
-        let progress = progress::progress(history, &demanded, bound);
-        let outcome = match (progress.windows, progress.stalls.is_empty()) {
-            (0, _) if asked.is_none() => return None,
-            (0, _) => GateOutcome::NotEvaluated,
-            (_, true) => GateOutcome::Held,
-            (_, false) => GateOutcome::Broken,
-        };
-        (observed(&progress), outcome)
+    let rule =
+        format!("no write waits longer than {} while a majority is up", units::duration(bound));
+    let record = GateRecord {
+        is_implicit: asked.is_none(),
+        ..gate::implicit("progress", rule, observed, outcome)
     };
-    let bound = units::duration(bound);
-    let rule = format!("no write waits longer than {bound} while a majority is up");
-    Some(GateRecord { name: "progress".to_string(), rule, observed, outcome, is_close: false })
+    let starved = |stall: &Stall| {
+        let starved = starvation.within(stall.window);
+        (stall.window.length().0 - starved.0 <= bound.0).then_some(starved)
+    };
+    let starved: Option<Vec<Micros>> = progress.stalls.iter().map(starved).collect();
+    vec![gate::unless_starved(record, starved.and_then(|all| all.into_iter().max())), final_write]
 }
 
-fn observed(progress: &Progress) -> String {
-    if progress.windows == 0 {
-        return "no majority was up and connected for that long".to_string();
+fn final_write(bound: Micros, traces: &Traces, starvation: &Starvation) -> GateRecord {
+    let rule = format!("the healed cluster accepts a write within {}", units::duration(bound));
+    let record =
+        |observed: String, outcome| gate::implicit("final-write", &rule, observed, outcome);
+    match traces.final_write() {
+        Some(FinalWrite::Accepted { node, after }) => {
+            record(format!("{node} after {}", units::duration(*after)), GateOutcome::Held)
+        }
+        Some(FinalWrite::Refused { tried_for, last }) => {
+            let observed = format!("none in {}; the last was {last}", units::duration(*tried_for));
+            let starved = gate::most_of(*tried_for, starvation);
+            gate::unless_starved(record(observed, GateOutcome::Broken), starved)
+        }
+        Some(FinalWrite::Skipped(why)) => record(why.clone(), GateOutcome::NotMeasured),
+        None => record(gate::ENDED_BEFORE.to_string(), GateOutcome::NotMeasured),
     }
-    if progress.stalls.is_empty() {
-        let (longest, demanded) =
-            (units::duration(progress.longest), units::duration(progress.demanded));
-        return format!("longest wait {longest} in {demanded}");
+}
+
+fn observed(
+    progress: &Progress,
+    is_asked: bool,
+    final_write: &GateRecord,
+) -> (String, GateOutcome) {
+    if !progress.stalls.is_empty() {
+        let mut stalls: Vec<String> = progress.stalls.iter().take(STALLS_MAX).map(stall).collect();
+        if progress.stalls.len() > STALLS_MAX {
+            stalls.push(format!("{} more", progress.stalls.len() - STALLS_MAX));
+        }
+        return (format!("no write succeeded: {}", stalls.join("; ")), GateOutcome::Broken);
     }
-    let mut stalls: Vec<String> = progress.stalls.iter().take(STALLS_MAX).map(stall).collect();
-    if progress.stalls.len() > STALLS_MAX {
-        stalls.push(format!("{} more", progress.stalls.len() - STALLS_MAX));
+    if final_write.outcome == GateOutcome::Broken {
+        return ("no write succeeded after the load".to_string(), GateOutcome::Broken);
     }
-    format!("no write succeeded: {}", stalls.join("; "))
+    // The final write ends a wait that was still open. A bound that the suite names must also be
+    // tested under load.
+    let is_tested = progress.windows > 0 || (!is_asked && final_write.outcome == GateOutcome::Held);
+    match progress.longest {
+        Some(longest) if is_tested => {
+            let (longest, demanded) =
+                (units::duration(longest), units::duration(progress.demanded));
+            (format!("longest wait {longest} in {demanded}"), GateOutcome::Held)
+        }
+        Some(_) => {
+            ("no majority was up and connected for that long".to_string(), GateOutcome::NotMeasured)
+        }
+        None => ("no write was sent to a connected majority".to_string(), GateOutcome::NotMeasured),
+    }
 }
 
 fn stall(stall: &Stall) -> String {
@@ -77,9 +117,7 @@ fn stall(stall: &Stall) -> String {
 #[cfg(test)]
 mod tests {
     use splitbrain_reports::record::{Event, EventRecord, ProcessChange};
-    use splitbrain_workloads::history::{
-        Header, Micros, Operation, OperationId, Operations, Stamp,
-    };
+    use splitbrain_workloads::history::{Header, Operation, OperationId, Operations, Stamp};
     use splitbrain_workloads::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Value};
 
     use super::*;
@@ -123,7 +161,8 @@ mod tests {
             events: NodeId::first(3).map(started).collect(),
             ..Traces::default()
         };
-        judge(asked.map(Time::from_secs), 3, &history(stuck_from), &traces)
+        let gates = judge(asked.map(Time::from_secs), 3, &history(stuck_from), &traces);
+        gates.into_iter().find(|gate| gate.name == "progress")
     }
 
     #[test]
@@ -139,14 +178,14 @@ mod tests {
     fn who_promises_nothing_is_held_to_nothing_unless_asked() {
         assert_eq!(judged(None, false, 0), None);
         let promised = judged(None, true, 5 * SECOND).unwrap();
-        assert_eq!(promised.outcome, GateOutcome::Broken, "beyond the bound of the heal");
-        let late = judged(None, true, 15 * SECOND).unwrap();
+        assert_eq!(promised.outcome, GateOutcome::Broken, "more than half of the load");
+        let late = judged(None, true, 16 * SECOND).unwrap();
         assert_eq!(late.outcome, GateOutcome::Held, "{}", late.observed);
     }
 
     #[test]
     fn what_was_asked_and_never_demanded_is_not_held() {
         let record = judged(Some(40), true, 0).unwrap();
-        assert_eq!(record.outcome, GateOutcome::NotEvaluated);
+        assert_eq!(record.outcome, GateOutcome::NotMeasured);
     }
 }

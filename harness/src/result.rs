@@ -69,9 +69,9 @@ fn within_limits(facts: &Facts<'_>, decided: Decision) -> Decision {
     if let Some(gate) = own(GateOutcome::Broken) {
         return (RunResult::Fail, format!("{}, but {}", decided.1, missed(gate)));
     }
-    match own(GateOutcome::NotEvaluated) {
+    match own(GateOutcome::NotMeasured) {
         Some(gate) => {
-            let why = format!("{}, but gate {} had nothing to measure", decided.1, gate.name);
+            let why = format!("{}, but {}", decided.1, not_measured(gate));
             (RunResult::Undecided, why)
         }
         None => decided,
@@ -80,6 +80,16 @@ fn within_limits(facts: &Facts<'_>, decided: Decision) -> Decision {
 
 fn missed(gate: &GateRecord) -> String {
     format!("gate {}: required {}, measured {}", gate.name, gate.rule, gate.observed)
+}
+
+fn not_measured(gate: &GateRecord) -> String {
+    format!("gate {} was not measured: {}", gate.name, gate.observed)
+}
+
+/// Whether a checker crashed or gave up. The combined verdict hides that behind another's failure.
+fn is_undecided(facts: &Facts<'_>) -> bool {
+    facts.verdict == Verdict::Unknown
+        || facts.judgements.iter().any(|judgement| judgement.verdict == Verdict::Unknown)
 }
 
 fn pass(facts: &Facts<'_>) -> Decision {
@@ -95,7 +105,7 @@ fn pass(facts: &Facts<'_>) -> Decision {
             let why = format!("the known bug {anomaly} ({issue}) was to be fixed by {until}");
             return (RunResult::Fail, why);
         }
-        if facts.verdict != Verdict::Unknown && count(facts.judgements, *anomaly) == 0 {
+        if !is_undecided(facts) && count(facts.judgements, *anomaly) == 0 {
             let why = format!(
                 "the known bug {anomaly} ({issue}) did not show; if it is fixed, remove `known`"
             );
@@ -108,7 +118,14 @@ fn pass(facts: &Facts<'_>) -> Decision {
     match doubt(facts) {
         Some(doubt) => (RunResult::Undecided, doubt),
         None if facts.known.is_empty() => {
-            (RunResult::Pass, "every checker and every gate passed".to_string())
+            let gates = facts.gates.iter().filter(|gate| gate.outcome != GateOutcome::Held);
+            let why = match gates.map(|gate| gate.name.as_str()).collect::<Vec<_>>().join(", ") {
+                none if none.is_empty() => "every checker and every gate passed".to_string(),
+                names => {
+                    format!("every checker and every measured gate passed; not measured: {names}")
+                }
+            };
+            (RunResult::Pass, why)
         }
         None => {
             let known = facts.known.iter().map(|Known { anomaly, issue, .. }| {
@@ -261,10 +278,10 @@ pub fn with_twins(canary: &RunRecord, twins: &[&RunRecord]) -> Decision {
 
 /// Why there is not enough evidence, if so.
 fn doubt(facts: &Facts<'_>) -> Option<String> {
-    if facts.verdict == Verdict::Unknown {
+    if is_undecided(facts) {
         return Some(unknown(facts.judgements));
     }
-    if let Some(question) = facts.evidence.iter().find(|question| !question.enough) {
+    if let Some(question) = facts.evidence.iter().find(|question| question.is_missed()) {
         let EvidenceRecord { name, observed, rule, .. } = question;
         let missed = facts.faults.iter().find_map(|fault| match &fault.effect {
             Effect::None(why) => Some(format!("{} had no effect: {why}", text::fault(fault))),
@@ -286,8 +303,8 @@ fn doubt(facts: &Facts<'_>) -> Option<String> {
             "not enough evidence for {name}: required {rule}, got {observed}{remedy}"
         ));
     }
-    let gate = facts.gates.iter().find(|gate| gate.outcome == GateOutcome::NotEvaluated)?;
-    Some(format!("gate {} had nothing to measure", gate.name))
+    let gate = facts.gates.iter().find(|gate| gate.is_missed())?;
+    Some(not_measured(gate))
 }
 
 /// Which kind of operation the store refused nearly always, and why, if there is one: then more time does not
@@ -509,12 +526,18 @@ mod tests {
             observed: text("2 s"),
             outcome,
             is_close: false,
+            is_implicit: false,
         }
     }
 
     fn question(enough: bool) -> EvidenceRecord {
         let text = |text: &str| text.to_string();
-        EvidenceRecord { name: text("nodes"), rule: text(">= 1"), observed: text("0"), enough }
+        EvidenceRecord {
+            name: text("nodes"),
+            rule: text(">= 1"),
+            observed: text("0"),
+            outcome: Some(enough).into(),
+        }
     }
 
     struct Case {
@@ -568,11 +591,26 @@ mod tests {
         assert_eq!(decided(good()), RunResult::Pass);
         let broken = Case { gate: GateOutcome::Broken, ..good() };
         assert_eq!(decided(broken), RunResult::Fail);
-        let unmeasured = Case { gate: GateOutcome::NotEvaluated, ..good() };
+        let unmeasured = Case { gate: GateOutcome::NotMeasured, ..good() };
         assert_eq!(decided(unmeasured), RunResult::Undecided);
         assert_eq!(decided(Case { enough: false, ..good() }), RunResult::Undecided);
         let unknown = Case { judgement: Judgement::unknown("lost-write", "cut off"), ..good() };
         assert_eq!(decided(unknown), RunResult::Undecided);
+    }
+
+    #[test]
+    fn a_known_bug_does_not_hide_a_checker_that_gave_up() {
+        let known =
+            [Known { anomaly: AnomalyKind::LostWrite, issue: "7".to_string(), until: None }];
+        let decided = |judgements: &[Judgement]| {
+            let case = Case { judgement: lost(1), ..good() };
+            with_facts(case, |facts| decide(&Facts { judgements, known: &known, ..*facts }).0)
+        };
+        assert_eq!(decided(&[lost(1), passed()]), RunResult::Pass);
+        assert_eq!(
+            decided(&[lost(1), Judgement::unknown("list", "crashed")]),
+            RunResult::Undecided
+        );
     }
 
     #[test]
@@ -605,7 +643,7 @@ mod tests {
     fn a_proven_violation_is_masked_by_nothing() {
         let case = Case {
             judgement: lost(1),
-            gate: GateOutcome::NotEvaluated,
+            gate: GateOutcome::NotMeasured,
             enough: false,
             effect: unseen(),
             ..good()
@@ -621,7 +659,7 @@ mod tests {
         assert_eq!(decided(unproven), RunResult::Undecided);
         let too_much = Case { gate: GateOutcome::Broken, ..canary(lost(1)) };
         assert_eq!(decided(too_much), RunResult::Fail, "its loss has a limit");
-        let unmeasured = Case { gate: GateOutcome::NotEvaluated, ..canary(lost(1)) };
+        let unmeasured = Case { gate: GateOutcome::NotMeasured, ..canary(lost(1)) };
         assert_eq!(decided(unmeasured), RunResult::Undecided);
     }
 

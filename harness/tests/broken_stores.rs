@@ -85,6 +85,16 @@ impl Toy {
         self
     }
 
+    /// Lets the description name the roles and log positions of the nodes.
+    pub(crate) fn with_positions(self) -> Toy {
+        self.target("role: /role").target("applied: /applied").target("committed: /committed")
+    }
+
+    /// Sends the operations through `toy_driver.py`.
+    pub(crate) fn with_driver(self) -> Toy {
+        self.target("driver: python3 toy_driver.py").target("can: [atomic-list, increment]")
+    }
+
     /// Adds one line of YAML to the run, such as `duration: 4s` or `faults: [...]`.
     pub(crate) fn run(mut self, line: &str) -> Toy {
         self.run.push(format!("\n  {line}"));
@@ -101,6 +111,7 @@ impl Toy {
         let flaws = serde_json::to_string(&flaws).unwrap();
         let script = format!("import sys; sys.argv += {flaws}\n{}", include_str!("toy_store.py"));
         fs::write(folder.path().join("toy_store.py"), script).unwrap();
+        fs::write(folder.path().join("toy_driver.py"), include_str!("toy_driver.py")).unwrap();
         let (target, run) = (self.target.concat(), self.run.concat());
         let Toy { nodes, workload, command, .. } = self;
         let suite = format!(
@@ -133,15 +144,159 @@ fn a_correct_cluster_passes_under_a_fault() {
     Toy::new()
         .nodes(3)
         .workload("{ register: { keys: 2 } }")
-        .target("role: /role")
-        .target("applied: /applied")
-        .target("committed: /committed")
+        .with_positions()
+        .run("gates: { recovery: <= 10s }")
         .run("duration: 3s")
         .run("faults: [{ pause: { node: n2, at: 1s, for: 500ms } }]")
-        .ends(PASS, &["1 of 1 fault took effect"]);
+        .ends(PASS, &["settled held", "final-write held", "recovery held"]);
 }
 
 #[test]
 fn stale_reads_fail() {
     Toy::new().flaw("stale-reads").ends(FAIL, &["stale read"]);
+}
+
+#[test]
+fn a_value_that_is_no_integer_is_a_phantom() {
+    let garbage = || Toy::new().flaw(r#"answer-read={"value": "\u0001junk"}"#);
+    garbage().ends(FAIL, &["phantom", r#"with the value "\u0001junk""#]);
+    garbage().with_driver().ends(FAIL, &["phantom"]);
+}
+
+#[test]
+fn a_value_of_the_wrong_type_is_a_phantom_in_a_list_and_in_a_sum() {
+    Toy::new().workload("set").flaw(r#"answer-list={"values": [1, {}]}"#).ends(FAIL, &["phantom"]);
+    let counter = Toy::new().workload("counter");
+    counter.flaw(r#"answer-increment={"value": true}"#).ends(FAIL, &["phantom"]);
+}
+
+#[test]
+fn broken_json_with_status_200_is_a_malformed_answer() {
+    let broken = |kind: &str| Toy::new().flaw(&format!(r#"answer-{kind}={{"value": 1"#));
+    broken("read").ends(FAIL, &["malformed answer", r#"sent {"value": 1."#]);
+    broken("write").ends(FAIL, &["malformed answer"]);
+    broken("read").with_driver().ends(FAIL, &["malformed answer"]);
+}
+
+#[test]
+fn a_missing_or_mistyped_field_is_a_malformed_answer() {
+    let counter = || Toy::new().workload("counter").flaw("answer-increment={}");
+    counter().ends(FAIL, &["malformed answer"]);
+    counter().with_driver().ends(FAIL, &["malformed answer"]);
+    let swaps = Toy::new().workload("{ register: { keys: 2 } }");
+    swaps.flaw(r#"answer-compare-and-set={"swapped": "maybe"}"#).ends(FAIL, &["malformed answer"]);
+}
+
+#[test]
+fn bytes_that_are_not_http_are_a_malformed_answer_and_a_cut_connection_is_not() {
+    Toy::new().flaw("raw=+PONG\r\n\r\n").ends(FAIL, &["bytes that are not HTTP"]);
+    Toy::new().flaw("raw=HTTP/1.0 200 OK\r\n\r\n").ends(PASS, &["connection-lost"]);
+}
+
+#[test]
+fn integers_that_come_back_as_doubles_pass() {
+    Toy::new().flaw("doubles").ends(PASS, &["not measured: settled"]);
+}
+
+#[test]
+fn a_description_that_misreads_absent_keys_is_not_charged_to_the_store() {
+    Toy::new().flaw("absent=no such key").ends(ENVIRONMENT, &["its description is wrong"]);
+}
+
+#[test]
+fn a_driver_keeps_its_connection_after_an_unknown_outcome() {
+    let report = Toy::new().flaw("unsure-writes").with_driver().ends(PASS, &["unconfirmed"]);
+    assert!(!report.contains("disconnected"), "{report}");
+}
+
+#[test]
+fn a_failed_backup_hides_no_violation() {
+    let failing = || Toy::new().target("backup: \"false\"").run("backup: 1s");
+    failing().flaw("stale-reads").ends(FAIL, &["stale read"]);
+    failing().flaw("read-only-after=40").run("liveness: 1s").ends(FAIL, &["final-write BROKEN"]);
+    failing().ends(ENVIRONMENT, &["the backup failed"]);
+}
+
+#[test]
+fn a_store_that_promises_progress_and_becomes_read_only_fails_in_a_short_run() {
+    let toy = Toy::new().workload("{ register: { keys: 2 } }").target("progress: true");
+    toy.flaw("read-only-after=30").ends(FAIL, &["progress BROKEN", "final-write BROKEN"]);
+}
+
+#[test]
+fn a_long_outage_breaks_the_default_bound_of_progress_even_if_it_ends() {
+    let toy = Toy::new().target("progress: true").run("duration: 12s").run("rate: 40");
+    toy.flaw("outage=1-10").ends(FAIL, &["progress BROKEN", "final-write held"]);
+}
+
+#[test]
+fn a_store_that_is_read_only_after_a_restart_fails() {
+    let killed = || {
+        let toy = Toy::new().flaw("read-only-after-restart");
+        toy.run("faults: [{ kill: { node: n1, at: 1500ms, for: 100ms } }]")
+    };
+    killed().run("liveness: 1s").ends(FAIL, &["final-write BROKEN", "at n1: read-only"]);
+    killed().target("final-write: false").ends(PASS, &["final-write not measured"]);
+}
+
+#[test]
+fn a_store_that_serves_nothing_around_a_fault_is_undecided() {
+    Toy::new()
+        .flaw("outage=1-5")
+        .run("duration: 7s")
+        .run("faults: [{ pause: { node: n1, at: 4500ms, for: 200ms } }]")
+        .ends(UNDECIDED, &["not enough evidence for served-around-faults"]);
+}
+
+#[test]
+fn a_lag_that_falls_to_zero_settles() {
+    Toy::new().flaw("lingering-lag").target("lag: /lag").ends(PASS, &["settled held"]);
+}
+
+#[test]
+fn a_slow_replica_is_no_divergence_with_or_without_positions() {
+    let slow = || Toy::new().nodes(2).flaw("slow-replica=1.5");
+    slow().ends(PASS, &["settled not measured", "2 nodes hold the same data"]);
+    slow().with_positions().flaw("early-position").ends(PASS, &["2 nodes hold the same data"]);
+}
+
+#[test]
+fn a_replica_with_other_data_diverges() {
+    Toy::new().nodes(2).with_positions().flaw("wrong-replica").ends(FAIL, &["divergence"]);
+}
+
+#[test]
+fn a_replica_that_never_catches_up_breaks_settled_and_is_no_divergence() {
+    let stuck = Toy::new().nodes(2).with_positions().flaw("stuck-replica");
+    let report = stuck.ends(FAIL, &["gate settled", "n2 has applied"]);
+    assert!(!report.contains("divergence"), "{report}");
+}
+
+#[test]
+fn recovery_is_not_measured_without_positions() {
+    Toy::new()
+        .nodes(2)
+        .run("faults: [{ pause: { node: n2, at: 1s, for: 200ms } }]")
+        .run("gates: { recovery: <= 10s }")
+        .ends(UNDECIDED, &["gate recovery was not measured"]);
+}
+
+#[test]
+fn a_starved_harness_is_not_charged_to_the_store() {
+    Toy::new()
+        .flaw("starve-harness=2")
+        .run("duration: 4s")
+        .run("timeout: 3s")
+        .run("liveness: 1500ms")
+        .ends(UNDECIDED, &["the machine did not let Splitbrain run"]);
+}
+
+#[test]
+fn a_short_pause_is_not_charged_for_a_long_one_that_overlaps_it() {
+    let suite = "suite: overlap\ntarget: { store: { nodes: 5, profile: raft } }\nruns:\n\
+                 - name: only\n  workload: register\n  clients: 5\n  rate: 50\n  duration: 9s\n  \
+                 timeout: 300ms\n  gates: { recovery: <= 4s }\n  faults:\n  \
+                 - pause: { node: follower, at: 800ms, for: 400ms }\n  \
+                 - pause: { node: follower, at: 1s, for: 6s }\n";
+    ends(tempfile::tempdir().unwrap().path(), suite, PASS, &["recovery held"]);
 }

@@ -58,14 +58,8 @@ impl Target for Memory {
 
     async fn status(&self, _: &Wiring, node: NodeId, _: Duration) -> Option<NodeStatus> {
         Some(NodeStatus {
-            role: if node == NodeId(1) { Role::Leader } else { Role::Follower },
-            epoch: 1,
             leader: Some(NodeId(1)),
-            applied: 1,
-            committed: 1,
-            says_behind: None,
-            voters: Vec::new(),
-            learners: Vec::new(),
+            ..NodeStatus::new(if node == NodeId(1) { Role::Leader } else { Role::Follower })
         })
     }
 
@@ -184,13 +178,14 @@ async fn who_waits_for_a_free_client_waits_for_the_store() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_answers_nobody_in_the_end_does_not_hold_the_run() {
-    let run =
-        "workload: { register: { keys: 30, compare-and-sets: 0 } }, duration: 2s, timeout: 1s";
+    let run = "workload: { register: { keys: 30, compare-and-sets: 0 } }, duration: 2s, timeout: 1s, \
+         liveness: 1s";
     // Nine questions for each key and three for each at every node would take nine minutes.
     let bound = Duration::from_secs(90);
     let record = tokio::time::timeout(bound, carried_out(Memory::default(), run, true)).await;
     let record = record.expect("the run ends");
     let questions = record.evidence.iter().find(|question| question.name == "final-reads").unwrap();
-    assert_eq!((questions.enough, &questions.observed[..]), (false, "0 of 120"));
-    assert_eq!(record.result, RunResult::Undecided, "{}", record.why);
+    assert_eq!((questions.is_missed(), &questions.observed[..]), (true, "0 of 120"));
+    assert_eq!(record.result, RunResult::Fail, "{}", record.why);
+    assert!(record.why.starts_with("gate progress"), "{}", record.why);
 }

@@ -59,7 +59,7 @@ fn a_run_that_is_stopped_keeps_the_data_as_it_was_and_says_what_was_left_out() {
     }
     let told = said.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(told.contains("1 of 1 planned fault did not happen"), "{said}");
-    assert!(told.contains("not evaluated: availability"), "{said}");
+    assert!(told.contains("not measured: availability"), "{said}");
 
     let run = folder.path().join("runs/latest/any-node");
     let events = fs::read_to_string(run.join("events.jsonl")).unwrap();

@@ -172,8 +172,10 @@ fn a_driver_is_told_which_reads_decide_what_was_lost() {
     let of_clients = requests.lines().filter(|line| line.contains(r#""key":"r"#));
     let are_final: Vec<bool> = of_clients.map(|line| line.contains(r#""final":true"#)).collect();
     let first = are_final.iter().position(|it| *it).expect("some reads are final");
-    assert!(first > 0 && are_final[first..].len() >= 4, "{are_final:?}");
-    assert!(are_final[first..].iter().all(|it| *it), "{are_final:?}");
+    // The operations of the final write come after them.
+    let finals = are_final[first..].iter().take_while(|is_final| **is_final).count();
+    assert!(first > 0 && finals >= 4, "{are_final:?}");
+    assert!(!are_final[first + finals..].contains(&true), "{are_final:?}");
 }
 
 #[test]

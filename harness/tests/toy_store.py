@@ -38,6 +38,7 @@ first_values = {}
 requests = collections.Counter()
 committed = 0  # the length of the leader's log, as far as this node knows
 last_write = 0.0
+began = {}
 
 
 def apply(key, value):
@@ -86,18 +87,45 @@ def serve(kind, request):
     requests[kind] += 1
     is_hit = len(log) > HEALTHY_WRITES and requests[kind] % 3 == 0
     # read-only-after=N: refuses every write once the log has N entries.
+    # It still answers a compare-and-set that does not match.
+    if kind == "compare-and-set" and values.get(request["key"]) != request.get("expect"):
+        is_write = False
     if is_write and len(log) >= int(FLAWS.get("read-only-after", 1 << 62)):
         return 503, {"error": "read-only"}
     # read-only-after-restart: refuses every write after the first restart.
     if is_write and "read-only-after-restart" in FLAWS and WAS_RESTARTED:
         return 503, {"error": "read-only"}
+    # outage=FROM-TO: refuses everything between these seconds of the load.
+    if "outage" in FLAWS and len(log) > HEALTHY_WRITES:
+        start, end = map(float, FLAWS["outage"].split("-"))
+        if start <= time.monotonic() - began.setdefault("load", time.monotonic()) < end:
+            return 503, {"error": "outage"}
+    # starve-harness=SECONDS: stops the harness once, as an overloaded machine would.
+    if "starve-harness" in FLAWS and is_write and is_hit:
+        with open(f"/proc/{os.getppid()}/stat") as stat:
+            harness = int(stat.read().rpartition(")")[2].split()[1])
+        os.kill(harness, signal.SIGSTOP)
+        time.sleep(float(FLAWS.pop("starve-harness")))
+        os.kill(harness, signal.SIGCONT)
     status, body = execute(kind, request)
+    # absent=TEXT: answers a read of an absent key with 200 and TEXT.
+    if "absent" in FLAWS and status == 404:
+        return 200, FLAWS["absent"]
+    # doubles: returns 7.0 for 7.
+    if "doubles" in FLAWS and kind == "read" and status == 200:
+        return 200, {"value": float(body["value"])}
+    # unsure-writes: executes every third write, but does not confirm it.
+    if "unsure-writes" in FLAWS and is_write and is_hit:
+        return 500, {"error": "unconfirmed"}
     # stale-reads: every third read returns the first value of its key.
     if "stale-reads" in FLAWS and kind == "read" and is_hit and status == 200:
         return 200, {"value": first_values[request["key"]]}
     # answer-KIND=TEXT: every third request of that kind is executed and answered with 200 and TEXT.
     if f"answer-{kind}" in FLAWS and is_hit:
         return 200, FLAWS[f"answer-{kind}"]
+    # raw=TEXT: every third read is answered with these bytes, and the connection is closed.
+    if "raw" in FLAWS and kind == "read" and is_hit:
+        return None, FLAWS["raw"]
     return status, body
 
 
@@ -105,6 +133,9 @@ def status():
     known = max(committed, len(log))
     body = {"role": "leader" if IS_LEADER else "follower", "applied": len(log), "committed": known}
     body["lag"] = known - len(log)
+    # early-position: reports entries as applied as soon as it has received them.
+    if "early-position" in FLAWS:
+        body["applied"] = known
     # lingering-lag: reports a lag until a second after its last write.
     if "lingering-lag" in FLAWS and time.monotonic() - last_write < 1:
         body["lag"] = 5
@@ -132,9 +163,13 @@ def replicate():
             committed = len(log) + len(entries)
             # slow-replica=SECONDS: applies entries that much later.
             time.sleep(float(FLAWS.get("slow-replica", 0)))
+            # stuck-replica: stops applying entries.
+            if "stuck-replica" in FLAWS and len(log) > HEALTHY_WRITES:
+                entries = []
             with lock:
                 for key, value in entries:
-                    commit(key, value)
+                    # wrong-replica: applies every write with another value.
+                    commit(key, "1" if "wrong-replica" in FLAWS else value)
         time.sleep(0.05)
 
 
@@ -165,6 +200,9 @@ class Handler(BaseHTTPRequestHandler):
 
     def reply(self, status, body):
         data = (body if isinstance(body, str) else json.dumps(body)).encode()
+        if status is None:
+            self.close_connection = True
+            return self.wfile.write(data)
         self.wfile.write(b"HTTP/1.1 %d -\r\nContent-Length: %d\r\n\r\n%s" % (status, len(data), data))
 
 

@@ -107,13 +107,13 @@ fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
         lines.push(format!("{} of \"{}\"", first.kind, first.key));
         lines.extend(first.explanation.iter().cloned());
     }
-    for gate in run.gates.iter().filter(|gate| gate.outcome != GateOutcome::Held) {
+    for gate in run.gates.iter().filter(|gate| gate.is_missed()) {
         lines.push(format!(
             "gate {}: required {}, measured {}",
             gate.name, gate.rule, gate.observed
         ));
     }
-    for question in run.evidence.iter().filter(|question| !question.enough) {
+    for question in run.evidence.iter().filter(|question| question.is_missed()) {
         let (name, rule, seen) = (&question.name, &question.rule, &question.observed);
         lines.push(format!("not enough evidence for {name}: required {rule}, got {seen}"));
     }

@@ -105,6 +105,8 @@ def serve(node, seconds, requests):  # a thread for each address, whose client w
             answer = {"ok": True, **OPERATIONS[op](connection, request[op])}
         except Refused as error:
             answer = {"failed": str(error)}
+        except json.JSONDecodeError as error:
+            answer = {"malformed": error.doc}
         except (OSError, http.client.HTTPException, ValueError) as error:
             connection.close()
             answer = {"unknown": type(error).__name__}

@@ -25,6 +25,8 @@ def serve(node, seconds, requests):  # a thread for each address, whose client w
         op = next(name for name in request if name not in ("id", "node", "timeout_ms"))
         try:
             answer = carry_out(connection, op, request[op])
+        except json.JSONDecodeError as error:
+            answer = {"malformed": error.doc}
         except (OSError, http.client.HTTPException, ValueError) as error:
             connection.close()
             answer = {"unknown": type(error).__name__}

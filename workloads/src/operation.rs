@@ -582,7 +582,54 @@ pub enum Outcome {
     Info(Reason),
 }
 
+/// What is wrong with an answer that reported success but is no [`Reply`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InvalidAnswer {
+    /// It holds a value that is not an integer. Clients write only integers.
+    Value,
+    /// It cannot be parsed, or a required field is missing or has the wrong type.
+    Form,
+}
+
+impl InvalidAnswer {
+    fn word(self) -> &'static str {
+        match self {
+            InvalidAnswer::Value => "phantom-value",
+            InvalidAnswer::Form => "malformed-answer",
+        }
+    }
+}
+
 impl Outcome {
+    /// The outcome of an operation that got an invalid answer; see [`Reason::invalid_answer`].
+    pub fn invalid(kind: InvalidAnswer, text: &str) -> Outcome {
+        Outcome::Info(Reason::invalid_answer(kind, text))
+    }
+
+    /// The arguments of [`Outcome::invalid`], if this outcome is one.
+    pub fn as_invalid(&self) -> Option<(InvalidAnswer, &str)> {
+        match self {
+            Outcome::Info(reason) => reason.as_invalid_answer(),
+            Outcome::Ok(_) | Outcome::Fail(_) => None,
+        }
+    }
+
+    /// Whether the store answered that a condition did not hold, and so changed nothing.
+    pub fn is_unmet_condition(&self) -> bool {
+        match self {
+            Outcome::Ok(reply) => matches!(
+                reply,
+                Reply::Compared { swapped: false, .. }
+                    | Reply::Transacted { succeeded: false, .. }
+                    | Reply::Denied { .. }
+                    | Reply::StaleToken
+                    | Reply::WasHeld(false)
+            ),
+            Outcome::Fail(reason) => &*reason.0 == Reason::MISMATCH,
+            Outcome::Info(_) => false,
+        }
+    }
+
     /// Whether a node answered that it will not do it, as a follower does where only the leader serves.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Outcome::Fail(reason) if &*reason.0 != Reason::NOT_SENT)
@@ -596,8 +643,32 @@ impl Outcome {
 pub struct Reason(pub Arc<str>);
 
 impl Reason {
+    /// Of a compare-and-set that did not match, where the store does not say what it held.
+    pub const MISMATCH: &str = "mismatch";
+
     /// Of an operation of which no byte reached a node.
     pub const NOT_SENT: &str = "not-sent";
+
+    /// The reason for an answer that reported success but cannot be interpreted: the word of its
+    /// kind, a colon, and the first 200 characters of what the store said.
+    ///
+    /// The outcome is [`Outcome::Info`], because the effect of the operation is unknown. The checker
+    /// `answers` reports the answer itself as an anomaly.
+    pub fn invalid_answer(kind: InvalidAnswer, text: &str) -> Self {
+        Self::new(format!("{}: {text:.200}", kind.word()))
+    }
+
+    /// The arguments of [`Reason::invalid_answer`], if this reason is one.
+    pub fn as_invalid_answer(&self) -> Option<(InvalidAnswer, &str)> {
+        let (word, text) = self.0.split_once(": ")?;
+        let mut kinds = [InvalidAnswer::Value, InvalidAnswer::Form].into_iter();
+        Some((kinds.find(|kind| kind.word() == word)?, text))
+    }
+
+    /// The reason without the text of an invalid answer, for counting.
+    pub fn word(&self) -> Reason {
+        self.as_invalid_answer().map_or_else(|| self.clone(), |(kind, _)| Reason::new(kind.word()))
+    }
 
     /// Makes a reason from its text.
     pub fn new(text: impl AsRef<str>) -> Self {

@@ -80,6 +80,8 @@ anomalies! {
     FlipFlop "flip-flop" "reads alternate between two values, although each was written only once";
     FutureRead "future-read" "a read returned a value before its write began";
     Phantom "phantom" "a client was given a value that nobody ever sent";
+    MalformedAnswer "malformed-answer"
+        "the store reported success, but its answer cannot be parsed or lacks a field";
     AbortedRead "aborted-read" "a read returned a value whose write had certainly failed";
     LostUpdate "lost-update" "two updates started from the same value, so one of them is lost";
     ChainOrder "chain-order"

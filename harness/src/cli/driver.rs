@@ -89,7 +89,10 @@ async fn without_a_node(driver: &Driver) -> Result<Vec<String>, String> {
             Outcome::Info(why) if &*why.0 == "driver-silent" => {
                 Err(format!("it did not answer `{op}` within {} s", LIMIT.as_secs()))
             }
-            Outcome::Fail(_) | Outcome::Info(_) => Ok(()),
+            outcome => match outcome.as_invalid() {
+                Some((_, text)) => Err(format!("it answered {text} to `{op}`")),
+                None => Ok(()),
+            },
         }
     });
     futures_util::future::join_all(asked).await.into_iter().collect::<Result<Vec<()>, _>>()?;
@@ -139,7 +142,9 @@ async fn with_a_node(driver: &Driver, node: SocketAddr) -> Result<Vec<String>, S
             return Err(format!("it did not answer `{op}` within {} s", LIMIT.as_secs()));
         }
         // Most stores have no transactions on lists.
-        got @ (Outcome::Fail(_) | Outcome::Info(_)) if driver.fault().is_none() => {
+        got @ (Outcome::Fail(_) | Outcome::Info(_))
+            if driver.fault().is_none() && got.as_invalid().is_none() =>
+        {
             lines.push(format!("not compared: {op}: {}", said(&got)));
         }
         got => return Err(format!("`{op}`: got {}", said(&got))),

@@ -239,7 +239,7 @@ struct RunArgs {
     #[arg(long, help_heading = "Run")]
     keep_data: bool,
     /// Stop a run as soon as a violation is proven, and keep the nodes' data of that moment. Its
-    /// gates are not evaluated. A run with its own `stop` keeps to that
+    /// gates are not measured. A run with its own `stop` keeps to that
     #[arg(long, help_heading = "Run")]
     stop_on_violation: bool,
 }

@@ -134,7 +134,11 @@ async fn run(
     let series = Series { suite, origin, runs, directory, keep_data: args.keep_data };
     let mut summary = series.run(&targets, lanes, stop.asked(), args.output.progress()).await?;
     say_stopped(&series, &mut summary, stop)?;
-    args.output.leave_summary(&series.directory, &summary, is_whole)?;
+    match args.output.leave_summary(&series.directory, &summary, is_whole) {
+        // A report that cannot be written must not hide a proven violation.
+        Err(error) if summary.result == RunResult::Fail => say(&format!("error: {error:#}")),
+        left => left?,
+    }
     Ok(summary.result)
 }
 

@@ -3,50 +3,61 @@
 //! A node that answers is not yet back: its disk may have lost entries, or it was cut off while
 //! others committed. It is back when it has applied everything that was committed at the heal.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
 
-use splitbrain_reports::record::{Event, FaultId};
+use splitbrain_reports::record::{Event, FaultId, Role};
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
-use super::Testbed;
 use super::view::leading;
 use crate::run::journal::Journal;
 use crate::run::roles::Picture;
+use crate::target::{NodeStatus, Position};
 
-/// Time between two looks at all nodes. A healthy node needs a few milliseconds to catch up.
-const LOOK: Duration = Duration::from_millis(10);
-
-/// Reports each node as soon as it has applied everything that the leader has committed by now. A
-/// node that never gets so far is waited for until the run ends, and with it the picture.
+/// Reports each node as soon as it has applied everything that is committed by now. It reads the
+/// samples that the run takes anyway, and ends with them at the latest.
+///
+/// `before` is the picture from before the fault. A lag need never reach zero under load, so a node
+/// that reports only its lag has caught up when the lag is no larger than it was then.
 pub(super) fn report(
     fault: FaultId,
-    testbed: Arc<dyn Testbed>,
+    before: Picture,
     journal: Arc<Journal>,
-    picture: watch::Receiver<Picture>,
+    mut picture: watch::Receiver<Picture>,
 ) {
+    let healed = Instant::now();
     tokio::spawn(async move {
         let mut goal = None;
         let mut caught_up = BTreeSet::new();
-        let mut nodes: BTreeSet<NodeId> = picture.borrow().keys().copied().collect();
-        while !nodes.is_subset(&caught_up) && picture.has_changed().is_ok() {
-            // Not the picture: its samples may be older than the heal.
-            let statuses = testbed.statuses().await;
-            let leader = leading(&statuses).map(|(_, status)| status);
-            goal = goal.or(leader.map(|leader| leader.committed));
-            for (node, status) in &statuses {
+        while picture.changed().await.is_ok() {
+            let now = picture.borrow_and_update().clone();
+            let fresh = now.iter().filter_map(|(node, status)| Some((*node, status.clone()?)));
+            let fresh: BTreeMap<NodeId, NodeStatus> =
+                fresh.filter(|(_, status)| status.asked >= healed).collect();
+            let leader = leading(&fresh).map(|(_, status)| status);
+            let committed = || fresh.values().filter_map(|status| status.position.committed());
+            let is_leaderless = fresh.values().all(|status| status.role == Role::Up);
+            goal = goal.or(match leader {
+                Some(leader) => leader.position.committed(),
+                None => committed().max().filter(|_| is_leaderless && fresh.len() == now.len()),
+            });
+            for (node, status) in &fresh {
                 // The log of a node in another epoch may hold other entries at the same positions.
-                let follows = leader.is_some_and(|leader| status.epoch == leader.epoch);
-                let holds_all = follows && goal.is_some_and(|goal| status.applied >= goal);
-                if holds_all && caught_up.insert(*node) {
+                let follows = leader.map_or(is_leaderless, |leader| status.epoch == leader.epoch);
+                let usual = before.get(node).and_then(Option::as_ref).map(|then| then.position);
+                let has_all = match (status.position, usual) {
+                    (Position::Lag(lag), Some(Position::Lag(usual))) => lag <= usual,
+                    (position, _) => position.has_reached(goal),
+                };
+                if follows && has_all && caught_up.insert(*node) {
                     journal.report(Event::CaughtUp { fault, node: *node });
                 }
             }
-            // A spare may have left the cluster by now.
-            nodes.retain(|node| picture.borrow().contains_key(node));
-            tokio::time::sleep(LOOK).await;
+            if now.keys().all(|node| caught_up.contains(node)) {
+                return;
+            }
         }
     });
 }

@@ -83,7 +83,8 @@ impl Injector {
             let (rng, shared) = (plan.injection(fault.id), shared.clone());
             let reserved = Vec::new();
             let over = is_over.clone();
-            tasks.spawn(Task { shared, over, fault, rng, reserved, after, turn }.run());
+            let before = Picture::new();
+            tasks.spawn(Task { shared, over, fault, rng, reserved, before, after, turn }.run());
         }
         Injection { tasks, over }
     }
@@ -186,6 +187,8 @@ struct Task {
     rng: Stream,
     /// The nodes that no other fault may hit at present.
     reserved: Vec<NodeId>,
+    /// The status of the nodes just before it began.
+    before: Picture,
     /// Becomes true when the fault before this one in the plan lets others begin; gone when that
     /// one is over.
     after: Option<watch::Receiver<bool>>,
@@ -363,6 +366,7 @@ impl Task {
         let shared = self.shared.clone();
         let (testbed, clock) = (&*shared.injector.testbed, shared.injector.clock);
         self.aimed(&fault, record);
+        self.before = shared.injector.picture.borrow().clone();
         let baseline = Baseline {
             all: shared.injector.recorder.acknowledged(None),
             by_victims: shared.acknowledged(&fault.victims),
@@ -500,10 +504,10 @@ impl Task {
         undone: anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         if undone.is_ok() {
-            let Injector { clock, testbed, journal, picture, .. } = &self.shared.injector;
+            let Injector { clock, journal, picture, .. } = &self.shared.injector;
             record.healed = Some(clock.now());
             self.report(FaultStep::Healed);
-            catch_up::report(record.id, testbed.clone(), journal.clone(), picture.clone());
+            catch_up::report(record.id, self.before.clone(), journal.clone(), picture.clone());
         }
         // It may have been aimed several times: each time it must have taken hold.
         record.effect = match effects.into_iter().collect::<Result<Vec<String>, String>>() {

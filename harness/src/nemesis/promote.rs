@@ -49,7 +49,7 @@ struct Promoting {
     /// The node that was seen to lead in the latest epoch before the promotion.
     led_already: Option<NodeId>,
     /// The new leader and its epoch.
-    leads: Option<(NodeId, u64)>,
+    leads: Option<(NodeId, Option<u64>)>,
 }
 
 #[async_trait]
@@ -82,9 +82,9 @@ impl Action for Promoting {
     fn effect(&self, site: &Site<'_>) -> Evidence {
         let Some((leader, epoch)) = self.leads else {
             let mut why = match (latest_epoch(&self.before), self.led_already) {
-                (0, _) => "no follower became the leader".to_string(),
-                (epoch, None) => format!("no node led in a later epoch than {epoch}"),
-                (epoch, Some(old)) => {
+                (None, _) => "no follower became the leader".to_string(),
+                (Some(epoch), None) => format!("no node led in a later epoch than {epoch}"),
+                (Some(epoch), Some(old)) => {
                     format!("no node led in a later epoch than {epoch} ({old} led in it already)")
                 }
             };
@@ -98,7 +98,7 @@ impl Action for Promoting {
             return Err(format!("{leader} took over by itself; `promote` ended with {refusal}"));
         }
         let mut seen = format!("{leader} leads");
-        if epoch > 0 {
+        if let Some(epoch) = epoch {
             seen.push_str(&format!(" epoch {epoch}"));
         }
         if !site.victims.contains(&leader) {
@@ -110,24 +110,24 @@ impl Action for Promoting {
 }
 
 /// The node that has become the leader, and its epoch.
-fn new_leader(before: &Statuses, now: &Statuses) -> Option<(NodeId, u64)> {
+fn new_leader(before: &Statuses, now: &Statuses) -> Option<(NodeId, Option<u64>)> {
     let is_new = |node: &NodeId, status: &NodeStatus| match latest_epoch(before) {
         // Some stores have no epochs, and standbys may know none without their primary. Then only a former
         // follower counts, because an old primary that starts again was not promoted.
-        0 => before.get(node).is_some_and(|then| then.role != Role::Leader),
+        None => before.get(node).is_some_and(|then| then.role != Role::Leader),
         epoch => status.epoch > epoch,
     };
     let leaders = now.iter().filter(|(node, it)| it.role == Role::Leader && is_new(node, it));
     leaders.map(|(node, status)| (*node, status.epoch)).max_by_key(|(_, epoch)| *epoch)
 }
 
-/// The latest epoch of any node, or 0 if no node names one.
-fn latest_epoch(statuses: &Statuses) -> u64 {
-    statuses.values().map(|status| status.epoch).max().unwrap_or(0)
+/// The latest epoch of any node, if one reports any.
+fn latest_epoch(statuses: &Statuses) -> Option<u64> {
+    statuses.values().filter_map(|status| status.epoch).max()
 }
 
 /// Who leads in this very epoch.
-fn leader_of(statuses: &Statuses, epoch: u64) -> Option<NodeId> {
+fn leader_of(statuses: &Statuses, epoch: Option<u64>) -> Option<NodeId> {
     let leads = |status: &NodeStatus| status.role == Role::Leader && status.epoch == epoch;
     statuses.iter().find(|(_, status)| leads(status)).map(|(node, _)| *node)
 }
@@ -138,31 +138,25 @@ mod tests {
 
     use super::*;
 
-    fn statuses(nodes: &[(u16, Role, u64)]) -> Statuses {
-        let status = |role, epoch| NodeStatus {
-            role,
-            epoch,
-            leader: None,
-            applied: 0,
-            committed: 0,
-            says_behind: None,
-            voters: Vec::new(),
-            learners: Vec::new(),
-        };
+    fn statuses(nodes: &[(u16, Role, Option<u64>)]) -> Statuses {
+        let status = |role, epoch| NodeStatus { epoch, ..NodeStatus::new(role) };
         nodes.iter().map(|&(node, role, epoch)| (NodeId(node), status(role, epoch))).collect()
     }
 
     #[test]
     fn without_epochs_a_follower_that_leads_was_promoted_even_if_the_old_leader_goes_on() {
-        let before = statuses(&[(1, Follower, 0), (2, Leader, 0)]);
+        let before = statuses(&[(1, Follower, None), (2, Leader, None)]);
         assert_eq!(new_leader(&before, &before), None);
-        let now = statuses(&[(1, Leader, 0), (2, Leader, 0)]);
-        assert_eq!(new_leader(&before, &now), Some((NodeId(1), 0)));
+        let now = statuses(&[(1, Leader, None), (2, Leader, None)]);
+        assert_eq!(new_leader(&before, &now), Some((NodeId(1), None)));
     }
 
     #[test]
     fn an_old_leader_that_starts_again_was_not_promoted() {
-        let before = statuses(&[(2, Follower, 0)]);
-        assert_eq!(new_leader(&before, &statuses(&[(1, Leader, 1), (2, Follower, 1)])), None);
+        let before = statuses(&[(2, Follower, None)]);
+        assert_eq!(
+            new_leader(&before, &statuses(&[(1, Leader, Some(1)), (2, Follower, Some(1))])),
+            None
+        );
     }
 }

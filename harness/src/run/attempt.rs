@@ -99,7 +99,11 @@ impl Attempt {
         }
         // A run without nodes has no history.
         if !keep_data && directory.history().is_file() {
-            compressed::compress(&directory.history()).context("cannot compress the history")?;
+            let compressed = compressed::compress(&directory.history());
+            // A full disk must not turn a proven violation into an error of the environment.
+            if record.result != RunResult::Fail {
+                compressed.context("cannot compress the history")?;
+            }
         }
         Ok((record, micros(began.elapsed())))
     }

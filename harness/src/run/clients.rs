@@ -115,7 +115,7 @@ impl Caller {
         let recorder = &self.callers.recorder;
         let node = self.lane.node();
         recorder.invoke(self.id, node, is_final, waited, op);
-        let before = self.lane.forwarded();
+        let (before, began) = (self.lane.forwarded(), Instant::now());
         let mut outcome = match is_final {
             true => self.client.call_finally(op).await,
             false => self.client.call(op).await,
@@ -127,12 +127,19 @@ impl Caller {
             recorder.complete(self.id, node, op, &outcome);
             return outcome;
         };
-        // The client does not know what became of its request; its lane may. It first ends the
-        // connections, so what it says of the bytes is final. But the library of a driver can keep a
-        // request, and send it when it has connected again.
-        let may_come_later = self.callers.wiring.driver.is_some();
-        let sent = self.lane.settle(before).await;
-        let not_sent = sent.is_ok_and(|forwarded| forwarded == 0) && !may_come_later;
+        let not_sent = match self.callers.wiring.driver {
+            // The lane ends its connections first, so its count of bytes is final.
+            None => self.lane.settle(before).await.is_ok_and(|forwarded| forwarded == 0),
+            // The library of a driver can keep a request and send it later, so no count is final.
+            // Its connection is reset only after a timeout, when a late answer could be taken for
+            // that of the next operation.
+            Some(_) => {
+                if began.elapsed() >= self.callers.timeout {
+                    self.lane.settle(before).await.ok();
+                }
+                false
+            }
+        };
         if not_sent {
             outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
         }
@@ -154,7 +161,7 @@ pub struct Load {
     /// The clients, in the order of their slots.
     pub callers: Vec<Caller>,
     /// What they ask.
-    pub generator: Box<dyn Generator + Send>,
+    pub generator: Arc<Mutex<Box<dyn Generator + Send>>>,
     /// Arrivals per second over all clients; `None` is closed-loop.
     pub rate: Option<u32>,
     /// How long an arrival waits for a free client.
@@ -181,7 +188,6 @@ impl Load {
     /// each with the stretch for which it waited.
     pub async fn drive(self, duration: Duration, mut stop: watch::Receiver<bool>) -> Vec<Window> {
         let end = Instant::now() + duration;
-        let generator = Arc::new(Mutex::new(self.generator));
         let (says, mut heard) = mpsc::unbounded_channel();
         let mut workers = JoinSet::new();
         let mut turns = Vec::new();
@@ -189,7 +195,7 @@ impl Load {
             // One turn at a time: a client that has not reported itself free gets none.
             let (turn, taken) = mpsc::channel(1);
             turns.push(turn);
-            workers.spawn(work(slot, caller, generator.clone(), taken, says.clone()));
+            workers.spawn(work(slot, caller, self.generator.clone(), taken, says.clone()));
         }
         let mut shed = Vec::new();
         let dispatch = async {
@@ -277,6 +283,8 @@ async fn open_loop(
     let Arrivals { clock, patience, end, .. } = arrivals;
     let mut free = VecDeque::new();
     let mut resting = 0_usize;
+    // Grows by `resting` with each arrival that finds no free client; `turns.len()` drops one.
+    let mut excused = 0_usize;
     let mut waiting: VecDeque<Instant> = VecDeque::new();
     let mut due = Instant::now() + arrivals.gap();
     while due < end || !waiting.is_empty() {
@@ -296,16 +304,24 @@ async fn open_loop(
         }
         let now = Instant::now();
         while due < end && due <= now {
+            due += arrivals.gap();
+            if free.len() <= waiting.len() {
+                // The resting clients' share of these arrivals waits for the workload, and not for
+                // the store.
+                excused += resting;
+                if excused >= turns.len() {
+                    excused -= turns.len();
+                    continue;
+                }
+            }
             // A late timer of ours is no latency of the store.
             waiting.push_back(now);
-            due += arrivals.gap();
         }
         let served = free.len().min(waiting.len());
         for (slot, came) in free.drain(..served).zip(waiting.drain(..served)) {
             give(turns, slot, micros(now - came));
         }
-        if resting > 0 {
-            // They wait for the workload, which has a client rest, and not for the store.
+        if resting == turns.len() {
             waiting.clear();
         }
         let given_up = waiting.iter().take_while(|came| now - **came >= patience).count();
@@ -332,4 +348,35 @@ async fn closed_loop(
 
 fn give(turns: &[mpsc::Sender<Micros>], slot: usize, waited: Micros) {
     turns[slot].try_send(waited).expect("a client that is free has no turn waiting");
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_workloads::seed::Seed;
+
+    use super::*;
+
+    /// How many arrivals are shed if none of four clients is ever free and `resting` of them rest.
+    async fn shed(resting: usize) -> usize {
+        let (turns, _taken): (Vec<_>, Vec<_>) = (0..4).map(|_| mpsc::channel(1)).unzip();
+        let (says, mut heard) = mpsc::unbounded_channel();
+        (0..resting).for_each(|_| says.send(Says::Rests).unwrap());
+        let arrivals = Arrivals {
+            rate: 2000,
+            random: Seed(1).stream("arrivals"),
+            clock: Clock::start(),
+            patience: Duration::from_millis(5),
+            end: Instant::now() + Duration::from_millis(100),
+        };
+        let mut shed = Vec::new();
+        open_loop(&turns, &mut heard, arrivals, &mut shed).await;
+        shed.len()
+    }
+
+    #[tokio::test]
+    async fn a_resting_client_excuses_only_its_share_of_the_waiting_arrivals() {
+        let (all, beside_one) = (shed(0).await, shed(1).await);
+        assert!(all / 2 < beside_one && beside_one < all, "{beside_one} of {all}");
+        assert_eq!(shed(4).await, 0);
+    }
 }

@@ -13,7 +13,8 @@ use splitbrain_reports::json;
 use splitbrain_reports::measure::shown::{Shown, shown};
 use splitbrain_reports::measure::{Measured, RunMeasures, Window, fault_coverage};
 use splitbrain_reports::record::{
-    EventRecord, LatencyRecord, Opinion, Recheck, RunRecord, RunResult, TargetRecord,
+    EventRecord, GateOutcome, GateRecord, LatencyRecord, Opinion, Recheck, RunRecord, RunResult,
+    Settling, TargetRecord,
 };
 use splitbrain_workloads::checker::{brute_force, consistency};
 use splitbrain_workloads::history::{History, Micros, jsonl};
@@ -147,7 +148,7 @@ fn judged(
         Some(stopped) => result::with_stop(result::decide(&facts), &facts, stopped),
         None => result::decide(&facts),
     };
-    let (result, why) = match with_trouble(decided, verdict, &traces) {
+    let (result, why) = match with_trouble(decided, verdict, &gates, &traces) {
         (RunResult::Fail, why) if is_proven(verdict, &traces) => (RunResult::Fail, why),
         decided => traces.unproxied.correct(decided),
     };
@@ -160,9 +161,15 @@ fn judged(
         }
         _ => (result, why),
     };
-    let levels = (result == RunResult::Fail && verdict == Verdict::Fail)
+    // The levels are decided without the invalid answers, and would be reported as kept.
+    let is_valid = history.operations.iter().all(|op| op.outcome.as_invalid().is_none());
+    let levels = (result == RunResult::Fail && verdict == Verdict::Fail && is_valid)
         .then(|| consistency::standing(history, &judgements))
         .flatten();
+    let settled_after = match traces.settling() {
+        Some(Settling::After(time)) => Some(*time),
+        _ => None,
+    };
     RunRecord {
         levels: levels.map(|levels| levels.to_string()),
         load: load.length(),
@@ -179,7 +186,7 @@ fn judged(
         taken: traces.taken,
         coverage: fault_coverage::matrix(&traces.faults, &hits),
         faults: traces.faults,
-        settled_after: traces.settled_after,
+        settled_after,
         recheck,
         regions: traces.regions,
         watch: traces.watch,
@@ -189,7 +196,7 @@ fn judged(
 
 /// Whether the store did something wrong that no problem of the environment explains.
 fn is_proven(verdict: Verdict, traces: &Traces) -> bool {
-    verdict == Verdict::Fail || traces.crashes().next().is_some()
+    verdict == Verdict::Fail || traces.crashes().next().is_some() || !traces.logged.is_empty()
 }
 
 /// What ended a run early explains why nothing was decided, and why gates do not hold; it never
@@ -197,6 +204,7 @@ fn is_proven(verdict: Verdict, traces: &Traces) -> bool {
 fn with_trouble(
     (result, why): result::Decision,
     verdict: Verdict,
+    gates: &[GateRecord],
     traces: &Traces,
 ) -> result::Decision {
     // Before there was a load nothing was tested, and what went wrong is the environment's.
@@ -213,6 +221,14 @@ fn with_trouble(
     }
     if let Some(trouble) = &traces.trouble {
         return (RunResult::Environment, trouble.clone());
+    }
+    // A failed backup breaks no gate, so a broken gate outranks it. It can be why an expected anomaly
+    // was not found.
+    if let Some(Err(error)) = &traces.copied
+        && !(result == RunResult::Fail
+            && gates.iter().any(|gate| gate.outcome == GateOutcome::Broken))
+    {
+        return (RunResult::Environment, error.clone());
     }
     match traces.interrupted {
         true => (RunResult::Undecided, "interrupted".to_string()),
@@ -242,6 +258,8 @@ fn recheck(history: &History, shown: Shown<'_>, path: Option<&Path>) -> anyhow::
     let (opinion, how) = match brute_force::judge_file(&String::from_utf8(bytes)?) {
         Ok(judged) => {
             let these = match judged.operations {
+                // The minimal history leaves out what the checker named only to explain more.
+                fewer if fewer < shown.anomaly.operations.len() => format!("just {fewer} of them"),
                 1 => "this operation".to_string(),
                 several => format!("these {several} operations"),
             };
@@ -272,7 +290,7 @@ mod tests {
     }
 
     fn result(result: RunResult, verdict: Verdict, traces: &Traces) -> RunResult {
-        with_trouble((result, String::new()), verdict, traces).0
+        with_trouble((result, String::new()), verdict, &[], traces).0
     }
 
     #[test]

@@ -1,17 +1,19 @@
-//! The last phase of a run: reads what is left.
+//! The final reads: what the healed cluster holds.
 //!
-//! Each linearizable question is asked until one node has answered it, the leader first; then every
-//! node is asked each local question. Both parts have a time limit, so a store that answers nobody does
-//! not hold the run. The evidence requires an answer to each, and says which did not come.
+//! Each linearizable read is sent until one node has answered it, the leader first. Then every node
+//! gets each local read. Both parts have a time limit, so a silent store does not hold up the run. The
+//! evidence requires an answer to each read.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use splitbrain_reports::record::{Event, Settling};
 use splitbrain_workloads::operation::{NodeId, Op, Outcome};
+use tokio::time::Instant;
 
-use super::{Run, roles};
+use super::{Run, SETTLE_BOUND, roles};
 
 /// How long a client waits after every node has refused a question. A store may refuse at once for as long
 /// as it elects.
@@ -28,73 +30,114 @@ const BOUND: Duration = Duration::from_secs(20);
 /// How much longer it may take for each question. An answer takes a millisecond or two.
 const BOUND_EACH: Duration = Duration::from_millis(10);
 
-/// Questions that have no answer yet and that nobody is asking.
-type Questions = Arc<Mutex<VecDeque<Op>>>;
+/// How long nodes may differ although their positions say that they have applied everything: a
+/// store may count an entry as applied just before a read can see it.
+const VISIBLE_WITHIN: Duration = Duration::from_secs(2);
+
+/// Reads that have no answer yet and that no client is sending, by their index.
+type Open = Mutex<VecDeque<usize>>;
+
+/// What one client got, by the index of the read.
+type Answers = BTreeMap<usize, Outcome>;
 
 impl Run<'_> {
-    /// Asks all questions, as far as there is time.
-    pub(super) async fn final_reads(&self) -> anyhow::Result<()> {
+    /// Sends all final reads, as far as there is time. `settling` is how the cluster came to rest.
+    pub(super) async fn final_reads(&self, settling: &Settling) -> anyhow::Result<()> {
         let nodes = NodeId::first(self.target.nodes());
         let mut nodes: Vec<NodeId> = nodes.filter(|node| !self.cluster.has_ended(*node)).collect();
-        if nodes.is_empty() {
-            return self.cluster.close_clients().await;
-        }
         // A primary that was replaced and still runs answers too, but the data of its successor counts.
         let leader = roles::leader(&self.sampler.picture().borrow());
         nodes.sort_by_key(|node| Some(*node) != leader);
-        let workload = &self.plan.workload;
-        let open = |questions: &Vec<Op>| Arc::new(Mutex::new(questions.clone().into()));
 
-        let questions = workload.final_operations();
-        let shared = open(&questions);
-        let asking = (0..CLIENTS).map(|_| self.ask(&nodes, shared.clone()));
-        self.within_bound(questions.len(), try_join_all(asking)).await?;
-
-        if !self.target.reads_locally() {
-            return self.cluster.close_clients().await;
+        if !nodes.is_empty() {
+            let reads = self.plan.workload.final_operations();
+            let open = Mutex::new((0..reads.len()).collect());
+            let asking = (0..CLIENTS).map(|_| self.ask(&nodes, &reads, &open));
+            self.within_bound(reads.len(), try_join_all(asking)).await?;
         }
-        // A node that does not answer keeps nobody from asking the others.
-        let questions = workload.local_operations();
-        let asking = nodes.chunks(1).map(|node| self.ask(node, open(&questions)));
-        self.within_bound(questions.len(), try_join_all(asking)).await?;
-        self.cluster.close_clients().await
+        if self.target.reads_locally() {
+            self.compare(nodes, settling).await?;
+        }
+        Ok(())
     }
 
+    /// Reads what each node holds, and reads again where they differ. A write whose client gave up
+    /// can take effect at any time, and without positions only the data shows that replication is done.
+    async fn compare(&self, mut nodes: Vec<NodeId>, settling: &Settling) -> anyhow::Result<()> {
+        let patience = match settling {
+            Settling::After(_) => VISIBLE_WITHIN,
+            Settling::NoPositions => SETTLE_BOUND,
+            Settling::Never { behind, .. } => {
+                // They break the gate `settled`. That they lack data is no divergence.
+                nodes.retain(|node| !behind.contains(node));
+                Duration::ZERO
+            }
+        };
+        let mut different = self.different(&nodes, self.plan.workload.local_operations()).await?;
+        if !different.is_empty()
+            && matches!(settling, Settling::After(_))
+            && let again @ Settling::Never { .. } = self.settle().await
+        {
+            self.journal.report(Event::Settling(again));
+        }
+        let deadline = Instant::now() + patience;
+        let mut pause = PAUSE;
+        while !different.is_empty() && Instant::now() < deadline {
+            tokio::time::sleep_until(deadline.min(Instant::now() + pause)).await;
+            different = self.different(&nodes, different).await?;
+            pause *= 2;
+        }
+        Ok(())
+    }
+
+    /// Sends local reads to every node, and returns those with different answers.
+    async fn different(&self, nodes: &[NodeId], reads: Vec<Op>) -> anyhow::Result<Vec<Op>> {
+        // A node that does not answer must not keep the others from being asked.
+        let asking = nodes.chunks(1).map(|node| {
+            let (reads, open) = (&reads, Mutex::new((0..reads.len()).collect()));
+            async move { self.ask(node, reads, &open).await }
+        });
+        let answers = self.within_bound(reads.len(), try_join_all(asking)).await?;
+        let differs =
+            |index| answers.windows(2).any(|two| two[0].get(&index) != two[1].get(&index));
+        let reads = reads.iter().enumerate().filter(|(index, _)| differs(*index));
+        Ok(reads.map(|(_, read)| read.clone()).collect())
+    }
+
+    /// The answers of all clients; none if the time ran out.
     async fn within_bound(
         &self,
-        questions: usize,
-        asking: impl Future<Output = anyhow::Result<Vec<()>>>,
-    ) -> anyhow::Result<()> {
-        let bound = self.plan.timeout.duration() + BOUND + BOUND_EACH * questions as u32;
-        let mut interrupt = self.interrupt.clone();
-        tokio::select! {
-            biased;
-            _ = interrupt.wait_for(|stop| *stop) => Ok(()),
-            asked = asking => asked.map(drop),
-            () = tokio::time::sleep(bound) => Ok(()),
-        }
+        reads: usize,
+        asking: impl Future<Output = anyhow::Result<Vec<Answers>>>,
+    ) -> anyhow::Result<Vec<Answers>> {
+        let bound = self.plan.timeout.duration() + BOUND + BOUND_EACH * reads as u32;
+        tokio::time::timeout(bound, asking).await.unwrap_or(Ok(Vec::new()))
     }
 
-    /// Takes questions until none is left, and asks these nodes until one has answered. A question that
-    /// all of them refused comes again after the others. Each time is a new operation in the history; no
-    /// client retries.
-    async fn ask(&self, nodes: &[NodeId], questions: Questions) -> anyhow::Result<()> {
+    /// Takes open reads until none is left, and sends each to these nodes until one has answered. A
+    /// read that all of them refused comes again after the others. Each attempt is a new operation in
+    /// the history.
+    async fn ask(&self, nodes: &[NodeId], reads: &[Op], open: &Open) -> anyhow::Result<Answers> {
         let mut by_node = Vec::new();
         for node in nodes {
             by_node.push(self.caller(*node).await?);
         }
-        let questions = || questions.lock().expect("no holder of this lock panics");
-        'questions: while let Some(question) = { questions().pop_front() } {
+        let open = || open.lock().expect("no holder of this lock panics");
+        let mut answers = Answers::new();
+        'reads: while let Some(index) = { open().pop_front() } {
             for _ in nodes {
-                if matches!(by_node[0].read_finally(&question).await, Outcome::Ok(_)) {
-                    continue 'questions;
+                let outcome = by_node[0].read_finally(&reads[index]).await;
+                // After an invalid answer the run cannot pass, so there is nothing to wait for.
+                if matches!(outcome, Outcome::Ok(_)) || outcome.as_invalid().is_some() {
+                    answers.insert(index, outcome);
+                    continue 'reads;
                 }
-                // Whoever answered last is asked first.
+                // The node that answered last is asked first.
                 by_node.rotate_left(1);
             }
-            questions().push_back(question);
+            open().push_back(index);
             tokio::time::sleep(PAUSE).await;
         }
-        Ok(())
+        Ok(answers)
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct Lags {
     committed: Vec<(Micros, u64)>,
     /// Until when each node is known to have had everything.
     complete: BTreeMap<NodeId, Micros>,
+    /// The last applied index that each node reported.
+    applied: BTreeMap<NodeId, u64>,
     /// What the last event of each node said, in steps.
     told: BTreeMap<NodeId, (u64, Option<u64>)>,
 }
@@ -37,23 +39,27 @@ impl Lags {
         now: Micros,
     ) -> Option<Event> {
         let status = picture.get(&node)?.as_ref()?;
+        // A node that loses its leader may stop reporting a position, and falls behind all the same.
+        self.applied.extend(status.position.applied().map(|applied| (node, applied)));
+        let applied = *self.applied.get(&node)?;
         let highest = leaders(picture).map(|(epoch, _)| epoch).max();
         let mut leading = leaders(picture).filter(|(epoch, _)| Some(*epoch) == highest);
         // Of two leaders in one epoch, nobody can tell whose positions count.
         if let (Some((_, leader)), None) = (leading.next(), leading.next())
             && leader == node
+            && let Some(committed) = status.position.committed()
         {
             // A new leader may not have what the one before had committed for itself.
-            let kept = self.committed.partition_point(|(_, at)| *at <= status.committed);
+            let kept = self.committed.partition_point(|(_, at)| *at <= committed);
             self.committed.truncate(kept);
-            if self.committed.last().is_none_or(|(_, at)| *at < status.committed) {
-                self.committed.push((now, status.committed));
+            if self.committed.last().is_none_or(|(_, at)| *at < committed) {
+                self.committed.push((now, committed));
             }
         }
         let known = self.committed.partition_point(|(at, _)| *at < asked);
         let known = &self.committed[..known];
         let (_, newest) = known.last()?;
-        let missing = known.get(known.partition_point(|(_, at)| *at <= status.applied));
+        let missing = known.get(known.partition_point(|(_, at)| *at <= applied));
         let complete = self.complete.entry(node).or_default();
         *complete = missing.map_or(asked, |(since, _)| *since).max(*complete);
         let behind = Micros(asked.0 - complete.0);
@@ -61,7 +67,7 @@ impl Lags {
         let event = Event::Lag {
             node,
             behind,
-            positions: newest.saturating_sub(status.applied),
+            positions: newest.saturating_sub(applied),
             says: status.says_behind,
         };
         (self.told.insert(node, tells) != Some(tells)).then_some(event)
@@ -73,18 +79,13 @@ mod tests {
     use splitbrain_reports::record::Role;
 
     use super::*;
-    use crate::target::NodeStatus;
+    use crate::target::{NodeStatus, Position};
 
     fn status(role: Role, epoch: u64, applied: u64) -> Option<NodeStatus> {
         Some(NodeStatus {
-            role,
-            epoch,
-            leader: None,
-            applied,
-            committed: applied,
-            says_behind: None,
-            voters: Vec::new(),
-            learners: Vec::new(),
+            epoch: Some(epoch),
+            position: Position::Log { applied, committed: applied },
+            ..NodeStatus::new(role)
         })
     }
 

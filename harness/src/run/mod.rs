@@ -1,7 +1,7 @@
 //! A run, from start to end: one cluster, one workload, one plan.
 //!
 //! ```text
-//! start -> ready -> [ clients + nemesis ] -> close clients -> heal -> quiesce -> final reads
+//! start -> ready -> [ clients + nemesis ] -> close clients -> heal -> quiesce -> final reads, write
 //!                        (checked; stopped early if that is asked and something is proven)
 //! ```
 //!
@@ -17,6 +17,7 @@ pub mod diary;
 pub mod directory;
 pub mod examine;
 mod final_reads;
+mod final_write;
 pub mod interactive;
 pub mod journal;
 mod lag;
@@ -27,9 +28,11 @@ mod preflight;
 pub mod recorder;
 pub mod roles;
 pub mod series;
+mod settle;
 mod space;
 pub mod sparse;
 pub mod stale;
+mod starvation;
 pub mod states;
 mod tolerance;
 pub mod trials;
@@ -37,18 +40,20 @@ pub mod unproxied;
 mod write_behind;
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use chrono::SecondsFormat;
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::record::{
-    Event, EventRecord, FaultRecord, Phase, RegionsRecord, StopRecord, WatchRecord,
+    Event, EventRecord, FaultRecord, FinalWrite, Phase, RegionsRecord, Settling, StopRecord,
+    WatchRecord,
 };
 use splitbrain_workloads::history::{Header, Micros};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_workloads::workload::Generator;
 use tokio::sync::watch;
 
 use self::clients::{Caller, Callers, Load};
@@ -103,10 +108,8 @@ pub struct Traces {
     pub load: Option<(Micros, Micros)>,
     /// The share of the processors' time that others used meanwhile.
     pub taken: Option<f64>,
-    /// From the heal to the settled cluster; `None` when it did not settle.
-    pub settled_after: Option<Micros>,
-    /// Whether it came to the wait for the settled cluster.
-    pub awaited: bool,
+    /// Whether another program started the nodes, so that their exits cannot be seen.
+    pub is_external: bool,
     /// Nodes that ended without our doing.
     pub ends: Vec<Exit>,
     /// Whether the nodes cannot be asked for what they hold themselves.
@@ -117,8 +120,8 @@ pub struct Traces {
     pub promises_progress: bool,
     /// Whether it was ended early from outside.
     pub interrupted: bool,
-    /// How many keys the copy of the backup has, if one was made.
-    pub copied: Option<u64>,
+    /// How many keys the copy of the backup has, or why the backup failed; `None` without one.
+    pub copied: Option<Result<u64, String>>,
     /// Where the nodes were, and how far from each other, if the plan says it.
     pub regions: Option<RegionsRecord>,
     /// What was known while it went on, and whether it was stopped for it.
@@ -137,6 +140,22 @@ impl Traces {
         self.watch.as_ref()?.stopped.as_ref()
     }
 
+    /// How the healed cluster came to rest; `None` if the run ended before that.
+    pub fn settling(&self) -> Option<&Settling> {
+        self.events.iter().rev().find_map(|record| match &record.event {
+            Event::Settling(settling) => Some(settling),
+            _ => None,
+        })
+    }
+
+    /// The result of the final write; `None` if the run ended before it.
+    pub fn final_write(&self) -> Option<&FinalWrite> {
+        self.events.iter().find_map(|record| match &record.event {
+            Event::FinalWrite(write) => Some(write),
+            _ => None,
+        })
+    }
+
     /// The nodes that ended by themselves.
     pub fn crashes(&self) -> impl Iterator<Item = &Exit> {
         self.ends.iter().filter(|exit| exit.cause == Cause::Crash)
@@ -153,7 +172,8 @@ impl Traces {
 pub async fn conduct(plan: &PlannedRun, surroundings: Surroundings) -> Traces {
     let promises_progress = surroundings.target.promises_progress();
     let incomparable = !surroundings.target.reads_locally();
-    let mut traces = Traces { promises_progress, incomparable, ..Traces::default() };
+    let is_external = !surroundings.target.description().addresses.is_empty();
+    let mut traces = Traces { promises_progress, incomparable, is_external, ..Traces::default() };
     if let Err(error) = phases(plan, surroundings, &mut traces).await {
         traces.trouble = Some(crate::secret::masked(&format!("{error:#}")));
     }
@@ -232,7 +252,19 @@ async fn begin(
         let timeout = plan.timeout.duration();
         let callers = Callers::new(target.clone(), cluster.wiring(), recorder, timeout);
         let (cluster, callers, journal) = (Arc::new(cluster), Arc::new(callers), journal.clone());
-        Run { plan, target, clock, journal, directory, interrupt, cluster, sampler, callers }
+        let generator = Arc::new(Mutex::new(plan.workload.generator(plan.seed)));
+        Run {
+            plan,
+            target,
+            clock,
+            journal,
+            directory,
+            interrupt,
+            cluster,
+            sampler,
+            callers,
+            generator,
+        }
     });
     Ok((journal, run))
 }
@@ -248,15 +280,23 @@ struct Run<'a> {
     cluster: Arc<Cluster>,
     sampler: Sampler,
     callers: Arc<Callers>,
+    generator: Arc<Mutex<Box<dyn Generator + Send>>>,
 }
 
 impl Run<'_> {
     async fn on_cluster(mut self, traces: &mut Traces) -> anyhow::Result<()> {
+        let mut injection = None;
         let result = tokio::select! {
-            result = self.with_leader(traces) => result,
+            result = self.with_leader(&mut injection, traces) => result,
+            never = starvation::watch(&self.journal) => match never {},
             full = space::runs_out(self.directory.path()) => Err(full),
             never = self.journal.keep_telling() => match never {},
         };
+        // An error ended the load. What was proven until then still needs its faults in the report.
+        if let Some(injection) = injection {
+            traces.load = traces.load.map(|(began, _)| (began, self.clock.now()));
+            (traces.faults, _) = injection.finish().await;
+        }
         let watched = self.note_unproxied(traces).await;
         self.sampler.stop().await;
         let fetched = self.cluster.fetch_logs().await;
@@ -284,7 +324,11 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn with_leader(&self, traces: &mut Traces) -> anyhow::Result<()> {
+    async fn with_leader(
+        &self,
+        injection: &mut Option<Injection>,
+        traces: &mut Traces,
+    ) -> anyhow::Result<()> {
         let mut interrupt = self.interrupt.clone();
         tokio::select! {
             ready = async { self.ready().await?; self.preflight().await } => ready?,
@@ -298,7 +342,7 @@ impl Run<'_> {
         let workload = self.plan.workload.clone();
         let live_check = LiveCheck::start(history, workload, wanted, self.journal.clone());
         let mut stopped = None;
-        let result = self.load_and_heal(&live_check, &mut stopped, traces).await;
+        let result = self.load_and_heal(&live_check, &mut stopped, injection, traces).await;
         traces.watch = live_check.finish();
         if stopped.is_some() {
             traces.watch.get_or_insert_default().stopped = stopped;
@@ -310,29 +354,43 @@ impl Run<'_> {
         &self,
         live_check: &LiveCheck,
         stopped: &mut Option<StopRecord>,
+        injection: &mut Option<Injection>,
         traces: &mut Traces,
     ) -> anyhow::Result<()> {
-        let injection = self.load(live_check, stopped, traces).await?;
+        self.load(live_check, stopped, injection, traces).await?;
         self.journal.report(Event::Phase(Phase::CloseClients));
         self.cluster.close_clients().await?;
 
         self.journal.report(Event::Phase(Phase::Heal));
-        let (faults, healed) = injection.finish().await;
+        let (faults, healed) = injection.take().expect("the load began it").finish().await;
         traces.faults = faults;
         healed?;
-        if *self.interrupt.borrow() {
-            traces.interrupted = true;
-            return Ok(());
+        let mut interrupt = self.interrupt.clone();
+        tokio::select! {
+            biased;
+            _ = interrupt.wait_for(|stop| *stop) => traces.interrupted = true,
+            observed = self.after_the_heal() => observed?,
         }
+        Ok(())
+    }
 
+    async fn after_the_heal(&self) -> anyhow::Result<()> {
         self.journal.report(Event::Phase(Phase::Quiesce));
-        let healed = self.clock.now();
-        traces.awaited = true;
-        let settled = self.settle().await;
-        traces.settled_after = settled.map(|since| Micros(since.0.saturating_sub(healed.0)));
+        let settling = self.settle().await;
+        self.journal.report(Event::Settling(settling.clone()));
 
         self.journal.report(Event::Phase(Phase::FinalReads));
-        self.final_reads().await
+        self.final_reads(&settling).await?;
+        self.cluster.close_clients().await?;
+        let write = match settling {
+            Settling::Never { .. } => FinalWrite::Skipped("the cluster did not settle".to_string()),
+            _ if self.target.description().final_write == Some(false) => {
+                FinalWrite::Skipped("the description says `final-write: false`".to_string())
+            }
+            Settling::After(_) | Settling::NoPositions => self.final_write().await,
+        };
+        self.journal.report(Event::FinalWrite(write));
+        Ok(())
     }
 
     /// Waits for one leader whom all follow. A process that ends meanwhile ends the wait at once:
@@ -371,15 +429,16 @@ impl Run<'_> {
         &self,
         live_check: &LiveCheck,
         stopped: &mut Option<StopRecord>,
+        injection: &mut Option<Injection>,
         traces: &mut Traces,
-    ) -> anyhow::Result<Injection> {
+    ) -> anyhow::Result<()> {
         let mut callers = Vec::new();
         for slot in 0..self.plan.clients {
             callers.push(self.caller(NodeId(slot % self.target.nodes() + 1)).await?);
         }
         let load = Load {
             callers,
-            generator: self.plan.workload.generator(self.plan.seed),
+            generator: self.generator.clone(),
             patience: self.plan.timeout.duration(),
             rate: self.plan.rate.per_second(),
             arrivals: self.plan.seed.stream("arrivals"),
@@ -391,7 +450,8 @@ impl Run<'_> {
         self.journal.report(Event::Phase(Phase::Load));
         let began = self.clock.now();
         let processors = ProcessorTime::now();
-        let injection = self.inject();
+        traces.load = Some((began, began));
+        *injection = Some(self.inject());
         let (over, is_over) = watch::channel(false);
         let mut work = pin!(load.drive(self.plan.duration.duration(), is_over));
         let mut drill = pin!(self.drill());
@@ -400,14 +460,16 @@ impl Run<'_> {
             tokio::select! {
                 shed = &mut work => break Ok(shed),
                 reason = self.reason_to_stop(live_check) => break Err(reason),
-                copy = &mut drill, if copied.is_none() => copied = Some(copy?),
+                copy = &mut drill, if copied.is_none() => copied = Some(copy),
             }
         };
-        traces.copied = match copied {
+        let copied = match copied {
             Some(copied) => copied,
-            None if shed.is_ok() => drill.await?,
-            None => None,
+            None if shed.is_ok() => drill.await,
+            None => Ok(None),
         };
+        // After a failed backup the run goes on, because it may still prove a violation.
+        traces.copied = copied.map_err(|error| format!("{error:#}")).transpose();
         traces.shed = match shed {
             Ok(shed) => shed,
             Err(reason) => {
@@ -422,7 +484,7 @@ impl Run<'_> {
         traces.load = Some((began, self.clock.now()));
         let taken = |earlier| Some(ProcessorTime::now()?.taken_since(earlier));
         traces.taken = processors.and_then(taken);
-        Ok(injection)
+        Ok(())
     }
 
     /// Waits until the run must end before its time: `None` when that comes from outside.
@@ -461,24 +523,6 @@ impl Run<'_> {
             }
         }
         Ok(self.callers.caller(self.cluster.lane(node).await?, others))
-    }
-
-    /// Waits until the nodes agree, and have applied what is committed then. Stores also commit entries
-    /// of their own, so there may always be a later one. Returns since when; `None` at once if a node has ended.
-    async fn settle(&self) -> Option<Micros> {
-        if NodeId::first(self.target.nodes()).any(|node| self.cluster.has_ended(node)) {
-            return None;
-        }
-        let deadline = tokio::time::Instant::now() + SETTLE_BOUND;
-        let since = self.hold(SETTLE_BOUND, roles::ready).await?;
-        let mut picture = self.sampler.picture();
-        let committed = roles::committed(&picture.borrow());
-        if roles::applied(&picture.borrow(), committed) {
-            return Some(since);
-        }
-        let caught_up = picture.wait_for(|picture| roles::applied(picture, committed));
-        tokio::time::timeout_at(deadline, caught_up).await.ok()?.ok()?;
-        Some(self.clock.now())
     }
 
     /// Waits until the picture has been as wanted for a while, within a bound. Returns since when.

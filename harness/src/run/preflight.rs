@@ -19,6 +19,9 @@ const BOUND: Duration = Duration::from_secs(10);
 /// How long an answer may take at least: a suite may be about a shorter timeout, this is not.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A key that is never written.
+const ABSENT: &str = "preflight-absent";
+
 /// Time between two tries.
 const AGAIN: Duration = Duration::from_millis(100);
 
@@ -48,7 +51,10 @@ impl Run<'_> {
                 let mut wrong = None;
                 for (op, expected) in steps(value, &kinds) {
                     let outcome = client.call(&op).await;
-                    if !expected.contains(&outcome) {
+                    // A store may answer a read of an absent key with an error, but not with what
+                    // the run would take for a phantom.
+                    let is_harmless = op.key().as_str() == ABSENT && outcome.as_invalid().is_none();
+                    if !expected.contains(&outcome) && !is_harmless {
                         wrong = Some((op, expected, outcome));
                         break;
                     }
@@ -108,10 +114,14 @@ fn steps(value: i64, kinds: &[OpKind]) -> Vec<(Op, Vec<Outcome>)> {
             vec![Outcome::Ok(Reply::Written)],
         ),
         (read.clone(), held(value)),
+        (
+            Op::Read { key: Key::new(ABSENT), consistency: Consistency::Linearizable },
+            vec![Outcome::Ok(Reply::Read(None))],
+        ),
     ];
     if kinds.contains(&OpKind::CompareAndSet) {
         // Some stores do not tell what they hold instead.
-        let mismatch = Outcome::Fail(Reason::new("mismatch"));
+        let mismatch = Outcome::Fail(Reason::new(Reason::MISMATCH));
         steps.extend([
             (swap(value + 1, value + 2), vec![compared(false, value), mismatch]),
             (swap(value, value + 1), vec![compared(true, value)]),

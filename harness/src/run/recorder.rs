@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use splitbrain_workloads::history::jsonl::Writer;
 use splitbrain_workloads::history::{Header, Micros, Stamp};
-use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome, Reply};
+use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome};
 
 use super::write_behind::WriteBehind;
 
@@ -85,13 +85,8 @@ impl Recorder {
         // The answer is there, however long others keep the lock.
         let answered = self.clock.now();
         self.write(Some(answered), |writer, stamp| writer.complete(stamp, client, outcome));
-        let wrote = match outcome {
-            Outcome::Ok(Reply::Compared { swapped, .. }) => *swapped,
-            Outcome::Ok(Reply::Transacted { succeeded: false, .. }) => false,
-            Outcome::Ok(Reply::Denied { .. } | Reply::StaleToken | Reply::WasHeld(false)) => false,
-            Outcome::Ok(_) => !op.is_read(),
-            Outcome::Fail(_) | Outcome::Info(_) => false,
-        };
+        let wrote =
+            matches!(outcome, Outcome::Ok(_)) && !op.is_read() && !outcome.is_unmet_condition();
         if matches!(outcome, Outcome::Ok(_)) {
             self.succeeded.fetch_add(1, Ordering::Relaxed);
         }
@@ -154,7 +149,7 @@ mod tests {
     use nix::sys::stat::Mode;
     use nix::unistd::mkfifo;
     use splitbrain_workloads::history::jsonl;
-    use splitbrain_workloads::operation::{Key, Value};
+    use splitbrain_workloads::operation::{Key, Reply, Value};
 
     use super::*;
 

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use super::journal::Journal;
 use super::lag::Lags;
 use super::states::States;
-use crate::target::{NodeStatus, Target, Wiring};
+use crate::target::{NodeStatus, Position, Target, Wiring};
 
 /// Time between two samples of a node. Ten samples fit into the shortest election time-out that
 /// survives a busy machine, and the cost is twenty small requests a second and node.
@@ -92,7 +92,7 @@ impl Sampler {
 
 fn summary(status: Option<&NodeStatus>) -> (Role, Option<u64>, Option<NodeId>) {
     match status {
-        Some(status) => (status.role, Some(status.epoch), status.leader),
+        Some(status) => (status.role, status.epoch, status.leader),
         None => (Role::Silent, None, None),
     }
 }
@@ -103,7 +103,7 @@ pub fn leader(picture: &Picture) -> Option<NodeId> {
 }
 
 /// All nodes that say they lead, with their epochs.
-pub fn leaders(picture: &Picture) -> impl Iterator<Item = (u64, NodeId)> {
+pub fn leaders(picture: &Picture) -> impl Iterator<Item = (Option<u64>, NodeId)> {
     picture.iter().filter_map(|(node, status)| match status {
         Some(status) if status.role == Role::Leader => Some((status.epoch, *node)),
         _ => None,
@@ -127,14 +127,20 @@ pub fn ready(picture: &Picture) -> bool {
     agreed(picture).is_some() || picture.values().all(is_up)
 }
 
-/// Up to where entries are committed, as far as any node knows.
-pub fn committed(picture: &Picture) -> u64 {
-    picture.values().flatten().map(|status| status.committed).max().unwrap_or(0)
+/// The highest commit index that any node reports.
+pub fn committed(picture: &Picture) -> Option<u64> {
+    picture.values().flatten().filter_map(|status| status.position.committed()).max()
 }
 
-/// Whether the cluster can serve, and every node has applied all entries up to this one.
-pub fn applied(picture: &Picture, committed: u64) -> bool {
-    ready(picture) && picture.values().flatten().all(|status| status.applied >= committed)
+/// Whether any node reports a position.
+pub fn has_positions(picture: &Picture) -> bool {
+    picture.values().flatten().any(|status| status.position != Position::Unknown)
+}
+
+/// Whether the cluster can serve, and every node is known to have caught up with this commit index.
+pub fn applied(picture: &Picture, committed: Option<u64>) -> bool {
+    ready(picture)
+        && picture.values().flatten().all(|status| status.position.has_reached(committed))
 }
 
 #[cfg(test)]
@@ -143,14 +149,10 @@ mod tests {
 
     fn says(role: Role, epoch: u64, leader: u16, applied: u64) -> Option<NodeStatus> {
         Some(NodeStatus {
-            role,
-            epoch,
+            epoch: Some(epoch),
             leader: Some(NodeId(leader)),
-            applied,
-            committed: 9,
-            says_behind: None,
-            voters: Vec::new(),
-            learners: Vec::new(),
+            position: Position::Log { applied, committed: 9 },
+            ..NodeStatus::new(role)
         })
     }
 
@@ -173,9 +175,9 @@ mod tests {
     fn a_silent_or_lagging_node_has_not_applied_everything() {
         let leads = says(Role::Leader, 1, 1, 9);
         let follows = says(Role::Follower, 1, 1, 9);
-        assert!(applied(&picture([leads.clone(), follows.clone(), follows.clone()]), 9));
+        assert!(applied(&picture([leads.clone(), follows.clone(), follows.clone()]), Some(9)));
         let lags = says(Role::Follower, 1, 1, 8);
-        assert!(!applied(&picture([leads.clone(), follows.clone(), lags]), 9));
-        assert!(!applied(&picture([leads, follows, None]), 9));
+        assert!(!applied(&picture([leads.clone(), follows.clone(), lags]), Some(9)));
+        assert!(!applied(&picture([leads, follows, None]), Some(9)));
     }
 }

@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 
 use super::attempt::{Attempt, Origin};
 use super::directory::SuiteDirectory;
+use super::examine;
 use super::journal::Listener;
 use super::machine;
 use super::recorder::micros;
@@ -277,6 +278,10 @@ impl Series {
         // Whoever is killed in the first run leaves something that `report` can read.
         self.write(&self.summary(Vec::new(), began))?;
         let mut records: BTreeMap<usize, RunRecord> = BTreeMap::new();
+        // A later error of the environment must not hide a proven violation.
+        let has_failed = |records: &BTreeMap<usize, RunRecord>| {
+            records.values().any(|record| record.result == RunResult::Fail)
+        };
         let mut waiting = self.runs.iter().enumerate();
         let mut free = lanes.to_vec();
         let mut at_work = JoinSet::new();
@@ -299,15 +304,24 @@ impl Series {
             }
             let Some(joined) = at_work.join_next().await else { break };
             let (index, lane, ended) = joined.context("a run crashed")?;
-            let (record, took) = ended?;
+            let (record, took) = match ended {
+                Err(error) if has_failed(&records) => {
+                    let plan = &self.runs[index];
+                    let blank = examine::blank(plan, targets.of(plan).1.clone());
+                    let why = format!("{error:#}");
+                    (RunRecord { result: RunResult::Environment, why, ..blank }, Micros(0))
+                }
+                ended => ended?,
+            };
             free.push(lane);
             progress.run_ends(&record, took);
             records.insert(index, record);
-            self.write(&self.summary(records.values().cloned().collect(), began))?;
+            match self.write(&self.summary(records.values().cloned().collect(), began)) {
+                Err(error) if has_failed(&records) => tracing::error!("{error:#}"),
+                written => written?,
+            }
         }
-        let summary = self.summary(records.into_values().collect(), began);
-        self.write(&summary)?;
-        Ok(summary)
+        Ok(self.summary(records.into_values().collect(), began))
     }
 
     fn summary(&self, runs: Vec<RunRecord>, began: Instant) -> SuiteRecord {

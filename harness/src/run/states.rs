@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_reports::record::Role;
 use splitbrain_workloads::operation::NodeId;
 
-use super::roles::Picture;
+use super::roles::{self, Picture};
 use crate::target::NodeStatus;
 
 /// Elections beyond this are told apart no more, or a run that only elects would seem to go places.
@@ -32,19 +32,20 @@ impl States {
     /// The state of the picture if the run was never in it before.
     pub fn look(&mut self, picture: &Picture) -> Option<String> {
         let statuses = || picture.values().flatten();
-        let epoch = statuses().map(|status| status.epoch).max().unwrap_or(0);
-        let committed = statuses().map(|status| status.committed).max().unwrap_or(0);
+        let epoch = statuses().filter_map(|status| status.epoch).max();
+        let committed = roles::committed(picture);
         if self.first_epoch.is_none() && statuses().any(|status| status.role == Role::Leader) {
-            self.first_epoch = Some(epoch);
+            self.first_epoch = epoch;
         }
-        let elections = epoch.saturating_sub(self.first_epoch.unwrap_or(epoch)).min(ELECTIONS);
+        let elections = distance(epoch, self.first_epoch).map_or(0, |count| count.min(ELECTIONS));
         let mut nodes: Vec<String> = picture
             .iter()
             .map(|(node, status)| match status {
                 None => "-".to_string(),
                 Some(status) => {
-                    let before = self.applied.insert(*node, status.applied);
-                    let cut = before.is_some_and(|before| before > status.applied);
+                    let cut = status.position.applied().is_some_and(|applied| {
+                        self.applied.insert(*node, applied).is_some_and(|before| before > applied)
+                    });
                     in_short(status, epoch, committed, cut)
                 }
             })
@@ -56,8 +57,13 @@ impl States {
     }
 }
 
+/// How far `own` is below `highest`, if both are known.
+fn distance(highest: Option<u64>, own: Option<u64>) -> Option<u64> {
+    Some(highest?.saturating_sub(own?))
+}
+
 /// Such as `F-1~x`: a follower, one epoch behind, up to ten entries behind, some of its log cut.
-fn in_short(status: &NodeStatus, epoch: u64, committed: u64, cut: bool) -> String {
+fn in_short(status: &NodeStatus, epoch: Option<u64>, committed: Option<u64>, cut: bool) -> String {
     let role = match status.role {
         Role::Leader => 'L',
         Role::Follower => 'F',
@@ -65,16 +71,17 @@ fn in_short(status: &NodeStatus, epoch: u64, committed: u64, cut: bool) -> Strin
         Role::Up => 'U',
         Role::Silent => '-',
     };
-    let behind = match epoch.saturating_sub(status.epoch) {
-        0 => "",
-        1 => "-1",
-        _ => "-2",
+    let behind = match distance(epoch, status.epoch) {
+        None | Some(0) => "",
+        Some(1) => "-1",
+        Some(_) => "-2",
     };
-    let lag = match committed.saturating_sub(status.applied) {
-        0 => '=',
-        1..=10 => '~',
-        11..=1000 => '<',
-        _ => '!',
+    let lag = match distance(committed, status.position.applied()) {
+        None => '?',
+        Some(0) => '=',
+        Some(1..=10) => '~',
+        Some(11..=1000) => '<',
+        Some(_) => '!',
     };
     format!("{role}{behind}{lag}{}", if cut { "x" } else { "" })
 }
@@ -91,9 +98,8 @@ mod tests {
     use super::*;
 
     fn says(role: Role, epoch: u64, applied: u64, committed: u64) -> Option<NodeStatus> {
-        let (voters, learners) = (Vec::new(), Vec::new());
-        let (leader, says_behind) = (None, None);
-        Some(NodeStatus { role, epoch, leader, applied, committed, says_behind, voters, learners })
+        let position = crate::target::Position::Log { applied, committed };
+        Some(NodeStatus { epoch: Some(epoch), position, ..NodeStatus::new(role) })
     }
 
     fn picture(statuses: [Option<NodeStatus>; 3]) -> Picture {

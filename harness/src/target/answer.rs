@@ -2,10 +2,12 @@
 //! the operation that it answers. Both kinds of client use it, so both are judged alike.
 
 use super::template::plain;
+use crate::secret;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use splitbrain_workloads::operation::{
-    ClientId, Op, Outcome, Reason, Reply, Step, StepReply, Token, Transaction, Value, lock,
+    ClientId, InvalidAnswer, Op, Outcome, Reason, Reply, Step, StepReply, Token, Transaction,
+    Value, lock, queue,
 };
 
 /// The parts of an answer. Numbers may be written as texts.
@@ -14,7 +16,7 @@ use splitbrain_workloads::operation::{
 pub(super) struct Answer {
     /// Whether what was asked was done, of an operation that can be refused: the value was swapped,
     /// the lock was granted, the conditions of a transaction held.
-    pub(super) done: Option<bool>,
+    pub(super) done: Option<Json>,
     /// What a key holds, or held before a compare-and-set; `null` for nothing.
     #[serde(deserialize_with = "some")]
     pub(super) value: Option<Json>,
@@ -26,7 +28,7 @@ pub(super) struct Answer {
     /// Who holds a lock.
     pub(super) holder: Option<Json>,
     /// What each step of a transaction answered.
-    pub(super) results: Vec<Json>,
+    pub(super) results: Json,
 }
 
 /// Keeps `null` apart from what is not there.
@@ -34,95 +36,139 @@ fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::E
     Json::deserialize(deserializer).map(Some)
 }
 
-/// An answer that does not say what it must; it proves nothing.
-pub(super) fn unexpected() -> Outcome {
-    Outcome::Info(Reason::new("unexpected-answer"))
+/// The outcome of an operation whose answer reported success but lacks the expected form. `text` is
+/// the whole answer.
+pub(super) fn malformed(text: &str) -> Outcome {
+    let printable = |c: char| match c.is_control() {
+        true => c.escape_default().to_string(),
+        false => c.to_string(),
+    };
+    let text: String = secret::masked(text).trim().chars().take(200).map(printable).collect();
+    Outcome::invalid(InvalidAnswer::Form, if text.is_empty() { "an empty body" } else { &text })
+}
+
+/// Why the parts of an answer are no reply.
+enum Invalid {
+    /// This stands in the place of an integer.
+    Value(Json),
+    /// A part is missing or has the wrong type.
+    Form,
 }
 
 impl Answer {
-    /// The outcome of an operation that was answered so.
-    pub(super) fn outcome(&self, op: &Op) -> Outcome {
-        if let (Op::CompareAndSet { .. }, Some(false), None) = (op, self.done, &self.value) {
-            // Nothing was done, and what the key held is not told.
-            return Outcome::Fail(Reason::new("mismatch"));
+    /// The outcome of an operation with this answer, whose whole text is `text`. An operation on a
+    /// queue was sent as [`queue::encoded`].
+    pub(super) fn outcome(&self, op: &Op, text: &str) -> Outcome {
+        if let (Op::CompareAndSet { .. }, Ok(false), None) = (op, self.is_done(), &self.value) {
+            // Nothing was done, and the store does not say what the key held.
+            return Outcome::Fail(Reason::new(Reason::MISMATCH));
         }
-        self.reply(op).map_or_else(unexpected, Outcome::Ok)
+        match self.reply(op) {
+            Ok(reply) => Outcome::Ok(reply),
+            Err(Invalid::Value(value)) => {
+                Outcome::invalid(InvalidAnswer::Value, &secret::masked(&value.to_string()))
+            }
+            Err(Invalid::Form) => malformed(text),
+        }
     }
 
-    fn reply(&self, op: &Op) -> Option<Reply> {
-        Some(match op {
-            Op::Read { .. } | Op::ReadGuarded { .. } => Reply::Read(held(self.value.as_ref()?)?),
-            Op::Write { .. } => Reply::Written,
-            Op::WriteGuarded { .. } if self.done == Some(false) => Reply::StaleToken,
-            Op::WriteGuarded { .. } => Reply::Written,
-            Op::CompareAndSet { expect, .. } => match self.done? {
+    fn is_done(&self) -> Result<bool, Invalid> {
+        part(&self.done)?.as_bool().ok_or(Invalid::Form)
+    }
+
+    fn reply(&self, op: &Op) -> Result<Reply, Invalid> {
+        Ok(match op {
+            Op::Read { .. } | Op::ReadGuarded { .. } => Reply::Read(held(part(&self.value)?)?),
+            Op::WriteGuarded { .. } if self.done.is_some() && !self.is_done()? => Reply::StaleToken,
+            Op::Write { .. } | Op::WriteGuarded { .. } => Reply::Written,
+            Op::CompareAndSet { expect, .. } => match self.is_done()? {
                 true => Reply::Compared { swapped: true, observed: *expect },
-                false => Reply::Compared { swapped: false, observed: held(self.value.as_ref()?)? },
+                false => Reply::Compared { swapped: false, observed: held(part(&self.value)?)? },
             },
             Op::Delete { .. } => Reply::Deleted,
-            Op::List { .. } | Op::ReadList { .. } | Op::ReadQueue { .. } => {
-                Reply::Listed(elements(self.values.as_ref()?)?)
-            }
-            Op::Increment { .. } => Reply::Incremented(number(self.value.as_ref()?)?),
+            Op::List { .. } | Op::ReadList { .. } => Reply::Listed(elements(part(&self.values)?)?),
+            Op::Increment { .. } => Reply::Incremented(number(part(&self.value)?)?),
             Op::Append { .. } => Reply::Appended,
             Op::Transaction(transaction) => self.transacted(transaction)?,
             Op::Acquire { .. } => {
-                let token = Token(u64::try_from(number(self.token.as_ref()?)?.0).ok()?);
-                match self.done? {
+                let token = number(part(&self.token)?).ok().and_then(|n| u64::try_from(n.0).ok());
+                let token = Token(token.ok_or(Invalid::Form)?);
+                match self.is_done()? {
                     true => Reply::Granted { token },
                     false => {
-                        let holder = plain(self.holder.as_ref()?);
+                        let holder = plain(part(&self.holder)?);
                         // A driver may write the number that it was given.
                         let number = holder.parse().ok().map(ClientId);
-                        let holder = number.or(lock::holder_of(&holder))?;
+                        let holder = number.or(lock::holder_of(&holder)).ok_or(Invalid::Form)?;
                         Reply::Denied { holder, token }
                     }
                 }
             }
-            Op::Renew { .. } | Op::Release { .. } => Reply::WasHeld(self.done?),
-            Op::Once { op, .. } => return self.reply(op),
-            // Clients ask for them as transactions.
-            Op::Enqueue { .. } | Op::Dequeue { .. } => return None,
+            Op::Renew { .. } | Op::Release { .. } => Reply::WasHeld(self.is_done()?),
+            Op::Once { op, .. } => self.reply(op)?,
+            Op::Enqueue { .. } | Op::Dequeue { .. } | Op::ReadQueue { .. } => {
+                let sent = queue::encoded(op).expect("it is an operation on a queue");
+                queue::decoded(op, self.reply(&sent)?).ok_or(Invalid::Form)?
+            }
         })
     }
 
-    fn transacted(&self, transaction: &Transaction) -> Option<Reply> {
-        let succeeded = self.done?;
+    fn transacted(&self, transaction: &Transaction) -> Result<Reply, Invalid> {
+        let succeeded = self.is_done()?;
         let steps = transaction.side(succeeded);
-        let replies = steps.iter().zip(&self.results).map(|(step, result)| {
-            Some(match step {
+        let results = self.results.as_array().map_or(&[][..], Vec::as_slice);
+        let reply = |(step, result): (&Step, &Json)| {
+            Ok(match step {
                 Step::Read(_) => StepReply::Read(held(result)?),
                 Step::ReadList(_) => StepReply::Listed(elements(result)?),
                 Step::Increment(..) => StepReply::Incremented(number(result)?),
                 Step::Write(..) | Step::Delete(_) | Step::Append(..) => StepReply::Done,
             })
-        });
-        let results = replies.collect::<Option<Vec<_>>>()?;
-        (results.len() == steps.len()).then_some(Reply::Transacted { succeeded, results })
+        };
+        if results.len() < steps.len() {
+            return Err(Invalid::Form);
+        }
+        let results = steps.iter().zip(results).map(reply).collect::<Result<_, _>>()?;
+        Ok(Reply::Transacted { succeeded, results })
     }
 }
 
-/// A number, or a text that is one.
-fn number(value: &Json) -> Option<Value> {
-    value.as_i64().or_else(|| value.as_str()?.trim().parse().ok()).map(Value)
+fn part(part: &Option<Json>) -> Result<&Json, Invalid> {
+    part.as_ref().ok_or(Invalid::Form)
 }
 
-/// What a key holds. The outer `None` is a value that is no number, which our clients never wrote.
-fn held(value: &Json) -> Option<Option<Value>> {
+/// An integer, also as text or as `7.0`: some stores keep every JSON number as a double.
+fn number(value: &Json) -> Result<Value, Invalid> {
+    /// Doubles are exact up to here (IEEE 754).
+    const EXACT: f64 = (1_u64 << 53) as f64;
+    let whole = value.as_f64().filter(|double| double.fract() == 0.0 && double.abs() < EXACT);
+    let number = value.as_i64().or(whole.map(|double| double as i64));
+    match number.or_else(|| value.as_str()?.trim().parse().ok()) {
+        Some(number) => Ok(Value(number)),
+        None if value.is_null() => Err(Invalid::Form),
+        None => Err(Invalid::Value(value.clone())),
+    }
+}
+
+/// What a key holds; `None` if it is absent.
+fn held(value: &Json) -> Result<Option<Value>, Invalid> {
     match value {
-        Json::Null => Some(None),
-        Json::String(text) if text.is_empty() => Some(None),
-        value => Some(Some(number(value)?)),
+        Json::Null => Ok(None),
+        Json::String(text) if text.is_empty() => Ok(None),
+        value => number(value).map(Some),
     }
 }
 
 /// A list, or the text of one; absent is an empty list.
-fn elements(value: &Json) -> Option<Vec<Value>> {
+fn elements(value: &Json) -> Result<Vec<Value>, Invalid> {
     match value {
-        Json::Null => Some(Vec::new()),
+        Json::Null => Ok(Vec::new()),
         Json::Array(items) => items.iter().map(number).collect(),
-        Json::String(text) => elements(&serde_json::from_str(text).ok().filter(Json::is_array)?),
-        _ => None,
+        Json::String(text) => match serde_json::from_str(text) {
+            Ok(list @ Json::Array(_)) => elements(&list),
+            _ => Err(Invalid::Value(value.clone())),
+        },
+        _ => Err(Invalid::Form),
     }
 }
 
@@ -134,7 +180,11 @@ mod tests {
     use super::*;
 
     fn outcome(op: &Op, answer: Json) -> Outcome {
-        serde_json::from_value::<Answer>(answer).unwrap().outcome(op)
+        serde_json::from_value::<Answer>(answer).unwrap().outcome(op, "text")
+    }
+
+    fn unexpected() -> Outcome {
+        malformed("text")
     }
 
     #[test]
@@ -144,7 +194,11 @@ mod tests {
         assert_eq!(outcome(&op, json!({ "value": "7" })), read(Some(7)));
         assert_eq!(outcome(&op, json!({ "value": 7 })), read(Some(7)));
         assert_eq!(outcome(&op, json!({ "value": null })), read(None));
-        assert_eq!(outcome(&op, json!({ "value": "seven" })), unexpected());
+        assert_eq!(outcome(&op, json!({ "value": 7.0 })), read(Some(7)));
+        for value in [json!("seven"), json!(7.5), json!(true), json!([7]), json!(u64::MAX)] {
+            let phantom = Outcome::invalid(InvalidAnswer::Value, &value.to_string());
+            assert_eq!(outcome(&op, json!({ "value": value })), phantom);
+        }
         assert_eq!(outcome(&op, json!({})), unexpected());
     }
 
@@ -156,6 +210,7 @@ mod tests {
         let absent = json!({ "done": false, "value": null });
         assert_eq!(outcome(&op, absent), compared(false, None));
         assert_eq!(outcome(&op, json!({ "done": false })), Outcome::Fail(Reason::new("mismatch")));
+        assert_eq!(outcome(&op, json!({ "done": "no", "value": 3 })), unexpected());
         assert_eq!(outcome(&op, json!({})), unexpected());
     }
 

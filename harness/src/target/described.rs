@@ -24,7 +24,9 @@ use super::http::{self, HttpClient};
 use super::names::Names;
 use super::program::{output, program_of};
 use super::request::{self, Answered, Request};
-use super::{Beside, Client, MemberChange, NodeStatus, Target, Unanswered, Unusable, Wiring};
+use super::{
+    Beside, Client, MemberChange, NodeStatus, Position, Target, Unanswered, Unusable, Wiring,
+};
 use super::{keys, role, shell, template};
 use crate::secret;
 use crate::suite::target::TargetSpec;
@@ -328,6 +330,7 @@ impl Target for Described {
         let description = &*self.description;
         let request = description.status.as_ref().or(description.ready.as_ref());
         let request = request.cloned().unwrap_or_default();
+        let asked = std::time::Instant::now();
         let answer = self.ask(&request, wiring, node, None, limit).await.ok()?;
         let part = |at: &Option<String>| at.as_ref().map(|at| answer.find(at));
         let number = |at: &Option<String>| {
@@ -352,19 +355,32 @@ impl Target for Described {
         if role == Role::Leader {
             wiring.learn(LAST_LEADER.to_string(), node);
         }
+        let decimal = |at: &Option<String>| {
+            let value = template::plain(&part(at)?).parse::<f64>().ok();
+            value.filter(|value| *value >= 0.0)
+        };
+        let position = match (number(&description.applied), decimal(&description.lag)) {
+            // In some stores only the leader reports a commit index. What is applied is committed.
+            (Some(applied), _) if description.committed.is_some() => Position::Log {
+                applied,
+                committed: number(&description.committed).unwrap_or(applied),
+            },
+            (_, Some(lag)) => Position::Lag(lag.ceil() as u64),
+            _ if description.lag.is_some() && role == Role::Leader => Position::Lag(0),
+            _ => Position::Unknown,
+        };
         Some(NodeStatus {
             role,
-            epoch: number(&description.epoch).unwrap_or(0),
+            asked,
+            epoch: number(&description.epoch),
             // Where only a leader says so, the others follow the last that did.
             leader: match named {
                 // Whoever leads need not name itself.
                 Some(leader) => leader.or((role == Role::Leader).then_some(node)),
                 None => wiring.node_of(LAST_LEADER).filter(|_| role != Role::Up),
             },
-            applied: number(&description.applied).unwrap_or(0),
-            committed: number(&description.committed).or(number(&description.lag)).unwrap_or(0),
-            says_behind: part(&description.seconds_behind)
-                .and_then(|says| template::plain(&says).parse::<f64>().ok())
+            position,
+            says_behind: decimal(&description.seconds_behind)
                 .map(|seconds| Micros((seconds * 1e6) as u64)),
             voters: members(&description.voters),
             learners: members(&description.learners),

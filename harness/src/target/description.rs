@@ -132,6 +132,8 @@ pub struct Description {
 
     /// Whether it promises to serve while a majority is up and connected.
     pub progress: bool,
+    /// `false` for a store that accepts no write after a fault until an operator acts.
+    pub final_write: Option<bool>,
     /// The request that tells a node to lead.
     pub promote: Option<Request>,
     /// The request that makes `{member}` a member.

@@ -6,8 +6,8 @@
 //! < {"id":7,"ok":true}    or {"id":7,"failed":"not leader"}    or {"id":7,"unknown":"timeout"}
 //! ```
 //!
-//! docs/drivers.md has all of it. The program is not trusted: what it does not answer, or answers
-//! wrongly, has an unknown outcome, and the run says whose fault that was.
+//! docs/drivers.md has the protocol. If the driver breaks it, the outcome is unknown and the run
+//! blames the driver. What a successful answer contains comes from the store, and is judged so.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-use super::answer::{Answer, unexpected};
+use super::answer::{Answer, malformed};
 use super::program::program_of;
 use super::request::Answered;
 use super::{Client, Unanswered};
@@ -247,7 +247,9 @@ impl Driver {
         is_final: bool,
         limit: Duration,
     ) -> Option<Json> {
-        let mut asked = serde_json::to_value(op).expect("an operation is plain data");
+        let encoded = queue::encoded(op);
+        let sent = encoded.as_ref().unwrap_or(op);
+        let mut asked = serde_json::to_value(sent).expect("an operation is plain data");
         if let Some(parameters) = asked.as_object_mut().and_then(|it| it.values_mut().next())
             && is_final
             && parameters.get("consistency").is_none()
@@ -261,26 +263,23 @@ impl Driver {
         let Some(mut answer) = answer else {
             return Outcome::Info(Reason::new("driver-silent"));
         };
-        let told = answer.clone();
+        let text = answer.to_string();
         let mut take = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
         take("id");
-        let (ok, failed, unknown) = (take("ok"), take("failed"), take("unknown"));
         let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
-        let outcome = match (ok, failed, unknown) {
-            (Some(Json::Bool(true)), None, None) => {
-                match serde_json::from_value::<Answer>(answer) {
-                    Ok(answer) => answer.outcome(op),
-                    Err(_) => unexpected(),
-                }
+        let outcome = match ["ok", "failed", "unknown", "malformed"].map(take) {
+            [Some(Json::Bool(true)), None, None, None] => {
+                serde_json::from_value::<Answer>(answer).ok().map(|parts| parts.outcome(op, &text))
             }
-            (None, Some(why), None) => return Outcome::Fail(reason(&why)),
-            (None, None, Some(why)) => return Outcome::Info(reason(&why)),
-            _ => unexpected(),
+            [None, Some(why), None, None] => Some(Outcome::Fail(reason(&why))),
+            [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
+            [None, None, None, Some(Json::String(said))] => Some(malformed(&said)),
+            _ => None,
         };
-        if outcome == unexpected() {
-            self.blame(format!("it answered {} to `{op}`", excerpt(&told.to_string())));
-        }
-        outcome
+        outcome.unwrap_or_else(|| {
+            self.blame(format!("it answered {} to `{op}`", excerpt(&text)));
+            Outcome::Info(Reason::new("driver-broken"))
+        })
     }
 }
 
@@ -301,7 +300,7 @@ pub(super) struct DriverClient {
 #[async_trait]
 impl Client for DriverClient {
     async fn call(&mut self, op: &Op) -> Outcome {
-        self.ask(op, false).await
+        self.driver.ask(self.address, op, false, self.limit).await
     }
 
     async fn call_finally(&mut self, op: &Op) -> Outcome {
@@ -315,14 +314,7 @@ impl Client for DriverClient {
 
 impl DriverClient {
     async fn ask(&mut self, op: &Op, is_final: bool) -> Outcome {
-        let encoded = queue::encoded(op);
-        let sent = encoded.as_ref().unwrap_or(op);
-        self.last = self.driver.answer(self.address, sent, is_final, self.limit).await;
-        match self.driver.outcome(sent, self.last.clone()) {
-            Outcome::Ok(reply) if encoded.is_some() => {
-                queue::decoded(op, reply).map_or_else(unexpected, Outcome::Ok)
-            }
-            outcome => outcome,
-        }
+        self.last = self.driver.answer(self.address, op, is_final, self.limit).await;
+        self.driver.outcome(op, self.last.clone())
     }
 }

@@ -15,12 +15,13 @@ use reqwest::ClientBuilder;
 use reqwest::redirect::Policy;
 use serde_json::{Value as Json, json};
 use splitbrain_workloads::operation::{
-    Condition, Consistency, NodeId, Op, OpKind, Outcome, Reason, Step, Transaction, lock, queue,
+    Condition, Consistency, NodeId, Op, OpKind, Outcome, Reason, Reply, Step, Transaction, lock,
+    queue,
 };
 
-use super::answer::{Answer, unexpected};
+use super::answer::{Answer, malformed};
 use super::description::Description;
-use super::request::{self, Answered, Request, find, pointer};
+use super::request::{self, Answered, Check, Request, find, pointer};
 use super::{Client, Wiring, template};
 use crate::secret;
 
@@ -141,17 +142,10 @@ impl Client for HttpClient {
 
     async fn call(&mut self, op: &Op) -> Outcome {
         let until = Instant::now() + self.limit;
-        let Some(encoded) = queue::encoded(op) else {
-            return self
-                .carry_out(op, until)
-                .await
-                .map_or_else(|outcome| outcome, |it| it.outcome(op));
-        };
-        match self.carry_out(&encoded, until).await.map(|answer| answer.outcome(&encoded)) {
-            Ok(Outcome::Ok(reply)) => {
-                queue::decoded(op, reply).map_or_else(unexpected, Outcome::Ok)
-            }
-            Ok(outcome) | Err(outcome) => outcome,
+        let encoded = queue::encoded(op);
+        match self.carry_out(encoded.as_ref().unwrap_or(op), until).await {
+            Ok(answer) => answer.outcome(op, &self.last.text),
+            Err(outcome) => outcome,
         }
     }
 }
@@ -180,15 +174,19 @@ impl HttpClient {
         {
             // By version: a value is read first, and replaced if nobody was faster.
             let read = Op::Read { key: key.clone(), consistency: Consistency::Linearizable };
-            let how = request_of(&description, &read).ok_or_else(unexpected)?;
-            let only_read = |_| Outcome::Fail(Reason::new("not-read"));
+            let not_read = || Outcome::Fail(Reason::new("not-read"));
+            let how = request_of(&description, &read).ok_or_else(not_read)?;
+            // Nothing is written yet, but an invalid answer must stay in the history.
+            let only_read = |outcome: Outcome| match outcome.as_invalid() {
+                Some(_) => outcome,
+                None => not_read(),
+            };
             let answer = self.ask(how, &read, &Json::Null, until).await.map_err(only_read)?;
             let held = self.parts(how, &read, &answer).map_err(only_read)?;
-            match held.outcome(&read) {
-                Outcome::Ok(splitbrain_workloads::operation::Reply::Read(held))
-                    if held == *expect => {}
-                Outcome::Ok(_) => return Ok(Answer { done: Some(false), ..held }),
-                _ => return Err(only_read(unexpected())),
+            match held.outcome(&read, &answer.text) {
+                Outcome::Ok(Reply::Read(held)) if held == *expect => {}
+                Outcome::Ok(_) => return Ok(Answer { done: Some(false.into()), ..held }),
+                outcome => return Err(only_read(outcome)),
             }
             version = how.version.as_ref().map(|at| answer.find(at)).unwrap_or_default();
             if version.is_null() {
@@ -270,6 +268,9 @@ impl HttpClient {
         };
         if !is_refused {
             let ok = if request.ok.is_given() { &request.ok } else { ok };
+            if let Some(outcome) = unparsable(request, ok, op, answer) {
+                return Err(outcome);
+            }
             let is_success = (ok.0.contains_key("status") || (200..300).contains(&answer.status))
                 && ok.holds(answer)
                 && (ok.0.keys().any(|key| key != "status") || !answer.is_an_error());
@@ -278,7 +279,7 @@ impl HttpClient {
                 && [409, 412].contains(&answer.status);
             if is_conflict {
                 return Ok(Answer {
-                    done: Some(false),
+                    done: Some(false.into()),
                     value: part(&request.value),
                     ..Answer::default()
                 });
@@ -291,15 +292,16 @@ impl HttpClient {
             request.value.is_none() && matches!(op.kind(), OpKind::Read | OpKind::Increment);
         let results = part(&request.results).unwrap_or_default();
         let value = request.value.as_deref().unwrap_or_default();
-        let results = results.as_array().map_or_else(Vec::new, |results| {
+        let results = results.as_array().map_or(Json::Null, |results| {
             results.iter().map(|result| find(result, value)).collect()
         });
         let value = if is_whole { Some(answer.find("")) } else { part(&request.value) };
-        if is_read && request.absent.is_given() && is_missing(&value) {
-            return Err(Outcome::Info(Reason::new("no-value")));
+        let lacks_value = is_read && request.absent.is_given() && is_missing(&value);
+        if lacks_value || (!is_refused && request.done.finds_wrong_type(answer)) {
+            return Err(malformed(&answer.text));
         }
         Ok(Answer {
-            done: Some(!is_refused && request.done.holds(answer)),
+            done: Some((!is_refused && request.done.holds(answer)).into()),
             value,
             values: part(&request.values),
             token: part(&request.token),
@@ -452,6 +454,26 @@ impl HttpClient {
         });
         steps.collect::<Option<Vec<_>>>().map(Json::Array)
     }
+}
+
+/// The outcome of an answer with a successful status whose body is not the JSON that it should be.
+/// Pointers find nothing in such a body, which would be read as "absent" or "not done".
+fn unparsable(request: &Request, ok: &Check, op: &Op, answer: &Answered) -> Option<Outcome> {
+    if !(200..300).contains(&answer.status) || answer.is_json() || answer.is_an_error() {
+        return None;
+    }
+    let is_empty = answer.text.trim().is_empty();
+    let Request { value, values, token, results, done, .. } = request;
+    let pointers = [value, values, token, results].into_iter().flatten();
+    let has_pointer = pointers.into_iter().any(|pointer| pointer.starts_with(['/', '{']));
+    let needs_json = has_pointer || ok.needs_json() || done.needs_json();
+    if is_empty && answer.is_close_delimited && needs_json {
+        // The node may have been killed between the header and the body.
+        return Some(Outcome::Info(Reason::new("connection-lost")));
+    }
+    // "204 No Content" is a way to say that a key is absent.
+    let is_absent = is_empty && answer.status == 204 && op.is_read();
+    ((needs_json && !is_absent) || answer.is_broken_json()).then(|| malformed(&answer.text))
 }
 
 fn encoded(text: &str) -> String {

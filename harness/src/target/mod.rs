@@ -16,6 +16,7 @@ pub(crate) mod http;
 pub(crate) mod keys;
 pub(crate) mod merge;
 mod names;
+mod position;
 pub(crate) mod problems;
 pub(crate) mod program;
 pub(crate) mod request;
@@ -31,7 +32,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use async_trait::async_trait;
@@ -46,6 +47,7 @@ use self::driver::Driver;
 use crate::cluster::command::Commands;
 use crate::secret;
 
+pub use position::Position;
 pub use store::{kinds, kinds_of, open};
 
 /// A target that cannot be used on this machine. The exit code is 4.
@@ -212,19 +214,19 @@ impl Wiring {
     }
 }
 
-/// What a node says of itself. Numbers are 0 where a target does not tell them.
+/// What a node says of itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
     /// What it says it is.
     pub role: Role,
-    /// The epoch it is in.
-    pub epoch: u64,
+    /// When it was asked. The status describes some later moment.
+    pub asked: Instant,
+    /// The epoch it is in, if it reports one.
+    pub epoch: Option<u64>,
     /// Whom it takes for the leader.
     pub leader: Option<NodeId>,
-    /// Position up to which its state machine has applied.
-    pub applied: u64,
-    /// Position up to which it knows entries to be committed.
-    pub committed: u64,
+    /// How far it is in the log.
+    pub position: Position,
     /// How far it says that it is behind, where a target has a word for that.
     pub says_behind: Option<Micros>,
     /// The members that vote, and those that do not yet, as it knows them; empty where a target
@@ -232,6 +234,22 @@ pub struct NodeStatus {
     pub voters: Vec<NodeId>,
     /// See `voters`.
     pub learners: Vec<NodeId>,
+}
+
+impl NodeStatus {
+    /// The status of a node that was asked just now and reports only its role.
+    pub fn new(role: Role) -> NodeStatus {
+        NodeStatus {
+            role,
+            asked: Instant::now(),
+            epoch: None,
+            leader: None,
+            position: Position::Unknown,
+            says_behind: None,
+            voters: Vec::new(),
+            learners: Vec::new(),
+        }
+    }
 }
 
 /// A change of which nodes are the cluster, as an operator asks for it.

@@ -8,6 +8,7 @@
 //! asked of the parts of an answer stands with whoever asks.
 
 use std::collections::BTreeMap;
+use std::error::Error as _;
 use std::time::Duration;
 
 use base64::Engine;
@@ -19,6 +20,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use splitbrain_workloads::operation::{Outcome, Reason};
 
+use super::answer::malformed;
 use super::description::strip;
 use super::template::{self, Values};
 use crate::secret;
@@ -132,6 +134,17 @@ impl Check {
         !self.0.is_empty()
     }
 
+    /// Whether it looks into a JSON body.
+    pub(super) fn needs_json(&self) -> bool {
+        self.0.iter().any(|(place, wanted)| place.starts_with('/') && wanted.as_str() != Some(""))
+    }
+
+    /// Whether an answer has something else than a boolean where this check compares with one.
+    pub(super) fn finds_wrong_type(&self, answer: &Answered) -> bool {
+        let is_wrong = |found: Json| !["", "true", "false"].contains(&&*template::plain(&found));
+        self.0.iter().any(|(place, wanted)| wanted.is_boolean() && is_wrong(answer.find(place)))
+    }
+
     /// Whether an answer says all of it.
     pub(super) fn holds(&self, answer: &Answered) -> bool {
         self.0.iter().all(|(place, wanted)| match (place.as_str(), wanted) {
@@ -156,12 +169,14 @@ pub(crate) struct Answered {
     pub(crate) text: String,
     /// `null` when the text is no JSON.
     pub(crate) json: Json,
+    /// Whether only the end of the connection ended the body, so that it may be cut off.
+    pub(crate) is_close_delimited: bool,
 }
 
 impl Answered {
     pub(crate) fn new(status: u16, text: String) -> Answered {
         let json = serde_json::from_str(&text).unwrap_or_default();
-        Answered { status, text, json }
+        Answered { status, text, json, is_close_delimited: false }
     }
 
     /// The beginning of its text without secrets, for messages.
@@ -176,6 +191,20 @@ impl Answered {
             "" if self.json.is_null() => Json::String(self.text.trim().to_string()),
             _ => find(&self.json, pointer),
         }
+    }
+
+    /// Whether the body is a JSON document.
+    pub(super) fn is_json(&self) -> bool {
+        !self.json.is_null() || self.text.trim() == "null"
+    }
+
+    /// Whether the body begins like a JSON object but is none. Several objects in a row are fine.
+    pub(super) fn is_broken_json(&self) -> bool {
+        let rest = self.text.trim_start().strip_prefix('{');
+        let mut documents = serde_json::Deserializer::from_str(&self.text).into_iter::<Json>();
+        !self.is_json()
+            && rest.is_some_and(|rest| rest.trim_start().starts_with('"'))
+            && documents.any(|document| document.is_err())
     }
 
     /// Whether it says by itself that it is an error. Some stores send those with status 200.
@@ -321,6 +350,9 @@ impl Request {
 pub(crate) async fn send(request: RequestBuilder) -> Result<Answered, Outcome> {
     let response = request.send().await.map_err(|error| indefinite(&error))?;
     let status = response.status().as_u16();
+    // RFC 9112, section 6.3.
+    let is_close_delimited = response.content_length().is_none()
+        && !response.headers().contains_key(reqwest::header::TRANSFER_ENCODING);
     let url = tracing::enabled!(tracing::Level::DEBUG).then(|| response.url().to_string());
     let bytes = response.bytes().await.map_err(|error| indefinite(&error))?;
     let text = String::from_utf8_lossy(&bytes).into_owned();
@@ -328,10 +360,15 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<Answered, Outcome> {
     if let Some(url) = url {
         tracing::debug!("{}: status {status}, {}", secret::masked(&url), answer.excerpt());
     }
-    Ok(answer)
+    Ok(Answered { is_close_delimited, ..answer })
 }
 
 fn indefinite(error: &reqwest::Error) -> Outcome {
+    let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    let cause = causes.find_map(|cause| cause.downcast_ref::<hyper::Error>());
+    if let Some(cause) = cause.filter(|cause| cause.is_parse()) {
+        return malformed(&format!("bytes that are not HTTP ({cause})"));
+    }
     let reason = if error.is_timeout() { "timeout" } else { "connection-lost" };
     Outcome::Info(Reason::new(reason))
 }

@@ -364,14 +364,10 @@ pub(crate) fn picture_led_by(leader: NodeId, epoch: u64) -> Picture {
 pub(crate) fn status(node: NodeId, leader: NodeId, epoch: u64) -> NodeStatus {
     let role = if node == leader { Role::Leader } else { Role::Follower };
     NodeStatus {
-        role,
-        epoch,
+        epoch: Some(epoch),
         leader: Some(leader),
-        applied: 0,
-        committed: 0,
-        says_behind: None,
         voters: NodeId::first(3).collect(),
-        learners: Vec::new(),
+        ..NodeStatus::new(role)
     }
 }
 

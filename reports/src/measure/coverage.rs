@@ -36,11 +36,7 @@ impl Coverage {
         let mut coverage = Coverage { ok_by_node: nodes, ..Coverage::default() };
         for operation in history.operations.iter().filter(|operation| !operation.is_final) {
             let is_swap = operation.op.kind() == OpKind::CompareAndSet;
-            if matches!(&operation.outcome, Outcome::Fail(why) if is_swap && &*why.0 == "mismatch")
-            {
-                // Not every store tells what it held instead.
-                coverage.mismatches += 1;
-            }
+            coverage.mismatches += u64::from(is_swap && operation.outcome.is_unmet_condition());
             let Outcome::Ok(reply) = &operation.outcome else { continue };
             *coverage.ok_by_kind.entry(operation.op.kind()).or_default() += 1;
             if let Some(node) = operation.node {
@@ -48,7 +44,6 @@ impl Coverage {
             }
             match reply {
                 Reply::Compared { swapped: true, .. } => coverage.swaps += 1,
-                Reply::Compared { swapped: false, .. } => coverage.mismatches += 1,
                 Reply::Read(Some(_)) => coverage.reads_of_a_value += 1,
                 _ => {}
             }
@@ -74,6 +69,12 @@ pub fn asked_during(history: &History, fault: &FaultRecord) -> BTreeMap<NodeId, 
         }
     }
     asked
+}
+
+/// How many operations of the load succeeded within a window.
+pub fn succeeded_in(history: &History, window: Window) -> u64 {
+    let succeeded = history.operations.iter().filter(|op| !op.is_final && op.reply().is_some());
+    succeeded.filter_map(|op| op.completed).filter(|stamp| window.contains(stamp.at)).count() as u64
 }
 
 #[cfg(test)]

@@ -44,6 +44,13 @@ pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
     lags
 }
 
+/// The longest time that any node was behind; `None` unless all `nodes` reported a position.
+pub fn longest(nodes: u16, events: &[EventRecord], load: Window) -> Option<Micros> {
+    let lags = by_node(events, load);
+    let is_complete = NodeId::first(nodes).all(|node| lags.contains_key(&node));
+    lags.values().map(|lag| lag.behind).max().filter(|_| is_complete)
+}
+
 /// How old what clients read from each node was at most.
 pub fn read(history: &History) -> BTreeMap<NodeId, Micros> {
     let mut oldest = BTreeMap::new();

@@ -22,6 +22,7 @@ pub mod regression;
 pub mod restored;
 pub mod schedule;
 pub mod shown;
+pub mod starvation;
 pub mod timeline;
 
 use splitbrain_workloads::history::{History, Micros};
@@ -99,7 +100,7 @@ pub struct RunMeasures {
     pub faults: Vec<FaultMeasures>,
     /// The acknowledged writes that are lost; `None` when none is.
     pub loss: Option<Loss>,
-    /// The longest time that a node was behind the leader; `None` when no node says where it is.
+    /// The longest time that a node was behind the leader; `None` unless every node reports its position.
     pub lag: Option<Micros>,
     /// How often another node became the leader; `None` when no node says who leads.
     pub leader_changes: Option<u64>,
@@ -143,14 +144,14 @@ impl RunMeasures {
                 .map(|fault| FaultMeasures {
                     fault: fault.id,
                     service: recovery::service(run.history, fault),
-                    recovery: recovery::recovery(run.history, run.events, fault),
+                    recovery: recovery::recovery(run.history, run.events, run.faults, fault),
                     lost_writes: Window::of_fault(fault)
                         .and(loss.as_ref())
                         .map(|loss| loss.as_ref().map_or(0, |loss| loss.by(fault.id))),
                 })
                 .collect(),
             loss: loss.flatten(),
-            lag: lag::by_node(run.events, run.load).values().map(|lag| lag.behind).max(),
+            lag: lag::longest(run.history.header.nodes, run.events, run.load),
             leader_changes: leaders::changes(run.events, run.load),
             restored: restored::restored(run.history, run.load, run.faults),
         }
@@ -166,34 +167,6 @@ impl RunMeasures {
             }
         }
     }
-
-    /// The longest recovery of the run, loss of service and return of every node alike: what a
-    /// gate on `recovery` compares.
-    pub fn recovery(&self) -> RunRecovery {
-        let mut longest = None;
-        for fault in &self.faults {
-            match (fault.service, &fault.recovery) {
-                (Service::NotRestored { .. }, _) | (_, Recovery::Never { .. }) => {
-                    return RunRecovery::Never(fault.fault);
-                }
-                (service, recovery) => {
-                    longest = longest.max(service.lost_for()).max(recovery.after());
-                }
-            }
-        }
-        longest.map_or(RunRecovery::NothingToMeasure, RunRecovery::Within)
-    }
-}
-
-/// The recovery of a run from all of its faults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RunRecovery {
-    /// No fault took the service away and none was healed while clients asked.
-    NothingToMeasure,
-    /// From every fault, the slowest after this time.
-    Within(Micros),
-    /// Not from this one, the first of its kind.
-    Never(FaultId),
 }
 
 #[cfg(test)]
@@ -222,24 +195,13 @@ mod tests {
     }
 
     #[test]
-    fn the_recovery_of_a_run_is_its_slowest() {
+    fn the_records_of_faults_get_only_what_was_measured() {
         let faults = [fault(1, "kill", &[1], 2_000_000, 3_000_000)];
         let measures = measured(&outage(3_400_000), &faults);
-        assert_eq!(measures.recovery(), RunRecovery::Within(Micros(1_401_000)));
-
         let mut filled = faults.to_vec();
         measures.fill(&mut filled);
         assert_eq!(filled[0].unavailable, Some(Micros(1_401_000)));
-        assert_eq!(filled[0].recovered_after, Some(Micros(401_000)));
+        assert_eq!(filled[0].recovered_after, None, "no node reported a position");
         assert_eq!(filled[0].lost_writes, None, "no checker decided");
-    }
-
-    #[test]
-    fn a_run_that_did_not_recover_names_the_fault_and_one_without_faults_measures_nothing() {
-        let mut tape = outage(1_000_000);
-        tape.write_unknown(9, 2, "r0", 99, 5_000_000, 6_000_000, "timeout");
-        let faults = [fault(7, "kill", &[1], 2_000_000, 3_000_000)];
-        assert_eq!(measured(&tape, &faults).recovery(), RunRecovery::Never(FaultId(7)));
-        assert_eq!(measured(&tape, &[]).recovery(), RunRecovery::NothingToMeasure);
     }
 }

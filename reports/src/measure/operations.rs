@@ -28,7 +28,7 @@ pub fn count(history: &History) -> Vec<CountedOperations> {
             }
             Outcome::Info(reason) => {
                 tally.info += 1;
-                *tally.reasons.entry(reason.clone()).or_default() += 1;
+                *tally.reasons.entry(reason.word()).or_default() += 1;
             }
         }
     }

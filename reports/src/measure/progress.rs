@@ -12,7 +12,8 @@
 //! after the last acknowledged one (or after the window began) to the next one acknowledged, or to
 //! the end of the window. A wait longer than the bound is a *stall*. Clients that ask nothing wait
 //! for nothing: where no write is open for [`IDLE`] the wait ends with the last that was, for a
-//! workload may have nothing to write any more. A window shorter than the bound proves nothing.
+//! workload may have nothing to write any more. A write whose condition did not hold is
+//! neither served nor waiting: a store that is read-only can answer it.
 
 use std::collections::BTreeSet;
 
@@ -51,10 +52,10 @@ pub struct Stall {
 pub struct Progress {
     /// How many windows were longer than the bound.
     pub windows: u64,
-    /// How long those were together.
+    /// How long all windows were together.
     pub demanded: Micros,
-    /// The longest wait in them.
-    pub longest: Micros,
+    /// The longest wait in them; `None` if no write was sent.
+    pub longest: Option<Micros>,
     /// The waits that were longer than the bound.
     pub stalls: Vec<Stall>,
 }
@@ -93,11 +94,11 @@ pub fn demanded(
 /// What the writes of a history say of the demand, with this bound on a wait.
 pub fn progress(history: &History, demanded: &[Demanded], bound: Micros) -> Progress {
     let mut progress = Progress::default();
-    for demand in demanded.iter().filter(|demand| demand.window.length() > bound) {
-        progress.windows += 1;
+    for demand in demanded {
+        progress.windows += u64::from(demand.window.length() > bound);
         progress.demanded.0 += demand.window.length().0;
         for wait in waits(history, demand) {
-            progress.longest = progress.longest.max(wait.length());
+            progress.longest = progress.longest.max(Some(wait.length()));
             if wait.length() > bound {
                 progress.stalls.push(Stall { nodes: demand.nodes.clone(), window: wait });
             }
@@ -111,6 +112,7 @@ fn waits(history: &History, demand: &Demanded) -> Vec<Window> {
     let is_meant = |write: &&Operation| {
         !write.is_final
             && !write.op.is_read()
+            && !write.outcome.is_unmet_condition()
             && write.node.is_some_and(|node| demand.reachable.contains(&node))
     };
     let writes: Vec<&Operation> = history.operations.iter().filter(is_meant).collect();
@@ -280,7 +282,7 @@ mod tests {
         let demanded = demanded(3, LOAD, &started().records(), &[]);
         let fine = progress(&writes(|_, _| false), &demanded, BOUND);
         assert_eq!((fine.windows, fine.demanded), (1, Micros(10 * SECOND)));
-        assert!(fine.stalls.is_empty() && fine.longest < Micros(SECOND), "{fine:?}");
+        assert!(fine.stalls.is_empty() && fine.longest < Some(Micros(SECOND)), "{fine:?}");
 
         let history = writes(|_, at| (3 * SECOND..6 * SECOND).contains(&at));
         let stalled = progress(&history, &demanded, BOUND);
@@ -314,11 +316,11 @@ mod tests {
         tape.write(1, 1, "s/1", 1, SECOND, SECOND + 1_000);
         tape.write_unknown(1, 1, "s/2", 2, 2 * SECOND, 3 * SECOND, "timeout");
         let ended = progress(&tape.history(), &demanded, BOUND);
-        assert_eq!((ended.longest, &ended.stalls[..]), (Micros(SECOND), &[][..]));
+        assert_eq!((ended.longest, &ended.stalls[..]), (Some(Micros(SECOND)), &[][..]));
         // One that asks again and is served ends a wait of its own, not that of seven seconds.
         tape.write(1, 1, "s/3", 3, 9 * SECOND, 9 * SECOND + 1_000);
         let again = progress(&tape.history(), &demanded, BOUND);
-        assert_eq!((again.longest, &again.stalls[..]), (Micros(SECOND), &[][..]));
+        assert_eq!((again.longest, &again.stalls[..]), (Some(Micros(SECOND)), &[][..]));
     }
 
     #[test]
@@ -359,6 +361,6 @@ mod tests {
         assert_eq!(of(&started(), &[cut(&of_clients)]), around);
         let demanded = demanded(3, LOAD, &started().records(), &[]);
         let idle = Tape::new("register", 3).history();
-        assert_eq!(progress(&idle, &demanded, BOUND).longest, Micros(0));
+        assert_eq!(progress(&idle, &demanded, BOUND).longest, None);
     }
 }

@@ -63,7 +63,7 @@ impl Symptom {
                 .gates
                 .iter()
                 .find(|gate| gate.name == *name)
-                .is_none_or(|gate| gate.outcome == GateOutcome::NotEvaluated),
+                .is_none_or(|gate| gate.outcome == GateOutcome::NotMeasured),
             // Another kind of anomaly decides, too: the checkers have seen all of the history.
             Symptom::Anomaly(_) | Symptom::Anything => run.verdict == Verdict::Unknown,
         };

@@ -18,6 +18,8 @@
 //! serve clients, because it forwards their requests. A node that has applied everything and refuses its
 //! clients is back too: where only the leader serves, a follower does nothing else. So is one that has applied
 //! everything when the clients have already ended. Final reads do not count: they wait for the cluster to settle, and would measure that wait.
+//! A node that another fault keeps away is counted only until that fault began; the rest belongs to the
+//! recovery from the other fault.
 
 use std::collections::BTreeMap;
 
@@ -52,6 +54,8 @@ pub enum Service {
     NotRestored {
         /// When the stretch without them began.
         from: Micros,
+        /// For how long writes were sent in vain.
+        at_least: Micros,
     },
     /// Nobody can tell: no write was asked for that could have shown it.
     NotWatched {
@@ -83,10 +87,15 @@ pub enum Recovery {
     NotWatched,
     /// Every node served and had caught up, the last after this time.
     After(Micros),
-    /// These nodes were asked after the heal, and served nobody or did not catch up.
+    /// Every node served after this time, but none is known to have caught up: the target reports
+    /// no positions.
+    Served(Micros),
+    /// These nodes were asked after the heal, and served no client or did not catch up.
     Never {
         /// Which.
         missing: Vec<NodeId>,
+        /// For how long after the heal one of them was seen missing.
+        at_least: Micros,
     },
 }
 
@@ -95,7 +104,7 @@ impl Recovery {
     pub fn after(&self) -> Option<Micros> {
         match self {
             Recovery::After(time) => Some(*time),
-            Recovery::NotWatched | Recovery::Never { .. } => None,
+            Recovery::NotWatched | Recovery::Served(_) | Recovery::Never { .. } => None,
         }
     }
 }
@@ -127,7 +136,9 @@ pub fn service(history: &History, fault: &FaultRecord) -> Service {
     let last_asked = writes.iter().map(|write| write.invoked.at).max();
     let in_vain = last_asked.filter(|last| last.0 >= from.0 + STRETCH_MIN.0);
     match in_vain {
-        Some(last) if last >= healed => Service::NotRestored { from },
+        Some(last) if last >= healed => {
+            Service::NotRestored { from, at_least: Micros(last.0 - from.0) }
+        }
         Some(last) => {
             let at_least = Some(Micros(last.0 - from.0));
             Service::NotWatched { last_asked, at_least }
@@ -139,10 +150,13 @@ pub fn service(history: &History, fault: &FaultRecord) -> Service {
     }
 }
 
-/// Measures the return of every node after one fault.
-///
-/// Without any [`Event::CaughtUp`] the target does not tell positions, and only service counts.
-pub fn recovery(history: &History, events: &[EventRecord], fault: &FaultRecord) -> Recovery {
+/// Measures the return of every node after `fault`, which is one of `faults`.
+pub fn recovery(
+    history: &History,
+    events: &[EventRecord],
+    faults: &[FaultRecord],
+    fault: &FaultRecord,
+) -> Recovery {
     let (Some(_), Some(healed)) = (fault.in_force, fault.healed) else {
         return Recovery::NotWatched;
     };
@@ -153,43 +167,89 @@ pub fn recovery(history: &History, events: &[EventRecord], fault: &FaultRecord) 
             _ => None,
         })
         .collect();
-    let mut last = None;
-    let mut missing = Vec::new();
-    for node in NodeId::first(history.header.nodes) {
-        let at_node = || {
-            let operations = history.operations.iter();
-            operations.filter(|op| op.node == Some(node) && !op.is_final && !op.op.is_local())
+    let nodes = history.header.nodes;
+    let end = events.iter().map(|record| record.us).max().unwrap_or(healed);
+    let since_heal = |at: Micros| Micros(at.0.saturating_sub(healed.0));
+    let (mut slowest, mut missing, mut at_least) = (Micros(0), Vec::new(), Micros(0));
+    for node in NodeId::first(nodes) {
+        let caught_up = match caught_up.get(&node) {
+            Some(at) => CatchUp::At(*at),
+            None if caught_up.is_empty() => CatchUp::NotReported,
+            None => CatchUp::NotUntil(end),
         };
-        let refused = || {
-            let refused = at_node().filter(|op| op.outcome.is_refusal());
-            refused.filter_map(|op| op.completed).map(|stamp| stamp.at)
+        let Some(seen) = return_of(history, node, healed, caught_up) else {
+            return Recovery::NotWatched;
         };
-        let served = at_node().filter_map(succeeded_at).filter(|at| *at >= healed).min();
-        // Clients may have ended before it came back, and then only its data tells.
-        let unasked = |at: &&Micros| at_node().all(|op| op.invoked.at < **at);
-        let first = match caught_up.get(&node) {
-            Some(at) => served
-                .or_else(|| refused().filter(|at| *at >= healed).min())
-                .or_else(|| Some(at).filter(unasked).copied()),
-            None => served,
-        };
-        match first {
-            Some(_) if !caught_up.is_empty() && !caught_up.contains_key(&node) => {
+        let (Return::Back(until) | Return::Missing(until)) = seen;
+        let others = faults.iter().filter(|other| other.id != fault.id);
+        let kept_away = others.filter(|other| holds(other, node, nodes)).filter_map(|other| {
+            let (from, to) = (other.requested?, other.heal_requested.unwrap_or(Micros(u64::MAX)));
+            // A node that came back during the other fault was not kept away by it.
+            let was_away = until >= to || matches!(seen, Return::Missing(_));
+            (other.in_force.is_some() && to > healed && from < until && was_away).then_some(from)
+        });
+        match (kept_away.min(), seen) {
+            (Some(at), _) | (None, Return::Back(at)) => slowest = slowest.max(since_heal(at)),
+            (None, Return::Missing(until)) => {
                 missing.push(node);
+                at_least = at_least.max(since_heal(until));
             }
-            Some(at) => {
-                let at = at.max(caught_up.get(&node).copied().unwrap_or(at));
-                last = last.max(Some(Micros(at.0 - healed.0)));
-            }
-            None if at_node().any(|op| op.invoked.at >= healed) => missing.push(node),
-            None => return Recovery::NotWatched,
         }
     }
-    match last {
-        _ if !missing.is_empty() => Recovery::Never { missing },
-        Some(time) => Recovery::After(time),
-        None => Recovery::NotWatched,
+    match () {
+        () if !missing.is_empty() => Recovery::Never { missing, at_least },
+        // A single node has nothing to catch up with.
+        () if caught_up.is_empty() && nodes > 1 => Recovery::Served(slowest),
+        () => Recovery::After(slowest),
     }
+}
+
+/// When a node had applied everything that was committed at a heal.
+#[derive(Clone, Copy)]
+enum CatchUp {
+    At(Micros),
+    /// It had not by this time, the end of the run.
+    NotUntil(Micros),
+    /// The target reports no positions.
+    NotReported,
+}
+
+/// What was seen of a node after a heal.
+#[derive(Clone, Copy)]
+enum Return {
+    /// It was back at this time.
+    Back(Micros),
+    /// It was still missing at this time, when it was last observed.
+    Missing(Micros),
+}
+
+/// `None` if the node was not observed after the heal.
+fn return_of(history: &History, node: NodeId, healed: Micros, data: CatchUp) -> Option<Return> {
+    let asked = history.operations.iter();
+    let asked = asked.filter(|op| op.node == Some(node) && !op.is_final && !op.op.is_local());
+    let served = asked.clone().filter_map(succeeded_at).filter(|at| *at >= healed).min();
+    let last_asked = asked.clone().map(|op| op.invoked.at).max().filter(|at| *at >= healed);
+    match data {
+        CatchUp::NotReported => served.map(Return::Back).or(last_asked.map(Return::Missing)),
+        CatchUp::NotUntil(end) => Some(Return::Missing(end)),
+        CatchUp::At(caught_up) => {
+            let refused = asked.filter(|op| op.outcome.is_refusal()).map(ended_at);
+            let answered = served.or_else(|| refused.filter(|at| *at >= healed).min());
+            Some(match (answered, last_asked) {
+                (Some(at), _) => Return::Back(at.max(caught_up)),
+                (None, Some(last)) if last >= caught_up => Return::Missing(last),
+                // The clients ended before it came back, so only its data tells.
+                (None, _) => Return::Back(caught_up),
+            })
+        }
+    }
+}
+
+/// Whether a fault can keep a node from serving: it hits that node, the leader, or half of all nodes.
+fn holds(fault: &FaultRecord, node: NodeId, nodes: u16) -> bool {
+    fault.victims.contains(&node)
+        || !fault.leaders.is_empty()
+        || fault.victims.len() * 2 >= usize::from(nodes)
 }
 
 fn kept_or_lost(longest: Option<(Micros, Micros)>) -> Service {
@@ -227,6 +287,36 @@ mod tests {
     use super::*;
     use crate::record::FaultId;
     use crate::samples::{Tape, fault};
+
+    /// The recovery from the only fault of a run.
+    fn recovery(history: &History, events: &[EventRecord], fault: &FaultRecord) -> Recovery {
+        super::recovery(history, events, &[], fault)
+    }
+
+    fn never(missing: &[u16], at_least: u64) -> Recovery {
+        let missing = missing.iter().copied().map(NodeId).collect();
+        Recovery::Never { missing, at_least: Micros(at_least) }
+    }
+
+    #[test]
+    fn a_node_that_another_fault_keeps_away_counts_until_that_fault_began() {
+        let tape = steady(5, 9_000_000, |node, at| match node {
+            2 => (1_000_000..2_400_000).contains(&at),
+            3 => (1_500_000..7_000_000).contains(&at),
+            _ => false,
+        });
+        let pause = |id, node, from, to| FaultRecord {
+            leaders: Vec::new(),
+            ..fault(id, "pause", &[node], from, to)
+        };
+        let faults = [pause(1, 2, 1_000_000, 2_000_000), pause(2, 3, 1_500_000, 7_000_000)];
+        let of_first = |faults| {
+            super::recovery(&tape.history(), &[], faults, &pause(1, 2, 1_000_000, 2_000_000))
+        };
+        assert_eq!(of_first(&faults), Recovery::Served(Micros(402_200)), "n2 still counts");
+        let later = [pause(2, 3, 6_000_000, 7_000_000)];
+        assert_eq!(of_first(&later), Recovery::Served(Micros(4_000_000)), "n3 was away before");
+    }
 
     /// Writes that end well every 20 ms at every node, but for the stretches given.
     fn steady(nodes: u16, until: u64, silent: impl Fn(u16, u64) -> bool) -> Tape {
@@ -273,7 +363,7 @@ mod tests {
             steady(3, 5_000_000, |node, at| node == 1 && (2_000_000..3_000_000).contains(&at));
         let partition = fault(1, "partition", &[1], 2_000_000, 3_000_000);
         assert_eq!(service(&tape.history(), &partition), Service::Kept);
-        let Recovery::After(time) = recovery(&tape.history(), &[], &partition) else {
+        let Recovery::Served(time) = recovery(&tape.history(), &[], &partition) else {
             panic!("every node served again");
         };
         assert!(time.0 < 25_000, "{time:?}");
@@ -297,10 +387,12 @@ mod tests {
         let tape = steady(3, 5_000_000, |_, at| at >= 2_000_000);
         let kill = fault(1, "kill", &[1], 2_000_000, 3_000_000);
         let history = tape.history();
-        assert_eq!(service(&history, &kill), Service::NotRestored { from: Micros(2_000_000) });
+        assert_eq!(
+            service(&history, &kill),
+            Service::NotRestored { from: Micros(2_000_000), at_least: Micros(2_980_300) }
+        );
         assert_eq!(service(&history, &kill).lost_for(), None);
-        let missing = NodeId::first(3).collect();
-        assert_eq!(recovery(&history, &[], &kill), Recovery::Never { missing });
+        assert_eq!(recovery(&history, &[], &kill), never(&[1, 2, 3], 1_980_300));
     }
 
     #[test]
@@ -317,14 +409,14 @@ mod tests {
         assert_eq!(service(&history, &kill), Service::NotWatched { last_asked, at_least });
         let later = fault(2, "kill", &[1], 3_200_000, 3_300_000);
         assert_eq!(service(&history, &later), Service::NotWatched { last_asked, at_least: None });
-        let Recovery::After(_) = recovery(&history, &[], &kill) else { panic!("reads show it") };
+        let Recovery::Served(_) = recovery(&history, &[], &kill) else { panic!("reads show it") };
     }
 
     #[test]
     fn a_node_that_stays_deaf_after_the_heal_is_named() {
         let tape = steady(3, 5_000_000, |node, at| node == 2 && at >= 2_000_000);
         let kill = fault(1, "kill", &[2], 2_000_000, 3_000_000);
-        let expected = Recovery::Never { missing: vec![NodeId(2)] };
+        let expected = never(&[2], 1_980_200);
         assert_eq!(recovery(&tape.history(), &[], &kill), expected);
     }
 
@@ -338,7 +430,7 @@ mod tests {
         }
         let history = tape.history();
         let kill = fault(1, "kill", &[1], 2_000_000, 3_000_000);
-        let expected = Recovery::Never { missing: vec![NodeId(3)] };
+        let expected = never(&[3], 1_980_300);
         assert_eq!(recovery(&history, &[], &kill), expected, "nobody knows what it has");
         let events = [1, 2, 3].map(|node| EventRecord {
             us: Micros(3_000_100),
@@ -360,7 +452,7 @@ mod tests {
         assert_eq!(back, Recovery::After(Micros(900_000)));
         let events = [caught_up(1, 3_000_100), caught_up(3, 3_000_100), caught_up(2, 3_400_000)];
         let back = recovery(&tape.history(), &events, &kill);
-        assert_eq!(back, Recovery::Never { missing: vec![NodeId(2)] });
+        assert_eq!(back, never(&[2], 480_200));
     }
 
     #[test]
@@ -373,7 +465,7 @@ mod tests {
         };
         let mut events: Vec<_> = [1, 3].map(|node| caught_up(3_000_100, 1, node)).into();
         events.push(caught_up(3_000_200, 2, 2));
-        let expected = Recovery::Never { missing: vec![NodeId(2)] };
+        let expected = never(&[2], 200);
         assert_eq!(recovery(&history, &events, &loss), expected);
         events.push(caught_up(4_200_000, 1, 2));
         assert_eq!(recovery(&history, &events, &loss), Recovery::After(Micros(1_200_000)));

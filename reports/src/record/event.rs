@@ -93,8 +93,55 @@ pub enum Event {
         /// Whose data was copied.
         nodes: Vec<NodeId>,
     },
+    /// The result of waiting for the healed cluster. If the final reads differ between nodes, the run
+    /// waits again, and reports only a failure.
+    Settling(Settling),
+    /// The result of the write after the final reads.
+    FinalWrite(FinalWrite),
+    /// Splitbrain itself did not get to run for this long, up to now. Its clients, timers and proxies
+    /// stood still.
+    Starved(Micros),
     /// Anything else worth a line, in words.
     Note(String),
+}
+
+/// Whether every node of the healed cluster applied all committed entries.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Settling {
+    /// Yes, this long after the last heal.
+    After(Micros),
+    /// All nodes were ready, but none reports a log position or a lag.
+    NoPositions,
+    /// No.
+    Never {
+        /// The nodes that were down, behind, or did not follow the leader.
+        behind: Vec<NodeId>,
+        /// What was wrong with them.
+        why: String,
+    },
+}
+
+/// Whether the healed cluster accepted a write. That write is not part of the history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FinalWrite {
+    /// Yes.
+    Accepted {
+        /// The node that acknowledged it.
+        node: NodeId,
+        /// The time since the first attempt.
+        after: Micros,
+    },
+    /// No node did.
+    Refused {
+        /// For how long writes were tried.
+        tried_for: Micros,
+        /// The last attempt and its outcome, in words.
+        last: String,
+    },
+    /// No write was tried, for this reason.
+    Skipped(String),
 }
 
 /// The phases of a run, in order.

@@ -8,12 +8,14 @@ mod event;
 mod run;
 
 pub use coverage::{ClusterState, CoverageCell, CoverageRecord, VictimRole};
-pub use event::{Event, EventRecord, FaultId, FaultStep, Phase, ProcessChange, Role};
+pub use event::{
+    Event, EventRecord, FaultId, FaultStep, FinalWrite, Phase, ProcessChange, Role, Settling,
+};
 pub use run::{
     CountedOperations, DistanceRecord, EarlyViolation, Effect, EvidenceRecord, Expectation,
     FaultRecord, GateOutcome, GateRecord, HostRecord, LatencyRecord, OnLinks, Opinion, Part,
-    Recheck, RegionsRecord, RunRecord, RunResult, ShardRecord, StopRecord, SuiteRecord,
-    TargetRecord, WatchRecord, called,
+    Recheck, RegionsRecord, RunRecord, RunResult, ShardRecord, StopRecord, Sufficiency,
+    SuiteRecord, TargetRecord, WatchRecord, called,
 };
 
 /// The version of `summary.json` and `events.jsonl` that this build writes.

@@ -351,6 +351,20 @@ pub struct GateRecord {
     /// Whether it held with little to spare.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_close: bool,
+    /// Whether the run can pass without measuring it, because the suite did not ask for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_implicit: bool,
+}
+
+impl GateRecord {
+    /// Whether it keeps the run from passing.
+    pub fn is_missed(&self) -> bool {
+        match self.outcome {
+            GateOutcome::Held => false,
+            GateOutcome::Broken => true,
+            GateOutcome::NotMeasured => !self.is_implicit,
+        }
+    }
 }
 
 /// Whether a gate held.
@@ -362,7 +376,8 @@ pub enum GateOutcome {
     /// It did not hold. For a canary's checker that is the purpose.
     Broken,
     /// There was nothing to measure, or the run ended before it could be.
-    NotEvaluated,
+    #[serde(alias = "not-evaluated")]
+    NotMeasured,
 }
 
 /// One question of the evidence: was there enough evidence?
@@ -376,7 +391,43 @@ pub struct EvidenceRecord {
     /// What was seen, in words.
     pub observed: String,
     /// Whether it suffices.
-    pub enough: bool,
+    #[serde(rename = "enough")]
+    pub outcome: Sufficiency,
+}
+
+impl EvidenceRecord {
+    /// Whether it keeps the run from passing.
+    pub fn is_missed(&self) -> bool {
+        self.outcome == Sufficiency::NotEnough
+    }
+}
+
+/// Whether a requirement of the evidence is met. In JSON it is `true`, `false` or `null`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Option<bool>", into = "Option<bool>")]
+pub enum Sufficiency {
+    /// It is met.
+    Enough,
+    /// It is not met, so the run cannot pass.
+    NotEnough,
+    /// The target offers no way to measure it. The run can pass, and the report says so.
+    NotMeasured,
+}
+
+impl From<Option<bool>> for Sufficiency {
+    fn from(enough: Option<bool>) -> Self {
+        match enough {
+            Some(true) => Sufficiency::Enough,
+            Some(false) => Sufficiency::NotEnough,
+            None => Sufficiency::NotMeasured,
+        }
+    }
+}
+
+impl From<Sufficiency> for Option<bool> {
+    fn from(outcome: Sufficiency) -> Self {
+        (outcome != Sufficiency::NotMeasured).then_some(outcome == Sufficiency::Enough)
+    }
 }
 
 /// How long operations that ended `ok` took from their intended start. The exact definition stands in

@@ -19,9 +19,9 @@ use crate::measure::coverage::Coverage;
 use crate::measure::shown::{Shown, shown};
 use crate::measure::{Measured, RunMeasures, Window, fault_coverage, operations};
 use crate::record::{
-    DistanceRecord, Effect, EvidenceRecord, Expectation, FaultRecord, GateOutcome, GateRecord,
-    HostRecord, Opinion, Part, Recheck, RegionsRecord, Role, RunRecord, RunResult, SCHEMA_VERSION,
-    SuiteRecord, TargetRecord,
+    DistanceRecord, Effect, Event, EventRecord, EvidenceRecord, Expectation, FaultRecord,
+    GateOutcome, GateRecord, HostRecord, Opinion, Part, Recheck, RegionsRecord, Role, RunRecord,
+    RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
 };
 use crate::text::{self, Checked, RunDetail, Style};
 
@@ -208,7 +208,12 @@ fn run(
     let waited = |from| Window { from: Micros(from), to: Micros(from + 200_000) };
     let shed = [waited(3_200_000), waited(3_300_000)];
     let shed = if faults.is_empty() { &shed[..0] } else { &shed[..] };
-    let events = events.records();
+    let mut events = events.records();
+    for (fault, us) in faults.iter().filter_map(|fault| Some((fault.id, fault.healed?))) {
+        let caught_up = |node| EventRecord { us, event: Event::CaughtUp { fault, node } };
+        events.extend(NodeId::first(3).map(caught_up));
+    }
+    events.sort_by_key(|record| record.us);
     let measures = RunMeasures::of(Measured {
         history: &history,
         load,
@@ -282,6 +287,7 @@ fn gates(ok: u64, asked: u64) -> Vec<GateRecord> {
         observed,
         outcome: if held { GateOutcome::Held } else { GateOutcome::Broken },
         is_close: false,
+        is_implicit: false,
     };
     let share = crate::units::percent(ok, asked).unwrap_or("no operations".into());
     vec![
@@ -302,7 +308,7 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
         name: name.into(),
         rule: rule.into(),
         observed,
-        enough,
+        outcome: Some(enough).into(),
     };
     let ok = operations::count(history).into_iter();
     let ok: Vec<_> = ok.map(|kind| (kind.kind, kind.ok)).collect();
@@ -314,7 +320,7 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
     let finals = history.operations.iter().filter(|operation| operation.is_final).count();
     let mut questions = vec![
         question("operations", &rules, counts, true),
-        question("nodes", "each answered >= 1", answered.join(", "), true),
+        question("nodes", "each served or refused >= 1", answered.join(", "), true),
     ];
     if !faults.is_empty() {
         questions.push(question(

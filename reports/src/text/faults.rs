@@ -25,7 +25,7 @@ pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String
     let began = |fault: &FaultRecord| fault.requested.or(fault.in_force);
     // What never began stands last, and the numbers are those of the plan.
     faults.sort_by_key(|fault| (began(fault).is_none(), began(fault), fault.id));
-    let rows: Vec<Vec<String>> = faults.iter().map(|fault| row(fault, detail)).collect();
+    let rows: Vec<Vec<String>> = faults.iter().map(|fault| row(run, fault, detail)).collect();
     let header = ["#", "fault", "hit", "active", "writes stopped", "nodes back", "lost"];
     let mut laid_out = table::blank(&header, &rows, &[0], 2).into_iter();
     let mut lines = vec![String::new(), title];
@@ -92,7 +92,7 @@ fn timing(run: &RunRecord) -> Vec<String> {
     table::wrapped("  timing: ", &text)
 }
 
-fn row(fault: &FaultRecord, detail: Option<&RunDetail>) -> Vec<String> {
+fn row(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let in_force = match (fault.in_force, fault.healed) {
         (Some(from), Some(to)) => units::stretch(from, to),
         (Some(from), None) => format!("{}, not healed", units::moment(from)),
@@ -104,7 +104,7 @@ fn row(fault: &FaultRecord, detail: Option<&RunDetail>) -> Vec<String> {
         words::victims(fault),
         in_force,
         stopped(fault, detail),
-        back(fault, detail),
+        back(run, fault, detail),
         match fault.lost_writes {
             None => "-".to_string(),
             Some(lost) => units::count(lost),
@@ -123,11 +123,16 @@ fn stopped(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
     }
 }
 
-fn back(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
-    let recovery = |detail: &RunDetail| recovery::recovery(&detail.history, &detail.events, fault);
+fn back(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
+    let recovery = |detail: &RunDetail| {
+        recovery::recovery(&detail.history, &detail.events, &run.faults, fault)
+    };
     match (fault.recovered_after, detail.map(recovery)) {
         (Some(time), _) => format!("after {}", units::duration(time)),
-        (None, Some(Recovery::Never { missing })) => format!("never: {}", words::nodes(&missing)),
+        (None, Some(Recovery::Never { missing, .. })) => {
+            format!("never: {}", words::nodes(&missing))
+        }
+        (None, Some(Recovery::Served(time))) => format!("at least {}", units::duration(time)),
         (None, _) => "-".to_string(),
     }
 }

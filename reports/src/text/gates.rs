@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 
 use super::{table, words};
-use crate::record::{GateOutcome, GateRecord, RunRecord, RunResult};
+use crate::record::{GateOutcome, GateRecord, RunRecord, RunResult, Sufficiency};
 use crate::units;
 
 /// What each checker says of the history, one line each and the reason in full.
@@ -66,9 +66,8 @@ fn by_name(judgement: &Judgement) -> String {
 
 /// The gates and the evidence without which the run would have passed.
 pub(super) fn not_held(run: &RunRecord) -> Vec<String> {
-    let is_missed = |gate: &&GateRecord| gate.outcome != GateOutcome::Held;
-    let mut lines = table_of(run, run.gates.iter().filter(is_missed));
-    let missing = run.evidence.iter().filter(|question| !question.enough);
+    let mut lines = table_of(run, run.gates.iter().filter(|gate| gate.is_missed()));
+    let missing = run.evidence.iter().filter(|question| question.is_missed());
     let rows: Vec<Vec<String>> =
         missing.map(|it| [&it.name, &it.rule, &it.observed].map(Clone::clone).to_vec()).collect();
     if !rows.is_empty() {
@@ -91,7 +90,8 @@ fn table_of<'r>(run: &RunRecord, gates: impl Iterator<Item = &'r GateRecord>) ->
                 // The result is met, so what is broken is what was to break.
                 GateOutcome::Broken if run.result == RunResult::Pass => "broken, as predicted",
                 GateOutcome::Broken => "BROKEN",
-                GateOutcome::NotEvaluated => "NOT EVALUATED",
+                GateOutcome::NotMeasured if gate.is_implicit => "not measured",
+                GateOutcome::NotMeasured => "NOT MEASURED",
             };
             vec![gate.name.clone(), outcome.to_string(), gate.rule.clone(), gate.observed.clone()]
         })
@@ -113,7 +113,11 @@ pub(super) fn evidence(run: &RunRecord) -> Vec<String> {
         .evidence
         .iter()
         .map(|question| {
-            let outcome = if question.enough { "enough" } else { "NOT ENOUGH" };
+            let outcome = match question.outcome {
+                Sufficiency::Enough => "enough",
+                Sufficiency::NotEnough => "NOT ENOUGH",
+                Sufficiency::NotMeasured => "not measured",
+            };
             vec![
                 question.name.clone(),
                 outcome.to_string(),

@@ -5,6 +5,8 @@
 //! first, and milliseconds beside minutes would hide it. Where more than [`GAP`] passes between
 //! two neighbors the lanes are broken by `//`. Times stand at the ticks.
 
+use std::collections::BTreeSet;
+
 use splitbrain_workloads::history::{History, Micros, Operation, OperationId};
 use splitbrain_workloads::operation::{
     ClientId, Consistency, Op, Outcome, Reply, StepReply, Value,
@@ -266,7 +268,10 @@ fn answered(operation: &Operation, element: Option<Value>) -> String {
             }
         }
         Outcome::Fail(reason) => format!("failed: {reason}"),
-        Outcome::Info(reason) => format!("unknown: {reason}"),
+        Outcome::Info(reason) => match reason.as_invalid_answer() {
+            Some((_, text)) => shortened(text, ANSWER),
+            None => format!("unknown: {reason}"),
+        },
     }
 }
 
@@ -474,8 +479,16 @@ fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> 
     }
     let verb = if total == 2 { "was" } else { "were" };
     let mut lines = vec![format!("  {} more {verb} found:", units::count(total - 1))];
-    let named = anomalies.iter().skip(1).take(OTHERS_MAX);
-    for anomaly in named {
+    // Two checkers may list the same anomaly. The first of each other kind comes first, and is explained.
+    let mut seen = BTreeSet::new();
+    let distinct = anomalies.iter().filter(|anomaly| seen.insert((anomaly.kind, anomaly.culprit)));
+    let mut kinds = BTreeSet::new();
+    let (new, known): (Vec<&Anomaly>, Vec<&Anomaly>) =
+        distinct.copied().partition(|anomaly| kinds.insert(anomaly.kind));
+    let new = new.into_iter().skip(1).map(|anomaly| (anomaly, true));
+    let named = new.chain(known.into_iter().map(|anomaly| (anomaly, false)));
+    let named: Vec<_> = named.take(OTHERS_MAX.min(total as usize - 1)).collect();
+    for (anomaly, is_explained) in &named {
         let Some(culprit) = history.operations.get(anomaly.culprit.0 as usize) else { continue };
         lines.push(format!(
             "    {}  {}  {}, {}",
@@ -484,8 +497,11 @@ fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> 
             asked(culprit),
             words::anomaly(anomaly.kind)
         ));
+        if *is_explained {
+            lines.extend(wrapped("      ", &anomaly.explanation.join(" ")));
+        }
     }
-    let unnamed = (total - 1).saturating_sub(OTHERS_MAX as u64);
+    let unnamed = total - 1 - named.len() as u64;
     if unnamed > 0 {
         lines.push(format!(
             "    ... and {} more (summary.json lists up to {} for each checker)",

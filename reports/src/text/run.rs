@@ -12,7 +12,7 @@ use super::{
 use crate::measure::cluster::Cluster;
 use crate::measure::loss;
 use crate::measure::shown;
-use crate::record::{Part, RunRecord, RunResult, SuiteRecord};
+use crate::record::{GateOutcome, Part, RunRecord, RunResult, Sufficiency, SuiteRecord};
 use crate::units;
 
 /// How much of a run is shown.
@@ -111,7 +111,8 @@ fn about(run: &RunRecord, depth: Depth) -> Vec<String> {
 
 fn evidence(run: &RunRecord) -> String {
     let ok = words::successes(run);
-    let enough = run.evidence.iter().filter(|question| question.enough).count();
+    let with = |outcome| run.evidence.iter().filter(move |question| question.outcome == outcome);
+    let enough = with(Sufficiency::Enough).count();
     let (seen, planned) = words::faults_seen(run);
     let mut parts = vec![
         format!(
@@ -127,8 +128,14 @@ fn evidence(run: &RunRecord) -> String {
     parts.extend(words::missed(run));
     parts.push(format!(
         "{enough} of {} evidence requirements met",
-        units::count(run.evidence.len() as u64)
+        units::count((enough + with(Sufficiency::NotEnough).count()) as u64)
     ));
+    let gates = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::NotMeasured);
+    let evidence = with(Sufficiency::NotMeasured).map(|question| question.name.as_str());
+    let not_measured: Vec<&str> = gates.map(|gate| gate.name.as_str()).chain(evidence).collect();
+    if !not_measured.is_empty() {
+        parts.push(format!("not measured: {}", not_measured.join(", ")));
+    }
     if let Some(time) = run.settled_after {
         let when = match units::after(time) {
             at_once if at_once == "at once" => "at the last heal".to_string(),

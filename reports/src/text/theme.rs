@@ -101,7 +101,7 @@ const PLAIN: &str = "\x1b[0m";
 
 /// The words that color repeats, longer ones before those they contain.
 const WORDS: [(&str, &str); 10] = [
-    ("NOT EVALUATED", DOUBTFUL),
+    ("NOT MEASURED", DOUBTFUL),
     ("NOT ENOUGH", DOUBTFUL),
     ("NO EFFECT", DOUBTFUL),
     ("FAIL", BAD),

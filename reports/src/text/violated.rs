@@ -204,13 +204,11 @@ impl Moments {
         let terms: Vec<_> = cluster.last_leader(self.first()).into_iter().chain(terms).collect();
         let told = terms.iter().map(|(node, led)| {
             let mut text = node.to_string();
-            if led.from > self.first() {
+            if led.from > self.first() || (led.to >= end && terms.len() > 1) {
                 text.push_str(&format!(" from {}", units::moment(led.from)));
             }
             if led.to < end {
                 text.push_str(&format!(" until {}", units::moment(led.to)));
-            } else if led.from <= self.first() && terms.len() > 1 {
-                text.push_str(" all the time");
             }
             text
         });

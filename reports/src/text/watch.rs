@@ -22,10 +22,10 @@ pub(super) fn about(run: &RunRecord) -> Vec<String> {
                 units::counted(planned, "planned fault")
             )),
         }
-        let gates = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::NotEvaluated);
+        let gates = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::NotMeasured);
         let gates: Vec<&str> = gates.map(|gate| gate.name.as_str()).collect();
         if !gates.is_empty() {
-            sentences.push(format!("not evaluated: {}", gates.join(", ")));
+            sentences.push(format!("not measured: {}", gates.join(", ")));
         }
         sentences.extend(kept(&stopped.frozen, &stopped.cluster, run));
         if let Some(why) = &stopped.not_frozen {
@@ -75,7 +75,7 @@ mod tests {
         let (mut suite, _) = samples::lost_write_on_raft();
         let mut run = suite.runs.remove(0);
         run.faults[0].effect = Effect::Skipped("the load was over".to_string());
-        run.gates[2].outcome = GateOutcome::NotEvaluated;
+        run.gates[2].outcome = GateOutcome::NotMeasured;
         run.watch = Some(watch);
         run
     }
@@ -98,7 +98,7 @@ mod tests {
         let run = run(WatchRecord { violation: violation(), unwatched: None, stopped });
         insta::assert_snapshot!(about(&run).join("\n"), @"
         watch     stopped early at 3.467 s: stale-read was proven by then; 1 of 1 planned fault did not
-                  happen; not evaluated: availability; data of n1, n2 and n3 from that moment, cluster
+                  happen; not measured: availability; data of n1, n2 and n3 from that moment, cluster
                   splitbrain-77-1795900000000000: leader-killed/nodes/n*/frozen
         ");
     }

@@ -150,6 +150,7 @@ pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
         AnomalyKind::FlipFlop => ("flip-flop", "flip-flops"),
         AnomalyKind::FutureRead => ("future read", "future reads"),
         AnomalyKind::Phantom => ("phantom", "phantoms"),
+        AnomalyKind::MalformedAnswer => ("malformed answer", "malformed answers"),
         AnomalyKind::AbortedRead => ("aborted read", "aborted reads"),
         AnomalyKind::LostUpdate => ("lost update", "lost updates"),
         AnomalyKind::ChainOrder => ("chain out of order", "chains out of order"),

@@ -137,11 +137,19 @@ pub fn result(answer: Json) -> Json {
     }
 }
 
+/// The integer that a store returned as decimal text. Anything else is [`Trouble::Malformed`].
+pub fn integer(bytes: &[u8]) -> Result<i64, Trouble> {
+    let text = String::from_utf8_lossy(bytes);
+    text.parse().map_err(|_| Trouble::Malformed(text.into_owned()))
+}
+
 /// Why there is no answer.
 #[derive(Debug)]
 pub enum Trouble {
     /// The operation was certainly not done, and never will be.
     Failed(String),
+    /// The store answered with this text, which is not what the operation returns.
+    Malformed(String),
     /// Everything else. The connection is closed.
     Unknown(String),
 }
@@ -209,6 +217,7 @@ async fn answer<S: Store>(
         let mut answer = match ask(&*store, &node, &mut connection, operation, deadline).await {
             Ok(answer) => answer,
             Err(Trouble::Failed(why)) => json!({ "failed": why }),
+            Err(Trouble::Malformed(said)) => json!({ "malformed": said }),
             Err(Trouble::Unknown(why)) => {
                 // Its answer may still come, and would be taken for that of the next operation.
                 connection = None;

@@ -56,7 +56,7 @@ pub fn check(history: &History) -> Judgement {
     let (verdict, summary) = match unanswered {
         Some((key, node)) => (
             Verdict::Unknown,
-            format!("{node} did not answer what it holds for {key}, so it cannot be compared"),
+            format!("there is no final local read of {key} from {node}, so it cannot be compared"),
         ),
         None => {
             let reads = counted(keys.len() as u64, "read");

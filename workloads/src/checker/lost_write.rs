@@ -336,6 +336,8 @@ impl Outcomes {
         let mut judgement = self.findings.judge(NAME, verdict, summary, tell);
         if judgement.verdict == Verdict::Fail {
             let (lost, all) = (self.writes.lost.len(), self.writes.acknowledged);
+            // A transaction can lose several appends. Every count of this checker is one of writes.
+            judgement.found.insert(AnomalyKind::LostWrite, lost as u64);
             let are = if lost == 1 { "is" } else { "are" };
             judgement.summary =
                 format!("{lost} of {} {are} lost", counted(all, "acknowledged write"));

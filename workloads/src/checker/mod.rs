@@ -18,6 +18,7 @@
 //! | [`queue`] | linearizability of queues | elements are unique, a read of what is left |
 //! | [`lock`] | lock safety and the order of fencing tokens | one clock |
 //! | [`agreement`] | whether all nodes hold the same at the end | local reads are local |
+//! | [`answers`] | whether every successful answer is a valid reply | nothing |
 //!
 //! [`consistency`] judges by the level of consistency that a store promises.
 //!
@@ -27,6 +28,7 @@
 //! `workload` says which checkers a workload has and calls [`run_all`].
 
 pub mod agreement;
+pub mod answers;
 pub mod bank;
 pub mod brute_force;
 pub(crate) mod bugs;
@@ -87,7 +89,7 @@ pub fn run_all(checkers: &[Checker], history: &History) -> Vec<Judgement> {
         .filter(|it| promised.is_none() || !consistency::replaces(it.name));
     let asked: Vec<Judgement> =
         asked.map(|it| guarded(it.name, history, beginning, it.check)).collect();
-    promised.into_iter().chain(asked).collect()
+    promised.into_iter().chain(asked).chain(answers::check(history)).collect()
 }
 
 /// Judges a history that has its end with one checker.

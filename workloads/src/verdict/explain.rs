@@ -83,6 +83,16 @@ Cause     damaged data that was not detected; data of another cluster or of an
           earlier run; or a counter that shows a sum which no set of increments
           can give."
             }
+            AnomalyKind::MalformedAnswer => {
+                "\
+The store reported success, but the answer is broken JSON, or a field that the
+operation needs is missing or has the wrong type. Other answers to the same
+kind of operation were understood.
+
+Cause     a damaged buffer, or an error that was sent as a success. If the
+          answer is a documented error, list it under `fails` in the target
+          description, or exclude it with `ok`."
+            }
             AnomalyKind::AbortedRead => {
                 "\
 A client was told that its write had certainly failed, but somebody read the

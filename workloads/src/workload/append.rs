@@ -174,7 +174,22 @@ impl Generator for AppendGenerator {
         (!transaction.then.is_empty()).then(|| Op::Transaction(Box::new(transaction)))
     }
 
-    fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
+    /// An append that certainly failed takes no room. Otherwise nodes that refuse every request
+    /// would use up the lists before a fault can hit them.
+    fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
+        let Outcome::Fail(_) = outcome else { return };
+        let refused: Vec<&Key> = match op {
+            Op::Append { key, .. } => vec![key],
+            Op::Transaction(transaction) => {
+                let steps = transaction.then.iter();
+                steps.filter(|step| matches!(step, Step::Append(..))).map(Step::key).collect()
+            }
+            _ => return,
+        };
+        for (list, count) in &mut self.open {
+            *count -= refused.iter().filter(|refused| ***refused == key(*list)).count() as u32;
+        }
+    }
 }
 
 #[cfg(test)]
@@ -196,6 +211,18 @@ mod tests {
         }
         assert_eq!(lists.len(), 6);
         assert!(lists.values().all(|count| *count == 10), "{lists:?}");
+    }
+
+    #[test]
+    fn refused_appends_do_not_fill_a_list() {
+        let spec = AppendSpec { keys: 1, elements: 3, reads: 0, steps: 1 };
+        let mut generator = spec.generator(Seed(1));
+        let refused = Outcome::Fail(crate::operation::Reason::new("not-leader"));
+        for _ in 0..10 {
+            let op = generator.next(ClientId(0)).expect("the list has room");
+            generator.completed(ClientId(0), &op, &refused);
+        }
+        assert_eq!(std::iter::from_fn(|| generator.next(ClientId(0))).count(), 3);
     }
 
     #[test]

@@ -345,6 +345,9 @@ pub fn minimal(
     judgement: &Judgement,
     anomaly: &Anomaly,
 ) -> Result<History, &'static str> {
+    if judgement.checker == checker::answers::NAME {
+        return Err("the answer is wrong in any order of the operations");
+    }
     match (history.header.workload.as_str(), anomaly.kind) {
         (counter::NAME, AnomalyKind::Phantom) => {
             return Err(

@@ -252,7 +252,7 @@ impl Testbed for Cluster {
 
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()> {
         let waiting = async {
-            let mut led: Option<((NodeId, u64), tokio::time::Instant)> = None;
+            let mut led: Option<((NodeId, Option<u64>), tokio::time::Instant)> = None;
             let mut floor = None;
             loop {
                 let others = self.statuses_without(node).await;
@@ -265,9 +265,10 @@ impl Testbed for Cluster {
                 if led.is_none_or(|(_, since)| now - since < LED_FOR) {
                     floor = None;
                 } else if let Some(others) = others {
-                    let committed = others.iter().map(|(_, status)| status.committed).max();
-                    let wanted = *floor.get_or_insert(committed.unwrap_or(0));
-                    if others.iter().all(|(_, status)| status.applied >= wanted) {
+                    let committed =
+                        others.iter().filter_map(|(_, status)| status.position.committed());
+                    floor = floor.or(committed.max());
+                    if others.iter().all(|(_, status)| status.position.has_reached(floor)) {
                         return;
                     }
                 }
@@ -481,7 +482,7 @@ fn of_the_target(error: ClusterError) -> anyhow::Error {
 }
 
 /// The leader on whom all of these agree, and its epoch.
-fn agreed(statuses: &[(NodeId, NodeStatus)]) -> Option<(NodeId, u64)> {
+fn agreed(statuses: &[(NodeId, NodeStatus)]) -> Option<(NodeId, Option<u64>)> {
     let (node, leader) = statuses.iter().find(|(_, status)| status.role == Role::Leader)?;
     let follows = |(_, status): &(NodeId, NodeStatus)| {
         status.leader == Some(*node) && status.epoch == leader.epoch

@@ -9,7 +9,7 @@ use async_nats::jetstream::kv::{Operation as Change, Store as Bucket, UpdateErro
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, LastRawMessageErrorKind};
 use async_nats::jetstream::{self, Context};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{Operation, Store, Trouble, serve, usage};
+use splitbrain_drivers::{Operation, Store, Trouble, integer, serve, usage};
 
 const BUCKET: &str = "splitbrain";
 
@@ -126,7 +126,7 @@ impl Nats {
 async fn read(bucket: &Bucket, key: &str) -> Result<(Option<i64>, u64), Trouble> {
     let Some(entry) = bucket.entry(key).await? else { return Ok((None, 0)) };
     match entry.operation {
-        Change::Put => Ok((Some(std::str::from_utf8(&entry.value)?.parse()?), entry.revision)),
+        Change::Put => Ok((Some(integer(&entry.value)?), entry.revision)),
         Change::Delete | Change::Purge => Ok((None, entry.revision)),
     }
 }
@@ -142,7 +142,7 @@ async fn read_at_leader(bucket: &Bucket, key: &str) -> Result<Option<i64>, Troub
     if message.headers.get("KV-Operation").is_some() {
         return Ok(None);
     }
-    Ok(Some(std::str::from_utf8(&message.payload)?.parse()?))
+    Ok(Some(integer(&message.payload)?))
 }
 
 #[tokio::main(flavor = "current_thread")]

@@ -12,7 +12,7 @@ use lapin::options::{
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel, Connection as Amqp, ConnectionProperties};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{Operation, Store, Trouble, serve, usage};
+use splitbrain_drivers::{Operation, Store, Trouble, integer, serve, usage};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
 
@@ -120,7 +120,7 @@ async fn consume(amqp: &Amqp, received: &mut BTreeMap<String, i64>) -> Result<()
             Ok(Some(Ok(Some(delivery)))) => {
                 let text = std::str::from_utf8(&delivery.data)?;
                 let (key, value) = text.split_once('=').expect("this driver has published it");
-                received.insert(key.to_string(), value.parse()?);
+                received.insert(key.to_string(), integer(value.as_bytes())?);
                 delivery.ack(BasicAckOptions::default()).await?;
             }
             Err(_) => {

@@ -143,6 +143,8 @@ async fn status(redis: &mut MultiplexedConnection) -> Result<Json, Trouble> {
 fn trouble(error: RedisError) -> Trouble {
     match error.code() {
         Some(code) if REFUSALS.contains(&code) => Trouble::Failed(code.to_string()),
+        // The client library could not convert the reply, such as a value that is no integer.
+        _ if error.kind() == redis::ErrorKind::Parse => Trouble::Malformed(error.to_string()),
         _ => error.into(),
     }
 }

@@ -5,7 +5,7 @@
 //! before the last reads of a run.
 
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{Consistency, Operation, Store, Trouble, serve, usage};
+use splitbrain_drivers::{Consistency, Operation, Store, Trouble, integer, serve, usage};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use zookeeper_client::{Acls, Client, CreateMode, Error};
@@ -81,7 +81,7 @@ async fn read(session: &Client, path: &str, sync: bool) -> Result<Option<(i64, i
         session.sync("/").await?;
     }
     match session.get_data(path).await {
-        Ok((data, stat)) => Ok(Some((std::str::from_utf8(&data)?.parse()?, stat.version))),
+        Ok((data, stat)) => Ok(Some((integer(&data)?, stat.version))),
         Err(Error::NoNode) => Ok(None),
         Err(error) => Err(error.into()),
     }

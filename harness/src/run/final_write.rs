@@ -1,0 +1,72 @@
+//! The final write: a healed cluster must accept a write again.
+//!
+//! It comes after the final reads, because a write can repair what those are to find, and it is not
+//! part of the history. The workload chooses the operations, so the store gets only keys and requests
+//! of the kind that it has served before.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use splitbrain_reports::record::FinalWrite;
+use splitbrain_workloads::operation::{NodeId, Outcome};
+use tokio::time::Instant;
+
+use super::recorder::micros;
+use super::{Run, SETTLE_BOUND, roles};
+
+/// The shortest timeout of an attempt. A suite may test a shorter one; this write does not.
+const TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
+/// The pause after an attempt that wrote nothing.
+const PAUSE: Duration = Duration::from_millis(20);
+
+impl Run<'_> {
+    /// Sends the next operations of the workload, to one node after the other, until a write takes
+    /// effect. It gives up after the run's `liveness`, or [`SETTLE_BOUND`], but not before every node
+    /// was tried.
+    pub(super) async fn final_write(&self) -> FinalWrite {
+        let generator = || self.generator.lock().expect("a generator does not panic");
+        let bound = self.plan.liveness.map_or(SETTLE_BOUND, |bound| bound.duration());
+        let timeout = self.plan.timeout.duration().max(TIMEOUT_MIN);
+        let wiring = self.cluster.wiring();
+        let leader = roles::leader(&self.sampler.picture().borrow());
+        let mut nodes: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
+        nodes.sort_by_key(|node| Some(*node) != leader);
+
+        let began = Instant::now();
+        let mut id = self.callers.next_id();
+        let mut refusals = Vec::new();
+        let is_over = |refusals: usize| {
+            began.elapsed() >= bound && (refusals == 0 || refusals >= nodes.len())
+                || began.elapsed() >= bound + SETTLE_BOUND
+        };
+        let mut turn = 0;
+        while !is_over(refusals.len()) {
+            let Some(op) = generator().next(id) else {
+                return FinalWrite::Skipped("the workload has no operation left".to_string());
+            };
+            let node = nodes[turn % nodes.len()];
+            let address = wiring.nodes[&node].client;
+            let mut client = self.target.client(&wiring, address, &BTreeMap::new(), timeout);
+            let outcome = client.call(&op).await;
+            generator().completed(id, &op, &outcome);
+            let is_write = !op.is_read() && !outcome.is_unmet_condition();
+            match &outcome {
+                Outcome::Ok(_) if is_write => {
+                    return FinalWrite::Accepted { node, after: micros(began.elapsed()) };
+                }
+                Outcome::Ok(_) => {}
+                Outcome::Fail(reason) | Outcome::Info(reason) => {
+                    refusals.extend(is_write.then(|| format!("`{op}` at {node}: {reason}")));
+                    turn += 1;
+                    id = self.callers.next_id();
+                }
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        match refusals.pop() {
+            Some(last) => FinalWrite::Refused { tried_for: micros(began.elapsed()), last },
+            None => FinalWrite::Skipped("the workload came to no write in time".to_string()),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Answers: every answer that reported success must be a valid reply.
+//!
+//! A value that is not an integer, or an answer that cannot be parsed, has no place in a history.
+//! The client records the operation as unknown, with the answer as its reason
+//! ([`Outcome::invalid`](crate::operation::Outcome::invalid)). That keeps the other checkers
+//! sound, and this one reports the answer.
+
+use std::collections::BTreeSet;
+
+use super::explanation;
+use super::findings::{Candidate, Findings, Rank};
+use crate::history::{History, Operation};
+use crate::operation::{InvalidAnswer, OpKind};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+
+pub(crate) const NAME: &str = "answers";
+
+/// Judges the invalid answers of a history; `None` if it has none. One such answer is a proof by
+/// itself, so the history need not be complete.
+///
+/// If no answer to some kind of operation had the expected form, the target description or the
+/// driver is more likely wrong than the store. The verdict on those answers is `unknown`.
+pub fn check(history: &History) -> Option<Judgement> {
+    let operations = || history.operations.iter();
+    let first = operations().find(|operation| operation.outcome.as_invalid().is_some())?;
+    let understood = operations().filter(|operation| operation.reply().is_some());
+    let understood: BTreeSet<OpKind> = understood.map(|operation| operation.op.kind()).collect();
+    let mut findings = Findings::new();
+    for operation in operations() {
+        let kind = match operation.outcome.as_invalid() {
+            Some((InvalidAnswer::Value, _)) => AnomalyKind::Phantom,
+            Some((InvalidAnswer::Form, _)) if understood.contains(&operation.op.kind()) => {
+                AnomalyKind::MalformedAnswer
+            }
+            _ => continue,
+        };
+        let rank = Rank { operations: 1, span: 0 };
+        findings.push(Candidate { kind, culprit: operation.id, rank, proof: () });
+    }
+    let undecided = format!(
+        "no answer to `{}` was understood, such as {}; check the target description or the driver",
+        first.op.kind(),
+        text(first)
+    );
+    Some(findings.judge(NAME, Verdict::Unknown, undecided, |candidate| {
+        anomaly(history.operation(candidate.culprit), candidate.kind)
+    }))
+}
+
+fn text(operation: &Operation) -> &str {
+    operation.outcome.as_invalid().expect("only invalid answers are reported").1
+}
+
+fn anomaly(operation: &Operation, kind: AnomalyKind) -> Anomaly {
+    let node = operation.node.map_or("The store".to_string(), |node| node.to_string());
+    let at = explanation::at(operation.completed.unwrap_or(operation.invoked).at);
+    let problem = match kind {
+        AnomalyKind::Phantom => "the value",
+        _ => "success, but sent",
+    };
+    let mut sentence =
+        format!("{node} answered `{}` at {at} with {problem} {}.", operation.op, text(operation));
+    if kind == AnomalyKind::Phantom {
+        sentence.push_str(" Clients write only integers.");
+    }
+    Anomaly {
+        kind,
+        key: operation.op.key().clone(),
+        culprit: operation.id,
+        operations: vec![operation.id],
+        swaps: Vec::new(),
+        explanation: vec![sentence],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checker::testing::history;
+    use crate::history::Operations;
+    use crate::operation::Outcome;
+
+    /// The verdict and the anomalies, if the operations at `places` got invalid answers.
+    fn judged(kind: InvalidAnswer, places: &[usize]) -> Option<(Verdict, Vec<AnomalyKind>)> {
+        let lines = "c1 n1 10-20 write r1=1\nc2 n1 30-40 read r1=1\nc3 n1 50-60 read r1=1";
+        let mut history = history("register", lines);
+        let mut operations = history.operations.to_vec();
+        for place in places {
+            operations[*place].outcome = Outcome::invalid(kind, "\"x\"");
+        }
+        history.operations = Operations::new(operations).unwrap();
+        check(&history).map(|judgement| (judgement.verdict, judgement.found.into_keys().collect()))
+    }
+
+    #[test]
+    fn a_malformed_answer_fails_unless_no_answer_of_its_kind_was_understood() {
+        assert_eq!(judged(InvalidAnswer::Form, &[]), None);
+        let malformed = Some((Verdict::Fail, vec![AnomalyKind::MalformedAnswer]));
+        assert_eq!(judged(InvalidAnswer::Form, &[2]), malformed);
+        assert_eq!(judged(InvalidAnswer::Form, &[1, 2]), Some((Verdict::Unknown, Vec::new())));
+        let phantom = Some((Verdict::Fail, vec![AnomalyKind::Phantom]));
+        assert_eq!(judged(InvalidAnswer::Value, &[1, 2]), phantom);
+    }
+}
