@@ -45,14 +45,15 @@ impl Project {
         fs::read_to_string(self.directory.join(name)).unwrap()
     }
 
-    /// Runs the program, which must end with this code, and returns what it printed.
+    /// Runs the program, which must end with this code, and returns what it printed as one line.
     fn call(&self, args: &[&str], env: &[(&str, &str)], code: i32) -> String {
         let mut command = Command::new(SPLITBRAIN);
         command.current_dir(&self.directory).args(args).env_remove("USER");
-        let output = command.env("COLUMNS", "400").envs(env.iter().copied()).output().unwrap();
+        let output = command.envs(env.iter().copied()).output().unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert_eq!(output.status.code(), Some(code), "{text}");
-        text
+        // Reports wrap their lines.
+        text.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
     fn parse(&self) -> Result<suite::Suite, String> {
@@ -108,6 +109,7 @@ fn a_name_without_a_meaning_is_refused_in_every_key() {
         ("first: '{Data}'", "write `{data}`"),
         ("first: '{node:hex}'", "write `{node}`"),
         ("files: { '{node}.conf': x }", "cannot have a name in braces"),
+        ("status: /status", "docs/targets.md explains `status`"),
         ("status: { GET: /, POST: / }", "either `GET` or `POST`"),
     ];
     for (keys, expected) in wrong {
@@ -129,8 +131,8 @@ fn a_name_without_a_meaning_is_refused_in_every_key() {
 #[test]
 fn like_changes_exactly_the_keys_that_are_written() {
     let project = Project::with_target(
-        "{ like: more/middle.yaml, progress: false, status: null, set: { sync: 0 }, \
-           http: { write: { PUT: /new }, delete: null } }",
+        "{ like: more/middle.yaml, progress: false, status: null, set: { sync: 1.10 }, \
+           env: { A: True }, http: { write: { PUT: /new }, delete: null } }",
     );
     project.write("more/middle.yaml", "like: base.yaml\nabout: middle\n");
     project.write(
@@ -141,7 +143,8 @@ fn like_changes_exactly_the_keys_that_are_written() {
     );
     let whole = project.description();
     assert_eq!((whole.links, whole.progress, &whole.status), (Links::Namespaces, false, &None));
-    assert_eq!((&*whole.set["sync"].default, &*whole.set["sync"].about), ("0", "when to sync"));
+    assert_eq!((&*whole.set["sync"].default, &*whole.set["sync"].about), ("1.10", "when to sync"));
+    assert_eq!((&*whole.env["A"], &whole.like), ("True", &None));
     let write = &whole.http[&OpKind::Write];
     assert_eq!((write.put.as_deref(), &write.post), (Some("/new"), &None));
     assert!(write.body.is_some() && !whole.http.contains_key(&OpKind::Delete));
@@ -286,6 +289,17 @@ fn a_failed_start_shows_its_cause() {
     let expected = ["step 2 of `after` (`sh -c no-such-tool`)", "not found"];
     assert_says(&step.call(&["run", "suite.yaml"], &[], 4), &expected);
     assert_says(&step.read("runs/latest/calm/after.log"), &expected);
+}
+
+#[test]
+fn a_time_in_another_format_and_a_driver_without_writes_are_explained_before_the_load() {
+    let time = Project::with_target("{ like: store, nodes: 1, time: /running_us }");
+    assert_says(&time.call(&["run", "suite.yaml"], &[], 4), &["`time` finds", "expected RFC 3339"]);
+    let driver = Project::with_target("{ like: store, nodes: 1, driver: sh refusing.sh }");
+    driver.write("refusing.sh", REFUSING);
+    let expected =
+        ["the driver answered `write", "unknown variable", "must carry out `read` and `write`"];
+    assert_says(&driver.call(&["run", "suite.yaml"], &[], 4), &expected);
 }
 
 /// A driver that answers every request with an error of the store.

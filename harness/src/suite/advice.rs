@@ -2,6 +2,7 @@
 //! Called by `form` with the error of a type.
 
 use serde_json::json;
+use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::fault::FaultSpec;
@@ -13,6 +14,7 @@ use super::units::Time;
 use super::validate::Step;
 use super::{Suite, limits, workload};
 use crate::nemesis::KINDS;
+use crate::target::description::Description;
 
 /// The words for a mistake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -173,6 +175,11 @@ fn value_instead(
         return (None, help);
     }
     if expected.ends_with(A_MAP) {
+        let is_operation = serde_json::from_value::<OpKind>(key.into()).is_ok();
+        let is_of_target = is_operation || Description::has_key(key);
+        if is_of_target && crate::manual::section(key).is_none() {
+            return (None, format!("docs/targets.md explains `{key}`"));
+        }
         return (None, format!("`splitbrain explain {key}` shows its keys"));
     }
     match (key, got) {

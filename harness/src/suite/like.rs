@@ -3,8 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::Value as Json;
-
 use super::advice::Advice;
 use super::form::Mistake;
 use super::problem::{SuiteError, similar};
@@ -24,6 +22,8 @@ pub(super) struct Written<'a> {
     pub text: &'a str,
     /// Its keys.
     pub tree: &'a Node,
+    /// What was read from them.
+    pub own: &'a Description,
 }
 
 impl Written<'_> {
@@ -35,16 +35,18 @@ impl Written<'_> {
         including: &[PathBuf],
     ) -> Result<Description, SuiteError> {
         let directory = self.file.parent().unwrap_or(Path::new(""));
-        let mut own = self.tree.to_json();
-        anchor_files(&mut own, directory);
-        let like = own.as_object_mut().and_then(|keys| keys.remove("like"));
-        let whole = match like.as_ref().and_then(Json::as_str) {
+        let anchored = |mut json| {
+            anchor_files(&mut json, directory);
+            json
+        };
+        let whole = match &self.own.like {
             Some(like) => {
-                let mut base = to_json(&self.base(like, directory, kinds, including)?);
-                merge(&mut base, &own);
-                base
+                let mut whole = to_json(&self.base(like, directory, kinds, including)?);
+                let own = serde_json::to_value(Description { like: None, ..self.own.clone() });
+                merge(&mut whole, &anchored(self.tree.written_in(&own.expect("plain data"))));
+                whole
             }
-            None => own,
+            None => anchored(to_json(self.own)),
         };
         from_json(&whole).map_err(|why| self.error(why, "docs/targets.md explains `like`".into()))
     }
@@ -95,7 +97,7 @@ pub(super) fn in_file(
     }
     let text = std::fs::read_to_string(file).unwrap_or_default();
     let (own, tree) = parse(&file.display().to_string(), &text)?;
-    let whole = Written { file, text: &text, tree: &tree }.whole(kinds, including)?;
+    let whole = Written { file, text: &text, tree: &tree, own: &own }.whole(kinds, including)?;
     let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
     Ok(Some(Description { name: own.name.or(stem), ..whole }))
 }

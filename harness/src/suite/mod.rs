@@ -320,8 +320,12 @@ fn complete_targets(
     let file = Path::new(file);
     let complete = |target: &mut Option<TargetSpec>, at: &[Step]| -> Result<(), SuiteError> {
         let Some(spec) = target else { return Ok(()) };
-        let whole = match spec.own {
-            Some(_) => Some(like::Written { file, text, tree: tree.follow(at) }.whole(kinds, &[])?),
+        let whole = match &spec.own {
+            Some(own) => {
+                let written =
+                    like::Written { file, text, tree: tree.follow(at), own: &own.description };
+                Some(written.whole(kinds, &[])?)
+            }
             None => like::in_file(&file.with_file_name(&spec.kind), kinds, &[])?,
         };
         if spec.nodes == 0 && !spec.kind.is_empty() {

@@ -99,21 +99,19 @@ impl Node {
         Node { at, value, lost: Vec::new(), is_partial: false, is_nested: false }
     }
 
-    /// The same value as JSON. A number that JSON would write differently, such as the version `1.10`,
-    /// becomes text.
-    pub(super) fn to_json(&self) -> Json {
+    /// The parts of a value that are written in this tree, from which it was read. The value has the
+    /// types, such as text for the version `1.10`, and the tree knows which keys are only defaults.
+    pub(super) fn written_in(&self, value: &Json) -> Json {
         match &self.value {
             Value::Scalar(Scalar::Null, _) => Json::Null,
-            Value::Scalar(Scalar::Bool(value), _) => Json::Bool(*value),
-            Value::Scalar(Scalar::Text, text) => Json::from(text.as_str()),
-            Value::Scalar(_, text) => match text.parse::<serde_json::Number>() {
-                Ok(number) if number.to_string() == *text => Json::Number(number),
-                _ => Json::from(text.as_str()),
-            },
-            Value::List(items) => items.iter().map(Node::to_json).collect(),
+            // The short form of a map.
+            Value::Scalar(_, text) if value.is_object() => Json::from(text.as_str()),
             Value::Map(entries) => {
-                entries.iter().map(|entry| (entry.key.clone(), entry.value.to_json())).collect()
+                let part =
+                    |entry: &Entry| (entry.key.clone(), entry.value.written_in(&value[&entry.key]));
+                Json::Object(entries.iter().map(part).collect())
             }
+            _ => value.clone(),
         }
     }
 

@@ -406,7 +406,7 @@ mod tests {
         let text = "kv {options}... {bug}... -p {cluster.password}";
         assert_eq!(
             with_names(|names| names.file(text, true)).unwrap(),
-            "splitbrain_1='a b'; kv --sync=no --name \"${splitbrain_1}\"  -p \"${SPLITBRAIN_PASSWORD}\"\n"
+            "splitbrain_1='a b'; kv --sync=no --name \"${splitbrain_1}\"  -p \"${SPLITBRAIN_PASSWORD?}\"\n"
         );
     }
 

@@ -112,7 +112,8 @@ pub(super) fn script(parts: &[Part]) -> Result<String, String> {
                 let number = values.iter().take_while(|known| *known != text).count() + 1;
                 format!("splitbrain_{number}")
             }
-            Part::Variable(name) => name.clone(),
+            // `sudo` removes variables. The script must then fail, and not go on with an empty text.
+            Part::Variable(name) => format!("{name}?"),
         };
         marked.push(MARK);
         variables.push_back(variable);
