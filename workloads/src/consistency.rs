@@ -6,14 +6,14 @@
 //!    strong-session-serializable  strong-snapshot-isolation  linearizable
 //!        |            '--------.         |                      |
 //!   serializable      strong-session-snapshot-isolation     sequential
-//!    |        '---------.        |              |               |
-//! repeatable-read   snapshot-isolation          '---------->  causal
-//!    |        .---------'                                       |
-//!    |   parallel-snapshot-isolation                    the session guarantees
-//!    |   consistent-view
-//!    '---+----------.
-//! cursor-stability  read-atomic
-//!        |          monotonic-atomic-view
+//!    |        '---------.        |              '-------.-------+
+//! repeatable-read   snapshot-isolation      causal-convergence  causal-memory
+//!    |        .---------'                      |        '-------+-------.
+//!    |   parallel-snapshot-isolation           |             causal    pram
+//!    |   consistent-view                       |                '---+---'
+//!    '---+----------.                          |          the session guarantees
+//! cursor-stability  read-atomic <---------- strong-session-read-atomic
+//!        |          monotonic-atomic-view <- strong-session-atomic-view
 //!        '----------+
 //!             read-committed
 //!            read-uncommitted
@@ -69,22 +69,37 @@ pub(crate) struct Cycles {
     pub(crate) order: Order,
 }
 
+/// The transactions whose writes a read must not miss (R. Biswas and C. Enea, "On the complexity of
+/// checking transactional consistency", 2019).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Visible {
+    None,
+    /// Those that an earlier step of its transaction read from.
+    ReadEarlier,
+    /// Those that any step of its transaction read from, and with sessions the earlier ones of its session.
+    ReadFrom,
+    /// Those that lead to its transaction through any chain of reads and sessions.
+    CausalPast,
+}
+
 /// How it is found out whether a history keeps a level.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Rule {
-    /// Its transactions have no such cycle.
+    /// Its transactions have no such cycle. For registers this needs a search.
     Cycles(Cycles),
-    /// Each client has an order that explains its answers, with what others had seen and done before they
-    /// wrote; see [`crate::checker::transactions`].
-    Causal,
-    /// The same, with what others had done before.
+    /// The transactions overwrite each other in one order.
+    WriteOrder,
+    /// There is one order of commits in which each read returns the newest write that is visible to it, or
+    /// a later one. With `sessions` it keeps the order of each session.
+    CommitOrder { visible: Visible, sessions: bool },
+    /// Each client has its own order of all writes that explains its answers and keeps causality.
+    CausalMemory,
+    /// The same, but it only keeps the order in which each client wrote.
     Pram,
+    /// Causal convergence or causal memory holds.
+    Causal,
     /// No two transactions wrote an object after both had read the same version of it.
     LostUpdates,
-    /// No transaction saw one write of another one and missed a second.
-    Fractured,
-    /// The same, if it missed the second one later.
-    FracturedLater,
     /// One order of all operations of each object explains every answer.
     Linearizable,
     /// The same for reads that may be old: by no more than the bound, if there is one.
@@ -106,6 +121,8 @@ pub(crate) enum Of {
     /// Of operations on one object each.
     Operations,
     Both,
+    /// Reports name it only if it was asked for.
+    OnRequest,
 }
 
 /// A row of the table.
@@ -126,7 +143,7 @@ const fn cycles(missed: Missed, order: Order) -> Rule {
 }
 
 /// Every level; one stands before those that it implies.
-pub(crate) const ROWS: [Row; 25] = [
+pub(crate) const ROWS: [Row; 29] = [
     Row {
         name: "strict-serializable",
         of: Of::Transactions,
@@ -165,7 +182,7 @@ pub(crate) const ROWS: [Row; 25] = [
         name: "strong-session-snapshot-isolation",
         of: Of::Transactions,
         aliases: &[],
-        implies: &["snapshot-isolation", "causal"],
+        implies: &["snapshot-isolation", "causal-convergence", "causal-memory"],
         rule: cycles(Missed::Apart, Order::Sessions),
         meaning: "like snapshot-isolation, and a snapshot has everything that its session did before",
     },
@@ -213,17 +230,57 @@ pub(crate) const ROWS: [Row; 25] = [
         name: "sequential",
         of: Of::Operations,
         aliases: &["sequentially-consistent"],
-        implies: &["causal", "read-atomic"],
+        implies: &["causal-convergence", "causal-memory"],
         rule: cycles(Missed::Any, Order::Sessions),
         meaning: "one order of all operations explains every answer and keeps the order of each client",
+    },
+    Row {
+        name: "causal-convergence",
+        of: Of::Both,
+        aliases: &["causal+", "ccv", "awdit-causal"],
+        implies: &["causal", "strong-session-read-atomic"],
+        rule: Rule::CommitOrder { visible: Visible::CausalPast, sessions: true },
+        meaning: "causal, and all clients agree which of two concurrent writes wins",
+    },
+    Row {
+        name: "causal-memory",
+        of: Of::Both,
+        aliases: &[],
+        implies: &["causal", "pram"],
+        rule: Rule::CausalMemory,
+        meaning: "causal, and each client applies concurrent writes in an order of its own",
     },
     Row {
         name: "causal",
         of: Of::Both,
         aliases: &[],
-        implies: &["writes-follow-reads", "pram"],
+        implies: &[
+            "writes-follow-reads",
+            "monotonic-reads",
+            "monotonic-writes",
+            "read-your-writes",
+        ],
         rule: Rule::Causal,
-        meaning: "whoever sees a write sees everything that its writer had seen and done before",
+        meaning: "a client that sees a write sees everything that its writer had seen and done before: \
+                  causal-convergence or causal-memory",
+    },
+    Row {
+        name: "strong-session-read-atomic",
+        of: Of::OnRequest,
+        aliases: &["awdit-read-atomic"],
+        implies: &["read-atomic", "strong-session-atomic-view"],
+        rule: Rule::CommitOrder { visible: Visible::ReadFrom, sessions: true },
+        meaning: "like read-atomic, and a transaction sees the earlier ones of its session (read atomic \
+                  in AWDIT and Plume)",
+    },
+    Row {
+        name: "strong-session-atomic-view",
+        of: Of::OnRequest,
+        aliases: &["awdit-read-committed"],
+        implies: &["monotonic-atomic-view"],
+        rule: Rule::CommitOrder { visible: Visible::ReadEarlier, sessions: true },
+        meaning: "like monotonic-atomic-view, and each session commits in its order (read committed in \
+                  AWDIT and Plume)",
     },
     Row {
         name: "cursor-stability",
@@ -238,7 +295,7 @@ pub(crate) const ROWS: [Row; 25] = [
         of: Of::Transactions,
         aliases: &[],
         implies: &["monotonic-atomic-view"],
-        rule: Rule::Fractured,
+        rule: Rule::CommitOrder { visible: Visible::ReadFrom, sessions: false },
         meaning: "like read-committed, and a transaction that sees one write of another sees all of them",
     },
     Row {
@@ -246,7 +303,7 @@ pub(crate) const ROWS: [Row; 25] = [
         of: Of::Transactions,
         aliases: &[],
         implies: &["read-committed"],
-        rule: Rule::FracturedLater,
+        rule: Rule::CommitOrder { visible: Visible::ReadEarlier, sessions: false },
         meaning: "like read-committed, and a transaction that has seen one write of another sees all of \
                   them from then on",
     },
@@ -255,7 +312,7 @@ pub(crate) const ROWS: [Row; 25] = [
         of: Of::Transactions,
         aliases: &["pl-2"],
         implies: &["read-uncommitted"],
-        rule: cycles(Missed::None, Order::Dependencies),
+        rule: Rule::CommitOrder { visible: Visible::None, sessions: false },
         meaning: "a transaction sees only what was committed, and no half of another one's writes to \
                   an object",
     },
@@ -264,11 +321,7 @@ pub(crate) const ROWS: [Row; 25] = [
         of: Of::Transactions,
         aliases: &["pl-1"],
         implies: &[],
-        rule: Rule::Cycles(Cycles {
-            reads: false,
-            missed: Missed::None,
-            order: Order::Dependencies,
-        }),
+        rule: Rule::WriteOrder,
         meaning: "transactions overwrite each other in one order",
     },
     Row {
@@ -403,6 +456,16 @@ impl Level {
     /// The name without its bound.
     pub fn name(self) -> &'static str {
         self.row.name
+    }
+}
+
+impl Row {
+    /// Whether it depends on which operation ended before another one began.
+    pub(crate) fn needs_real_time(&self) -> bool {
+        match self.rule {
+            Rule::Cycles(cycles) => cycles.order == Order::RealTime,
+            rule => matches!(rule, Rule::Linearizable | Rule::Stale | Rule::Atomicity),
+        }
     }
 }
 

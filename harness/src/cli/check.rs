@@ -152,8 +152,7 @@ fn told(
     written: &Written,
 ) -> Ended {
     let code = code(overall(judgements));
-    // A level can be less than one order of all operations, which is what the second judge looks for.
-    let shown = shown(judgements, None).filter(|_| args.consistency.is_none());
+    let shown = shown(judgements, None);
     let recheck = shown.filter(is_small).map(|shown| second_opinion(history, shown, None));
     let disagrees = written.is_refused
         || recheck.as_ref().is_some_and(|recheck| recheck.opinion == Opinion::Contradicted);

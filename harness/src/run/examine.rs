@@ -255,7 +255,13 @@ fn recheck(history: &History, shown: Shown<'_>, path: Option<&Path>) -> anyhow::
         write(path, &bytes)?;
     }
     let file = path.and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned();
-    let (opinion, how) = match brute_force::judge_file(&String::from_utf8(bytes)?) {
+    let (text, level) =
+        (String::from_utf8(bytes)?, workload::level_judged(history, shown.judgement));
+    let judged = match level {
+        Some(level) => brute_force::levels::judge_file(&text, level.name()),
+        None => brute_force::judge_file(&text),
+    };
+    let (opinion, how) = match judged {
         Ok(judged) => {
             let these = match judged.operations {
                 // The minimal history leaves out what the checker named only to explain more.
@@ -263,11 +269,12 @@ fn recheck(history: &History, shown: Shown<'_>, path: Option<&Path>) -> anyhow::
                 1 => "this operation".to_string(),
                 several => format!("these {several} operations"),
             };
+            let is = level.map_or("is possible".to_string(), |level| format!("keeps {level}"));
             match (judged.possible, judged.orders_tried) {
-                (true, _) => (Opinion::Contradicted, format!("an order of {these} is possible")),
-                (false, 0) => (Opinion::Confirmed, format!("no order of {these} is possible")),
+                (true, _) => (Opinion::Contradicted, format!("an order of {these} {is}")),
+                (false, 0) => (Opinion::Confirmed, format!("no order of {these} {is}")),
                 (false, tried) => {
-                    (Opinion::Confirmed, format!("no order of {these} is possible, {tried} tried"))
+                    (Opinion::Confirmed, format!("no order of {these} {is}, {tried} tried"))
                 }
             }
         }

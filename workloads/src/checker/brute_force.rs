@@ -11,6 +11,8 @@
 //!
 //! The harness calls [`judge_file`] with the text of a counterexample before it is printed.
 
+pub mod levels;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::rc::Rc;
 
@@ -103,6 +105,7 @@ pub(super) fn judge_recorded(
 
 /// One operation of a file, numbered by lines: an event is a line.
 pub(super) struct Recorded {
+    pub(super) client: ClientId,
     pub(super) op: Op,
     pub(super) node: Option<NodeId>,
     pub(super) is_final: bool,
@@ -575,6 +578,7 @@ fn parse(text: &str) -> Result<Vec<Recorded>, String> {
                 let (began, ended, outcome) = (events, None, None);
                 let (began_at, ended_at) = (event.us.unwrap_or(0), u64::MAX);
                 operations.push(Recorded {
+                    client,
                     op,
                     node,
                     is_final,

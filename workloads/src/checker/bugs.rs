@@ -49,10 +49,26 @@ pub(crate) enum Bug {
     SetsUnordered,
     /// An element that is listed before it was added is let through.
     SetsForesee,
+    /// The order of the elements of a list does not order their commits.
+    IgnoresListOrder,
+    /// A read must see what its transaction only reads from later.
+    SeesLaterReads,
+    /// Under read atomic, a transaction may miss the earlier ones of its session.
+    ForgetsOwnSession,
+    /// The causal past of a transaction has only its direct predecessors.
+    ForgetsIndirectPast,
+    /// In the order of a client, a write may come between a read and the write that it saw.
+    ReadsKeepNoValue,
+    /// A write that a transaction sees over its own orders nothing.
+    AllowsDirtyWrites,
+    /// The first order that is tried for the versions of a register is taken as known.
+    KnowsEveryOrder,
+    /// Snapshot isolation allows every cycle with two anti-dependencies.
+    AllowsLongFork,
 }
 
 impl Bug {
-    /// Every bug.
+    /// Every bug of the other checkers.
     #[cfg(test)]
     pub(crate) const ALL: [Bug; 22] = [
         Bug::ReadsBeginEarly,
@@ -77,6 +93,19 @@ impl Bug {
         Bug::RefusesAnyway,
         Bug::SetsUnordered,
         Bug::SetsForesee,
+    ];
+
+    /// Those of the checker of transactions, which only the weaker levels show.
+    #[cfg(test)]
+    pub(crate) const OF_LEVELS: [Bug; 8] = [
+        Bug::IgnoresListOrder,
+        Bug::SeesLaterReads,
+        Bug::ForgetsOwnSession,
+        Bug::ForgetsIndirectPast,
+        Bug::ReadsKeepNoValue,
+        Bug::AllowsDirtyWrites,
+        Bug::KnowsEveryOrder,
+        Bug::AllowsLongFork,
     ];
 }
 

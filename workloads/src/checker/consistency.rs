@@ -6,12 +6,12 @@
 
 use std::fmt;
 
-use super::transactions::{self, Kept, Read, STRICT};
+use super::transactions::{self, Kept, Read, STRICT, forbidden_by, forbids, misses_rows};
 use super::{
     bank, counter, cut_off, elements, guarded, linearizable, list, minimal, queue, rw_register,
     sessions, stale_reads, staleness,
 };
-use crate::consistency::{Bound, Cycles, Level, Missed, Of, Order, ROWS, Row, Rule, implies};
+use crate::consistency::{Bound, Level, Of, ROWS, Row, Rule, implies};
 use crate::history::History;
 use crate::operation::{Key, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
@@ -23,6 +23,9 @@ pub fn judge(history: &History, level: Level) -> Judgement {
     let beginning = cut_off::as_whole(history);
     let name = level.name();
     let judge = |history: &History| match (level.row.rule, level.bound) {
+        _ if history.header.lacks_real_time && level.row.needs_real_time() => {
+            by_dependencies(history, level)
+        }
         (Rule::Session(kind), _) => match sessions::check_one(history, kind) {
             // It may follow from what else is known.
             unknown if unknown.verdict == Verdict::Unknown => by_dependencies(history, level),
@@ -52,12 +55,6 @@ pub fn judge(history: &History, level: Level) -> Judgement {
         }
         judgement
     })
-}
-
-/// Whether a violation of a level may be none: who reads rows by a condition may miss some of them, and those
-/// reads are not told from others here.
-fn misses_rows(history: &History, row: &Row) -> bool {
-    history.header.reads_by_condition && row.name == "repeatable-read"
 }
 
 /// Whether clients only wrote single objects, which every level allows.
@@ -91,8 +88,8 @@ fn of_set(history: &History, level: Level) -> Judgement {
 /// Judges a bank by a level that forbids to miss a transfer after another one was seen, so that all totals are
 /// right. `None` of another history or level.
 fn of_bank(history: &History, level: Level) -> Option<Judgement> {
-    let Rule::Cycles(Cycles { missed, .. }) = level.row.rule else { return None };
-    let judgement = bank::check_either(history).filter(|_| missed != Missed::None)?;
+    let Rule::Cycles(_) = level.row.rule else { return None };
+    let judgement = bank::check_either(history)?;
     let name = level.name();
     Some(match judgement.verdict {
         Verdict::Pass => {
@@ -133,37 +130,34 @@ fn has_transactions(history: &History) -> bool {
 
 /// Judges by what transactions read and wrote.
 fn by_dependencies(history: &History, level: Level) -> Judgement {
-    let mut levels = match Read::of(history) {
-        Ok(read) => Levels::new(history, read),
+    let mut read = match Read::of(history) {
+        Ok(read) => read,
         Err(why) => return by_search(history, level, why),
     };
-    let row = level.row;
-    let cycles = match row.rule {
-        Rule::Cycles(cycles) => levels.read.cycles(cycles),
-        Rule::Linearizable => levels.read.cycles(STRICT),
-        _ => match levels.kept(row) {
-            Kept::Open => {
-                let why = format!("this history does not show whether it keeps {}", row.name);
-                return Judgement::unknown(row.name, levels.read.doubt().unwrap_or(why));
-            }
-            Kept::No(cycle) if SESSIONS.contains(&cycle.kind) && cycle.steps.is_empty() => {
-                let judgement = sessions::check_one(history, cycle.kind);
-                return Judgement { checker: row.name.to_string(), ..judgement };
-            }
-            Kept::No(cycle) if !cycle.steps.is_empty() => Some(vec![cycle]),
-            // A single read shows it, which the judgement tells.
-            Kept::No(_) | Kept::Yes => Some(Vec::new()),
-        },
+    let Some(why) = read.ambiguity().map(str::to_string) else {
+        return read.judge_level(level.row);
     };
-    let cycles = cycles.or_else(|| levels.follows(row).then(Vec::new));
-    let is_allowed = |kind: AnomalyKind| !forbids(row, kind);
-    levels.read.judge(row.name, cycles, is_allowed, &format!("{{}} keep the level {}", row.name))
+    // For the strongest levels the search is exact, and its counterexamples are the clearer ones.
+    let searched = level.is_strongest().then(|| by_search(history, level, why.clone()));
+    if let Some(decided) = searched.clone().filter(|searched| searched.verdict != Verdict::Unknown)
+    {
+        return decided;
+    }
+    match read.judge_level(level.row) {
+        undecided if undecided.verdict == Verdict::Unknown => {
+            searched.unwrap_or_else(|| by_search(history, level, undecided.summary))
+        }
+        decided => decided,
+    }
 }
 
 /// Judges what only trying orders can tell: one that explains every answer in time keeps every level, and
 /// without one the strongest level is broken. `why` says why nothing else is known.
 fn by_search(history: &History, level: Level, why: String) -> Judgement {
     let name = level.name();
+    if history.header.lacks_real_time {
+        return Judgement::unknown(name, why);
+    }
     let strongest = if has_transactions(history) { "strict-serializable" } else { "linearizable" };
     let strongest = Level::named(strongest);
     let judgement = match has_transactions(history) {
@@ -175,37 +169,8 @@ fn by_search(history: &History, level: Level, why: String) -> Judgement {
         Verdict::Pass if implies(strongest.row, level.row) || !has_transactions(history) => {
             Judgement { checker: name.to_string(), ..judgement }
         }
-        _ if name == strongest.name() => Judgement { checker: name.to_string(), ..judgement },
+        _ if level.is_strongest() => Judgement { checker: name.to_string(), ..judgement },
         _ => Judgement::unknown(name, why),
-    }
-}
-
-/// What sessions may not do.
-const SESSIONS: [AnomalyKind; 3] =
-    [AnomalyKind::ReadYourWrites, AnomalyKind::MonotonicReads, AnomalyKind::MonotonicWrites];
-
-/// The weakest level that forbids what a single read shows.
-fn forbidden_by(kind: AnomalyKind) -> &'static str {
-    match kind {
-        AnomalyKind::Phantom | AnomalyKind::Duplicate => "read-uncommitted",
-        AnomalyKind::Internal => "read-atomic",
-        _ => "read-committed",
-    }
-}
-
-/// Whether a level forbids what a single read shows.
-fn forbids(row: &Row, kind: AnomalyKind) -> bool {
-    match row.rule {
-        // Clients may have seen independent writes in different orders.
-        Rule::Causal | Rule::Pram => kind != AnomalyKind::IncompatibleOrder,
-        Rule::Session(_) | Rule::Implied => matches!(
-            kind,
-            AnomalyKind::Phantom
-                | AnomalyKind::AbortedRead
-                | AnomalyKind::G1a
-                | AnomalyKind::Duplicate
-        ),
-        _ => implies(row, Level::named(forbidden_by(kind)).row),
     }
 }
 
@@ -295,13 +260,14 @@ pub(crate) fn standing_of(
         return Some(Standing { broken: vec![name], why, ..Standing::default() });
     }
     let mut levels = match read.map_or_else(|| Read::of(history), Ok) {
-        Ok(read) => Levels::new(history, read.hurry()),
+        Ok(read) => read,
         Err(why) => {
             let is_broken = |name: &&'static str| strongest == Verdict::Fail && *name == first;
             let (broken, open) = asked.map(|row| row.name).partition(is_broken);
             return Some(Standing { broken, open, why_open: Some(why), ..Standing::default() });
         }
     };
+    levels.hurry();
     let proof = if of == Of::Operations { proof(history, judgements) } else { None };
     let kept = asked.map(|row| {
         let is_broken = strongest == Verdict::Fail && row.name == first;
@@ -333,16 +299,17 @@ pub(crate) fn standing_of(
     let why = kept.iter().find_map(|(row, kept)| match kept {
         Kept::No(cycle) if weakest.first().is_some_and(|first| first.name == row.name) => {
             let proof = proof.clone().filter(|_| row.name == first);
-            Some(proof.unwrap_or_else(|| levels.read.brief(cycle)))
+            Some(proof.unwrap_or_else(|| levels.brief(cycle)))
         }
         _ => None,
     });
+    let open: Vec<&str> = are(|kept| *kept == Kept::Open).iter().map(|row| row.name).collect();
     Some(Standing {
         proven: strongest.map(|row| row.name).collect(),
         broken: weakest.iter().map(|row| row.name).collect(),
         why: why.unwrap_or_default(),
-        open: are(|it| *it == Kept::Open).iter().map(|row| row.name).collect(),
-        why_open: None,
+        why_open: levels.ambiguity().filter(|_| !open.is_empty()).map(str::to_string),
+        open,
     })
 }
 
@@ -350,7 +317,7 @@ pub(crate) fn standing_of(
 fn proof(history: &History, judgements: &[Judgement]) -> Option<String> {
     let judgements = judgements.iter().filter(|it| replaces(&it.checker));
     let small = minimal::part(history, judgements.flat_map(|it| &it.anomalies).next()?);
-    let mut read = Read::of(&small).ok()?;
+    let mut read = Read::of(&small).ok().filter(|read| read.ambiguity().is_none())?;
     match read.keeps(STRICT) {
         Kept::No(cycle) => Some(read.brief(&cycle)),
         _ => None,
@@ -389,120 +356,6 @@ impl fmt::Display for Standing {
         match &self.why_open {
             Some(why) => write!(f, ", because {why}"),
             None => Ok(()),
-        }
-    }
-}
-
-/// A history and what is known of the levels that it keeps.
-struct Levels<'h> {
-    history: &'h History,
-    read: Read<'h>,
-    known: Vec<Option<Kept>>,
-    /// Whether the history is causal, as soon as that was asked.
-    causal: Option<Kept>,
-}
-
-impl<'h> Levels<'h> {
-    fn new(history: &'h History, read: Read<'h>) -> Self {
-        Levels { history, read, known: vec![None; ROWS.len()], causal: None }
-    }
-
-    fn is_causal(&mut self) -> Kept {
-        self.causal.get_or_insert_with(|| self.read.is_causal(true)).clone()
-    }
-
-    /// Whether the history keeps a level: by its own rule, and by those of the levels that it implies.
-    fn kept(&mut self, row: &Row) -> Kept {
-        let index =
-            ROWS.iter().position(|other| other.name == row.name).expect("a row of the table");
-        if let Some(kept) = &self.known[index] {
-            return kept.clone();
-        }
-        let kept = match self.found(row) {
-            Kept::No(_) if misses_rows(self.history, row) => Kept::Open,
-            // What is not known cannot mend what is.
-            Kept::Yes if self.read.doubt().is_some() => Kept::Open,
-            Kept::Open if self.follows(row) => Kept::Yes,
-            kept => kept,
-        };
-        if kept == Kept::Yes {
-            for (other, known) in ROWS.iter().zip(&mut self.known) {
-                if implies(row, other) {
-                    *known = Some(Kept::Yes);
-                }
-            }
-        }
-        self.known[index] = Some(kept.clone());
-        kept
-    }
-
-    /// Whether the history keeps a stronger level, which may be easier to find out.
-    fn follows(&mut self, row: &Row) -> bool {
-        let is_stronger = |other: &&Row| {
-            other.name != row.name && matches!(other.rule, Rule::Cycles(_)) && implies(other, row)
-        };
-        ROWS.iter().rev().filter(is_stronger).any(|other| self.kept(other) == Kept::Yes)
-    }
-
-    fn found(&mut self, row: &Row) -> Kept {
-        if let Some(single) = self.read.single(|kind| forbids(row, kind)) {
-            return single;
-        }
-        let own = match row.rule {
-            // Every level that keeps the order of sessions implies causality, which is found out faster.
-            Rule::Cycles(cycles) if cycles.order == Order::Sessions => {
-                return match self.is_causal() {
-                    Kept::No(cycle) => Kept::No(cycle),
-                    _ => self.read.keeps(cycles),
-                };
-            }
-            Rule::Cycles(cycles) => return self.read.keeps(cycles),
-            Rule::Causal => return self.is_causal(),
-            Rule::Pram => return self.read.is_causal(false),
-            Rule::LostUpdates => self.read.loses_no_update(),
-            Rule::Fractured => self.read.sees_all_or_nothing(false),
-            Rule::FracturedLater => self.read.sees_all_or_nothing(true),
-            // All objects together are one, on which transactions are the operations.
-            Rule::Linearizable => self.read.keeps(STRICT),
-            Rule::Session(kind) => {
-                let judgement = sessions::check_one(self.history, kind);
-                match (judgement.verdict, judgement.anomalies.first()) {
-                    (Verdict::Pass, _) => Kept::Yes,
-                    (_, Some(anomaly)) => Kept::named(anomaly.kind),
-                    // It knows only single operations, and keys with one writer.
-                    _ => match self.read.keeps_promise(kind) {
-                        Kept::Yes if self.read.single(|_| true).is_some() => return Kept::Open,
-                        kept => return kept,
-                    },
-                }
-            }
-            Rule::Stale | Rule::Atomicity | Rule::Implied => Kept::Open,
-        };
-        if matches!(own, Kept::No(_)) {
-            return own;
-        }
-        if matches!(row.rule, Rule::Implied)
-            && let Kept::No(cycle) = self.is_causal()
-            && cycle.breaks_writes_follow_reads()
-        {
-            return Kept::No(cycle);
-        }
-        // What follows from causality need not be looked for.
-        let is_implied = matches!(row.rule, Rule::Implied) && self.read.single(|_| true).is_none();
-        if is_implied && self.is_causal() == Kept::Yes {
-            return Kept::Yes;
-        }
-        let implied = row.implies.iter().map(|name| self.kept(Level::named(name).row));
-        let implied: Vec<Kept> = implied.collect();
-        let broken = implied.iter().find(|kept| matches!(kept, Kept::No(_)));
-        match broken {
-            Some(broken) => broken.clone(),
-            None if own == Kept::Open && matches!(row.rule, Rule::LostUpdates) => {
-                let stronger = Cycles { missed: Missed::One, order: Order::Dependencies, ..STRICT };
-                if self.read.keeps(stronger) == Kept::Yes { Kept::Yes } else { Kept::Open }
-            }
-            None if implied.contains(&Kept::Open) => Kept::Open,
-            None => own,
         }
     }
 }

@@ -65,14 +65,14 @@ impl<P: Copy> Findings<P> {
             .or_insert(candidate);
     }
 
-    /// Forgets the anomalies of some kinds.
-    pub(super) fn leave_out(&mut self, is_one: impl Fn(AnomalyKind) -> bool) {
-        self.best.retain(|(kind, _), _| !is_one(*kind));
+    /// Keeps only some anomalies.
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&Candidate<P>) -> bool) {
+        self.best.retain(|_, candidate| is_kept(candidate));
     }
 
-    /// The kinds that were found.
-    pub(super) fn kinds(&self) -> BTreeSet<AnomalyKind> {
-        self.best.keys().map(|(kind, _)| *kind).collect()
+    /// All anomalies, in no order.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Candidate<P>> {
+        self.best.values()
     }
 
     pub(super) fn is_empty(&self) -> bool {

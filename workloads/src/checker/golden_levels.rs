@@ -5,7 +5,7 @@ use super::testing;
 use crate::verdict::Verdict;
 use crate::workload;
 
-fn told(workload: &str, level: &str, lines: &str) -> String {
+pub(super) fn told(workload: &str, level: &str, lines: &str) -> String {
     let history = testing::history(workload, lines);
     let judgement = judge(&history, level.parse().unwrap());
     let mut text = format!("{}: {}\n", judgement.verdict, judgement.summary);
@@ -74,11 +74,11 @@ fn a_history_says_which_levels_it_keeps() {
         @"
     serializable, but not causal: c0 missed 1 in x, which c1 had appended
     strong-snapshot-isolation, and so snapshot-isolation, but not repeatable-read: c1 missed y=2, which c2 had written
-    parallel-snapshot-isolation and causal, but not snapshot-isolation and not repeatable-read: c3 missed y=1, which c2 had written
+    parallel-snapshot-isolation and causal-convergence and causal-memory, but not snapshot-isolation and not repeatable-read: c3 missed y=1, which c2 had written
     cursor-stability, but not causal and not monotonic-atomic-view: c2 missed y=1, which c1 had written
     sequential, but not linearizable: c2 missed x=2, which c1 had written before c2 began
-    monotonic-reads and monotonic-writes, but not read-your-writes: a session read a value older than its own write; undecided: writes-follow-reads
-    not linearizable; undecided: sequential, causal, writes-follow-reads, pram, monotonic-reads, monotonic-writes, read-your-writes, because several operations wrote x=1, so it is not known which of them a read saw
+    monotonic-reads and monotonic-writes, but not read-your-writes: c1 missed x=2, which it had written itself before; undecided: writes-follow-reads
+    not causal and not pram: no order of the operations explains every answer; undecided: writes-follow-reads, monotonic-reads, monotonic-writes, read-your-writes, because several operations wrote x=1, so it is not known which of them a read saw
     "
     );
 }
@@ -115,9 +115,17 @@ fn clients_may_disagree_about_independent_writes_but_not_with_themselves() {
         c2 n2 51-60 read x=2
         ";
     for (lines, kept, broken) in [
-        (disagree, ["causal", "pram", "monotonic-reads"], ["sequential"; 3]),
+        (
+            disagree,
+            ["causal", "causal-memory", "pram"],
+            ["sequential", "causal-convergence", "ccv"],
+        ),
         (goes_back, ["monotonic-writes"; 3], ["causal", "pram", "monotonic-reads"]),
-        (own_order.to_string(), ["monotonic-reads"; 3], ["causal", "pram", "sequential"]),
+        (
+            own_order.to_string(),
+            ["monotonic-reads", "causal", "causal-convergence"],
+            ["causal-memory", "pram", "sequential"],
+        ),
     ] {
         let history = testing::history("register", &lines);
         let verdict = |level: &str| judge(&history, level.parse().unwrap()).verdict;
@@ -216,7 +224,7 @@ fn a_level_is_told_with_what_it_forbids() {
       T2: c3 read x=1, wrote x=3 at n3, acknowledged at 0.201 s.
       Both read x=1 and then wrote x, so one of the two updates is lost.
 
-    pass: 3 transactions keep the level read-committed
+    pass: 3 transactions keep the level read-committed (Adya's PL-2; for that of AWDIT and Plume ask for awdit-read-committed)
 
     fail: 1 g-single-process
     strong-session-serializable: g-single-process of x, culprit 1, operations 0 1
@@ -231,6 +239,7 @@ fn a_level_is_told_with_what_it_forbids() {
       T2: c1 wrote x=1, wrote y=1 at n1, acknowledged at 0.020 s.
       T1 must come before T2, because T1 found x absent, and T2 wrote x=1.
       T2 must come before T1, because c1 made T2 before T1: a contradiction.
+      This breaks both causal convergence and causal memory.
 
     pass: 2 transactions keep the level serializable
     "

@@ -9,12 +9,12 @@
 
 use std::collections::BTreeSet;
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::agreement::only_in;
 use super::{Checker, run};
 use crate::history::{History, Operation, OperationId, Operations};
-use crate::operation::{Op, Outcome, Reply, Step, StepReply, Value};
+use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Verdict};
 
 /// Makes the minimal history of an anomaly that `checker` found in `history`.
@@ -58,6 +58,119 @@ pub fn minimal(history: &History, anomaly: &Anomaly, checker: &Checker) -> Histo
 pub(super) fn part(history: &History, anomaly: &Anomaly) -> History {
     let ids = anomaly.operations.iter().chain(&anomaly.swaps).copied().collect();
     restrict(history, &ids, &disputed(history, anomaly), false)
+}
+
+/// The history that shows an anomaly of a level of consistency: its operations, and the writers of the
+/// values that they read. Steps on keys that only one of them uses are left out, and so are the reads of
+/// the added writers. Neither can make a history that keeps a level break it.
+pub(crate) fn of_level(history: &History, anomaly: &Anomaly) -> History {
+    let proof: BTreeSet<OperationId> =
+        anomaly.operations.iter().chain(&anomaly.swaps).copied().collect();
+    let mut users: FxHashMap<&Key, BTreeSet<OperationId>> = FxHashMap::default();
+    for id in &proof {
+        for (key, _) in accesses(history.operation(*id)) {
+            users.entry(key).or_default().insert(*id);
+        }
+    }
+    let is_shared =
+        |key: &Key| *key == anomaly.key || users.get(key).is_some_and(|ids| ids.len() > 1);
+    let mut read: FxHashSet<(&Key, Access)> = FxHashSet::default();
+    for operation in proof.iter().map(|id| history.operation(*id)) {
+        let is_single = !matches!(operation.op, Op::Transaction(_));
+        read.extend(accesses(operation).into_iter().filter(|(key, _)| is_single || is_shared(key)));
+    }
+    let is_read = |key: &Key, value: Option<Value>| {
+        read.contains(&(key, Access::Read(value))) || read.contains(&(key, Access::ReadAny))
+    };
+    let is_writer = |operation: &&Operation| {
+        let mut accesses = accesses(operation).into_iter();
+        accesses.any(|(key, access)| matches!(access, Access::Write(value) if is_read(key, value)))
+    };
+    let writers = history.operations.iter().filter(is_writer).map(|operation| operation.id);
+    let ids: BTreeSet<OperationId> = writers.chain(proof.iter().copied()).collect();
+    let part = restrict(history, &ids, &disputed(history, anomaly), false);
+    let mut operations = part.operations.into_vec();
+    for (operation, id) in operations.iter_mut().zip(&ids) {
+        match proof.contains(id) {
+            true => retain_steps(operation, |step| is_shared(step.key())),
+            false => keep_writes(operation, is_read),
+        }
+    }
+    History { operations: Operations::in_order(operations), ..part }
+}
+
+/// What a step does to a key, as far as [`of_level`] needs it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Access {
+    Read(Option<Value>),
+    /// A compare-and-set that failed without saying what it saw.
+    ReadAny,
+    Write(Option<Value>),
+    Other,
+}
+
+fn accesses(operation: &Operation) -> Vec<(&Key, Access)> {
+    match (&operation.op, operation.reply()) {
+        (Op::Write { key, value }, _) => vec![(key, Access::Write(Some(*value)))],
+        (Op::Delete { key }, _) => vec![(key, Access::Write(None))],
+        (Op::Read { key, .. }, Some(Reply::Read(seen))) => vec![(key, Access::Read(*seen))],
+        (Op::CompareAndSet { key, .. }, Some(Reply::Compared { swapped: false, observed })) => {
+            vec![(key, Access::Read(*observed))]
+        }
+        (Op::CompareAndSet { key, expect, value }, reply) => {
+            let read = match (reply, &operation.outcome) {
+                (Some(Reply::Compared { observed, .. }), _) => Access::Read(*observed),
+                (_, Outcome::Fail(_)) => Access::ReadAny,
+                _ => Access::Read(*expect),
+            };
+            vec![(key, read), (key, Access::Write(Some(*value)))]
+        }
+        (Op::Transaction(transaction), reply) => {
+            let (succeeded, results) = match reply {
+                Some(Reply::Transacted { succeeded, results }) => (*succeeded, &results[..]),
+                _ => (true, &[][..]),
+            };
+            let steps = transaction.side(succeeded).iter().enumerate().map(|(at, step)| {
+                let access = match (step, results.get(at)) {
+                    (Step::Write(_, value), _) => Access::Write(Some(*value)),
+                    (Step::Delete(_), _) => Access::Write(None),
+                    (_, Some(StepReply::Read(seen))) => Access::Read(*seen),
+                    _ => Access::Other,
+                };
+                (step.key(), access)
+            });
+            let conditions = transaction.conditions.iter().filter(|_| succeeded);
+            conditions.map(|Condition(key, held)| (key, Access::Read(*held))).chain(steps).collect()
+        }
+        (op, _) => vec![(op.key(), Access::Other)],
+    }
+}
+
+/// Leaves only some writes of an operation, and none of its reads.
+fn keep_writes(operation: &mut Operation, is_kept: impl Fn(&Key, Option<Value>) -> bool) {
+    if let Op::CompareAndSet { key, value, .. } = &operation.op {
+        operation.op = Op::Write { key: key.clone(), value: *value };
+        if let Outcome::Ok(reply) = &mut operation.outcome {
+            *reply = Reply::Written;
+        }
+    }
+    retain_steps(operation, |step| match step {
+        Step::Write(key, value) => is_kept(key, Some(*value)),
+        Step::Delete(key) => is_kept(key, None),
+        _ => false,
+    });
+}
+
+/// Leaves only some steps of a transaction, and the conditions that would be kept as reads.
+fn retain_steps(operation: &mut Operation, is_kept: impl Fn(&Step) -> bool) {
+    let Op::Transaction(transaction) = &mut operation.op else { return };
+    transaction.conditions.retain(|Condition(key, _)| is_kept(&Step::Read(key.clone())));
+    if let Outcome::Ok(Reply::Transacted { succeeded, results }) = &mut operation.outcome {
+        let mut steps = transaction.side(*succeeded).iter();
+        results.retain(|_| steps.next().is_some_and(&is_kept));
+    }
+    transaction.then.retain(&is_kept);
+    transaction.otherwise.retain(&is_kept);
 }
 
 /// The history of some operations alone, lists cut down to what they add.

@@ -167,6 +167,10 @@ mod tests_monotonic;
 #[cfg(test)]
 mod tests_plain;
 #[cfg(test)]
+mod tests_second_checker;
+#[cfg(test)]
 mod tests_strangers;
+#[cfg(test)]
+mod tests_weak_levels;
 #[cfg(test)]
 mod tests_windows;

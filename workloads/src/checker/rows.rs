@@ -16,25 +16,23 @@ impl<T: Copy> Rows<T> {
     ///
     /// If there are 2^32 items, or an item of a row that is none.
     pub(super) fn of(rows: usize, pairs: &[(u32, T)]) -> Rows<T> {
-        let count = u32::try_from(pairs.len()).expect("fewer items than numbers");
-        let mut starts = vec![0; rows + 2];
-        for (row, _) in pairs {
-            starts[*row as usize + 2] += 1;
-        }
+        Rows::collect(rows, pairs.iter().copied())
+    }
+
+    /// The same without a copy of the pairs, which are iterated twice.
+    pub(super) fn collect(rows: usize, pairs: impl Iterator<Item = (u32, T)> + Clone) -> Rows<T> {
+        let mut starts = vec![0_u32; rows + 2];
+        pairs.clone().for_each(|(row, _)| starts[row as usize + 2] += 1);
         for row in 2..starts.len() {
-            starts[row] += starts[row - 1];
+            starts[row] = starts[row].checked_add(starts[row - 1]).expect("fewer than 2^32 items");
         }
-        assert_eq!(starts.last(), Some(&count));
-        let Some((_, first)) = pairs.first() else {
-            starts.pop();
-            return Rows { starts, items: Vec::new() };
-        };
-        let mut items = vec![*first; pairs.len()];
-        for (row, item) in pairs {
-            let place = &mut starts[*row as usize + 1];
-            items[*place as usize] = *item;
+        let count = starts[rows + 1] as usize;
+        let mut items = pairs.clone().next().map_or_else(Vec::new, |(_, first)| vec![first; count]);
+        pairs.for_each(|(row, item)| {
+            let place = &mut starts[row as usize + 1];
+            items[*place as usize] = item;
             *place += 1;
-        }
+        });
         starts.pop();
         Rows { starts, items }
     }

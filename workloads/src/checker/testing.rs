@@ -281,6 +281,7 @@ pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> Resu
 /// The operations as the brute force reads them from a file.
 fn recorded(history: &History) -> Vec<Recorded> {
     let recorded = |operation: &Operation| Recorded {
+        client: operation.client,
         op: operation.op.clone(),
         node: operation.node,
         is_final: operation.is_final,

@@ -369,8 +369,12 @@ fn a_refusal_that_does_not_say_what_it_saw_still_counts() {
 
 #[test]
 fn the_brute_force_imports_nothing_but_the_operation() {
-    let source = include_str!("brute_force.rs");
-    for line in source.lines().map(str::trim).filter(|line| !line.starts_with("//")) {
+    // Its module for levels may import its parent.
+    let levels = include_str!("brute_force/levels.rs").lines();
+    let levels =
+        levels.filter(|line| !line.starts_with("use super::{") || line.contains("super::super"));
+    let lines = include_str!("brute_force.rs").lines().chain(levels);
+    for line in lines.map(str::trim).filter(|line| !line.starts_with("//")) {
         let mut rest = line;
         while let Some(at) = rest.find("crate::") {
             rest = &rest[at + "crate::".len()..];

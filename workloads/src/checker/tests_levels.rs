@@ -65,12 +65,12 @@ fn runs(it: &Tried, held: &mut Held, is_list: bool) -> bool {
 const REPEATED: i64 = 7;
 
 /// Transactions of three clients; each reads what is there, or old things.
-fn random(stream: &mut Stream, is_list: bool) -> Vec<Tried> {
+fn random(stream: &mut Stream, is_list: bool, most: usize) -> Vec<Tried> {
     let mut all: Vec<Tried> = Vec::new();
     let mut open: [Option<usize>; 3] = [None; 3];
     let mut clients = [0, 1, 2];
     let mut states = vec![Held::new()];
-    let (mut left, mut seq) = (stream.random_range(2..=4), 0);
+    let (mut left, mut seq) = (stream.random_range(2..=most), 0);
     let is_old = stream.random_range(0..7);
     let repeats = !is_list && stream.random_range(0..8) == 0;
     while left > 0 || open.iter().any(Option::is_some) {
@@ -163,6 +163,11 @@ fn history(all: &[Tried], is_list: bool) -> History {
     let operations = Operations::in_order((0..).zip(all).map(operation).collect());
     let workload = if is_list { "append" } else { "rw-register" };
     History { header: header(workload), operations, complete: true }
+}
+
+/// A random history of at most so many transactions.
+pub(super) fn random_history(stream: &mut Stream, is_list: bool, most: usize) -> History {
+    history(&random(stream, is_list, most), is_list)
 }
 
 /// What orders two transactions beside their answers.
@@ -503,7 +508,7 @@ pub(super) fn level_case(
     open: &mut usize,
 ) -> Result<bool, String> {
     let is_list = case.is_multiple_of(2);
-    let all = random(stream, is_list);
+    let all = random(stream, is_list, 4);
     let history = history(&all, is_list);
     let serial = |time| is_serial(&all, 0, &Held::new(), time, is_list);
     let isolated = |time| is_isolated(&all, (0, 0), &[], &Held::new(), time, is_list);
@@ -522,7 +527,7 @@ pub(super) fn level_case(
         ("snapshot-isolation", isolated(Time::Free)),
         ("consistent-view", defined(Defined::ConsistentView)),
         ("read-committed", defined(Defined::ReadCommitted)),
-        ("causal", defined(Defined::Causal)),
+        ("causal-memory", defined(Defined::Causal)),
         ("pram", defined(Defined::Pram)),
         ("monotonic-reads", defined(Defined::MonotonicReads)),
         ("read-your-writes", defined(Defined::ReadYourWrites)),

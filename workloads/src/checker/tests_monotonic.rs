@@ -37,7 +37,7 @@ fn nobody_sees_one_counter_grow_and_another_one_shrink() {
     T3 must come before T4, because T3 read x=0, which is older than 4 of T4.
     T4 must come before T1, because T1 read x=4, which T4 wrote: a contradiction.
     "#);
-    insta::assert_snapshot!(levels, @"parallel-snapshot-isolation and causal, but not snapshot-isolation and not repeatable-read: c1 missed y=1, which c5 had written");
+    insta::assert_snapshot!(levels, @"parallel-snapshot-isolation and causal-convergence and causal-memory, but not snapshot-isolation and not repeatable-read: c1 missed y=1, which c5 had written");
     // Each read by itself is possible at some time.
     let (_, levels) = judged("0 read => ok {x 1}\n0 read => ok {x 0}");
     insta::assert_snapshot!(levels, @"serializable, but not causal: c0 missed x=1, which c1 had written");

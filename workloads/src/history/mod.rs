@@ -30,6 +30,7 @@ pub mod jepsen_log;
 pub mod jsonl;
 mod operations;
 mod overlaps;
+mod plume;
 
 use std::io::BufRead;
 
@@ -66,6 +67,10 @@ pub struct Header {
     /// Why the operations say less than the file, so that no order of them is a proof.
     #[serde(skip)]
     pub doubt: Option<String>,
+    /// Whether the file orders only the operations of each client. The order of the events of different
+    /// clients is then arbitrary, and no verdict may depend on it.
+    #[serde(skip)]
+    pub lacks_real_time: bool,
 }
 
 impl Header {
@@ -78,6 +83,7 @@ impl Header {
             consistency: None,
             reads_by_condition: false,
             doubt: None,
+            lacks_real_time: false,
         }
     }
 }
@@ -223,17 +229,20 @@ pub enum Format {
     Knossos,
     /// The events of a map of strings, as Porcupine's examples have them.
     PorcupineKv,
+    /// Reads and writes of transactions, one on each line, as Plume, PolySI and AWDIT have them.
+    Plume,
 }
 
 impl Format {
     /// Every format.
-    pub const ALL: [Format; 6] = [
+    pub const ALL: [Format; 7] = [
         Format::Jsonl,
         Format::JepsenLog,
         Format::JepsenEdn,
         Format::JepsenJson,
         Format::Knossos,
         Format::PorcupineKv,
+        Format::Plume,
     ];
 
     /// The kebab-case name.
@@ -245,6 +254,7 @@ impl Format {
             Format::JepsenJson => "jepsen-json",
             Format::Knossos => "knossos",
             Format::PorcupineKv => "porcupine-kv",
+            Format::Plume => "plume",
         }
     }
 }
@@ -349,6 +359,11 @@ pub fn open_with_remarks(
                 .into(),
         }),
         Format::Jsonl => Ok((as_told(jsonl::read(input)?)?, sniffed)),
+        Format::Plume => {
+            let order = "the file orders only the transactions of each session";
+            remarks.extend([Remark::NoTimes, Remark::Order(order.to_string())]);
+            Ok((as_told(plume::read(input, initial.as_deref())?)?, sniffed))
+        }
         Format::JepsenLog => {
             let as_edn = Some(Format::JepsenEdn);
             let initial = initial.as_deref();
@@ -415,6 +430,7 @@ fn sniff(start: &[u8]) -> Result<Format, HistoryError> {
                 }
             }
         }
+        _ if plume::is_start(text) => Ok(Format::Plume),
         Some(b'[') if is_object(inside) => Ok(Format::JepsenJson),
         // A time or a thread in brackets.
         Some(b'[') if jepsen_log::is_line(first_line(text)) => Ok(Format::JepsenLog),
@@ -464,3 +480,5 @@ mod tests_levels;
 mod tests_objects;
 #[cfg(test)]
 mod tests_overlaps;
+#[cfg(test)]
+mod tests_plume;

@@ -87,9 +87,9 @@ fn levels_are_asked_of_what_was_there_at_first_of_whole_lists_and_of_each_key() 
     causal: fail, g-single-process
     serializable: fail, g-single
     snapshot-isolation: fail, g-single
-    causal: fail, g-single-process
+    causal: fail, g-single
     read-atomic: fail, g-single
-    pram: fail, g-single-process
+    pram: fail, g-single
     cursor-stability: unknown
     strict-serializable: pass
     strict-serializable: fail, g-single

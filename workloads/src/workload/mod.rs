@@ -42,7 +42,7 @@ use crate::history::History;
 use crate::operation::{Capability, ClientId, Op, OpKind, Outcome};
 use crate::recording::SOLVENT_BANK;
 use crate::seed::Seed;
-use crate::verdict::{Anomaly, AnomalyKind, Judgement};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 /// A workload and its parameters, as a suite writes them: `set`, or `register: { keys: 8 }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -330,6 +330,18 @@ fn in_ranges(ranges: &[InRange<'_>]) -> Result<(), String> {
     }
 }
 
+/// The level of consistency by which the second checker must judge the counterexamples of a judgement;
+/// `None` if they claim that no order in real time exists, as those of the workload's own checkers do.
+pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
+    let checkers = checkers_of(&history.header.workload).unwrap_or_default();
+    let is_own = checkers.iter().any(|checker| checker.name == judgement.checker);
+    let level = judgement.checker.parse::<Level>().ok().filter(|_| !is_own);
+    match history.header.lacks_real_time && level.is_none_or(|level| level.row.needs_real_time()) {
+        true => Some(Level::named("strong-session-serializable")),
+        false => level,
+    }
+}
+
 /// The minimal history of an anomaly that a judgement holds: what [`checker::minimal`] makes with
 /// the checker that found it.
 ///
@@ -372,6 +384,17 @@ pub fn minimal(
             );
         }
         _ => {}
+    }
+    if let Some(level) = level_judged(history, judgement) {
+        if is_set(history) {
+            return Err("the second checker does not know the weaker levels of sets");
+        }
+        let mut part = checker::minimal::of_level(history, anomaly);
+        part.header.consistency = Some(level);
+        return match checker::consistency::judge(&part, level).verdict {
+            Verdict::Fail => Ok(part),
+            _ => Err("the proof needs more of the history than the operations that are shown"),
+        };
     }
     let checkers = checkers_of(&history.header.workload).unwrap_or_default();
     let Some(checker) = checkers.iter().find(|checker| checker.name == judgement.checker) else {

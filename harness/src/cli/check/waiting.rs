@@ -15,8 +15,10 @@ const EVERY: Duration = Duration::from_secs(1);
 pub(super) fn judging<T>(budget: Time, judge: impl FnOnce() -> T) -> T {
     let began = Instant::now();
     let mut line = Line { told: io::stderr().is_terminal().then_some(began), is_there: false };
-    let observer = move |progress| {
-        line.tell(progress, began, budget);
+    let observer = move |progress: Option<Progress>| {
+        if let Some(progress) = progress {
+            line.tell(progress, began, budget);
+        }
         began.elapsed() < budget.duration()
     };
     observed(observer, judge)

@@ -37,6 +37,7 @@ use crate::model::{Call, CallOf, Model};
 use crate::operation::Key;
 
 pub use self::core::{Core, core};
+pub(super) use self::progress::is_time_over;
 pub use self::progress::{Progress, observed};
 
 /// How much is searched before the answer is [`Decision::Undecided`].

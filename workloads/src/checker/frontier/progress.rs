@@ -1,4 +1,4 @@
-//! Whoever waits for a search is told how far it has come, and may end it.
+//! The time limit of all checkers: the caller is told how far a search has come, and may end it.
 //!
 //! Checkers are plain functions of a history, and this crate has no clock. So a caller who has one says
 //! once, for everything that it judges, how long a search may go on.
@@ -14,8 +14,8 @@ pub struct Progress {
     pub of: usize,
 }
 
-/// Is told how far a search has come, and says whether it may go on.
-type Observer = Box<dyn FnMut(Progress) -> bool>;
+/// Is told how far a search has come, if that is known, and says whether it may go on.
+type Observer = Box<dyn FnMut(Option<Progress>) -> bool>;
 
 thread_local! {
     static OBSERVER: RefCell<Option<Observer>> = const { RefCell::new(None) };
@@ -34,7 +34,7 @@ impl Drop for Observed {
 /// go on for as long as it says so, and [`super::Budget::in_all`] does not bound them. It is told only of
 /// searches of this thread.
 pub fn observed<T>(
-    observer: impl FnMut(Progress) -> bool + 'static,
+    observer: impl FnMut(Option<Progress>) -> bool + 'static,
     judge: impl FnOnce() -> T,
 ) -> T {
     OBSERVER.set(Some(Box::new(observer)));
@@ -44,5 +44,11 @@ pub fn observed<T>(
 
 /// Tells the observer. Gives whether the search may go on, or nothing if nobody observes it.
 pub(super) fn may_go_on(progress: Progress) -> Option<bool> {
-    OBSERVER.with_borrow_mut(|observer| observer.as_mut().map(|observer| observer(progress)))
+    OBSERVER.with_borrow_mut(|observer| observer.as_mut().map(|observer| observer(Some(progress))))
+}
+
+/// Whether the caller's time limit is over. Every loop that can take more than about linear time asks,
+/// and then ends with what is proven so far. Never true without an observer.
+pub(in crate::checker) fn is_time_over() -> bool {
+    OBSERVER.with_borrow_mut(|observer| observer.as_mut().is_some_and(|observer| !observer(None)))
 }

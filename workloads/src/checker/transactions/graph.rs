@@ -20,6 +20,8 @@ use rustc_hash::FxHashMap;
 
 use super::components::strongly_connected;
 use super::objects::{NOBODY, Node, Transactions, Version};
+use crate::checker::bugs::{Bug, is_seeded};
+use crate::checker::frontier::is_time_over;
 use crate::checker::rows::Rows;
 use crate::checker::versions::{NEVER, Place};
 use crate::consistency::{Cycles, Missed, Order};
@@ -36,8 +38,10 @@ pub(in crate::checker) enum Dependency {
     Rw(Version),
     /// One client made both, this one first.
     Session,
-    /// A client that had heard of it read this version, which the other one wrote.
-    Heard(Version),
+    /// It wrote the same object and was visible to `reader`, which read this version of the other one.
+    Superseded { reader: Node, read: Version },
+    /// After its last write of a register it read a value of the other one, whose version is this.
+    Overwritten(Version),
     /// It ended before the other one began.
     RealTime,
 }
@@ -222,7 +226,7 @@ impl<'t, 'h> Graph<'t, 'h> {
                         (WW, _) => 0,
                         (WR, _) if cycles.reads => 0,
                         (RW, Missed::Any) => 0,
-                        (RW, Missed::Apart) if state == 0 => 1,
+                        (RW, Missed::Apart) if state == 0 && !is_seeded(Bug::AllowsLongFork) => 1,
                         _ => continue,
                     };
                     edges.push((states * from + state, states * place(&edge.to) + next));
@@ -300,7 +304,7 @@ impl<'t, 'h> Graph<'t, 'h> {
         let mut best: Option<Vec<Step>> = None;
         let left = search.left;
         for (tried, node) in component.iter().enumerate() {
-            if search.left == 0 {
+            if search.left == 0 || tried > 0 && is_time_over() {
                 return best.map_or(Found::TooLarge, Found::Cycle);
             }
             let is_enough = tried >= BEGINNINGS_MAX || left - search.left > SHORTER_MAX;

@@ -12,14 +12,19 @@
 //! inferring isolation anomalies from experimental observations", 2020); that of registers tries the
 //! orders of which nothing is known, so that a pass is a proof for both.
 //!
-//! [`super::consistency`] asks it for other levels than the strongest one.
+//! [`levels`] decides the weaker levels for [`super::consistency`]. Most of them need no search:
+//! see [`commit_order`] and [`client_order`].
 
-mod causal;
+mod client_order;
+mod commit_order;
 mod components;
 mod graph;
+mod interleavings;
+mod levels;
 mod links;
 mod objects;
 mod orders;
+mod paths;
 mod promises;
 mod schedule;
 mod tell;
@@ -27,23 +32,20 @@ mod tell;
 use std::collections::BTreeMap;
 
 use super::findings::{Candidate, Findings, Rank};
+use super::frontier::is_time_over;
 use super::versions::{NEVER, Place};
 use super::{list, unjudged};
-use crate::consistency::{Cycles, Missed, Order};
+use crate::consistency::{Cycles, Level, Missed, Order};
 use crate::counted;
 use crate::history::{History, OperationId};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
-use causal::Explained;
 use graph::{Dependency, Found, Graph, Step};
+pub(super) use levels::{forbidden_by, forbids, misses_rows};
 use objects::{NOBODY, Object, Proof, Transactions, Version, Written};
 use orders::{Decided, NODES_OF_REPORT, decide};
 use promises::Promise;
 pub(super) use tell::Cycle;
-
-/// So many elements of lists are looked at to find out who saw only a part of a transaction: reads of long
-/// lists have the square of their length.
-const LOOKS_MAX: usize = 50_000_000;
 
 /// The name of the checker.
 pub(super) const NAME: &str = "transactions";
@@ -61,7 +63,7 @@ pub fn check(history: &History) -> Judgement {
 
 /// Judges lists, and the transactions over them. What was read of the history is given for other levels.
 pub(crate) fn check_lists(history: &History) -> (Vec<Judgement>, Option<Read<'_>>) {
-    let read = unjudged(NAME, history).is_none().then(|| Read::of(history));
+    let read = unjudged(NAME, history).is_none().then(|| Read::unique(history));
     match read {
         None => (vec![list::check(history), check(history)], None),
         Some(Err(why)) => (vec![list::check(history), Judgement::unknown(NAME, why)], None),
@@ -77,7 +79,7 @@ pub(crate) fn check_lists(history: &History) -> (Vec<Judgement>, Option<Read<'_>
 pub(super) fn check_unique(history: &History) -> Result<(Judgement, Option<Read<'_>>), String> {
     match unjudged(NAME, history) {
         Some(unknown) => Ok((unknown, None)),
-        None => Read::of(history).map(|mut read| (read.judge_strictly(), Some(read))),
+        None => Read::unique(history).map(|mut read| (read.judge_strictly(), Some(read))),
     }
 }
 
@@ -88,10 +90,12 @@ pub(crate) struct Read<'h> {
     findings: Findings<Proof>,
     /// Of each version the first end and the last beginning of those who wrote or read it.
     spans: Vec<(Place, Place)>,
-    /// Whether one order explains every answer within the time of each transaction.
-    is_serial: bool,
+    /// Whether one order explains every answer within the time of each transaction, once that was asked.
+    is_serial: Option<bool>,
     /// Whether one does that lets some of them take effect at any time, once somebody has asked.
     is_serializable: Option<bool>,
+    /// What is known of the levels, by their names.
+    known: BTreeMap<&'static str, Kept>,
 }
 
 /// So many times transactions that do not fit are taken out of time, and so many are then arranged in all.
@@ -109,28 +113,44 @@ pub(super) enum Kept {
 }
 
 impl<'h> Read<'h> {
-    /// Reads a history.
+    /// Reads a history. Reads that name no writer are left out, see [`Read::ambiguity`].
     ///
     /// # Errors
     ///
-    /// Why nothing is known of which read saw which write.
+    /// Why it is no history of registers and lists.
     pub(super) fn of(history: &'h History) -> Result<Read<'h>, String> {
         let (transactions, findings) = objects::read(history)?;
-        let (spans, is_serial, is_serializable) = (Vec::new(), false, None);
-        let mut read = Read { transactions, findings, spans, is_serial, is_serializable };
-        read.arrange();
-        Ok(read)
+        let (spans, known) = (Vec::new(), BTreeMap::new());
+        Ok(Read { transactions, findings, spans, is_serial: None, is_serializable: None, known })
+    }
+
+    /// The same, but it refuses reads that name no writer if a search in real time can judge them.
+    fn unique(history: &'h History) -> Result<Read<'h>, String> {
+        let read = Read::of(history)?;
+        match read.ambiguity().filter(|_| !history.header.lacks_real_time) {
+            Some(why) => Err(why.to_string()),
+            None => Ok(read),
+        }
+    }
+
+    /// Why some reads name no writer, if so.
+    pub(super) fn ambiguity(&self) -> Option<&str> {
+        self.transactions.ambiguity.as_deref()
     }
 
     /// Leaves levels undecided that take long to decide.
-    pub(super) fn hurry(mut self) -> Self {
+    pub(super) fn hurry(&mut self) {
         (self.transactions.nodes_left, self.transactions.is_hurried) = (NODES_OF_REPORT, true);
-        self
+    }
+
+    /// Whether one order explains every answer within the time of each transaction. `false` says nothing.
+    fn is_serial(&mut self) -> bool {
+        self.is_serial.unwrap_or_else(|| self.arrange())
     }
 
     /// Looks for an order of all transactions that explains every answer within their times, and takes it for
     /// that of the versions.
-    fn arrange(&mut self) {
+    fn arrange(&mut self) -> bool {
         let transactions = &mut self.transactions;
         let spans = schedule::spans(transactions);
         let schedule = schedule::schedule(transactions, &spans);
@@ -143,7 +163,8 @@ impl<'h> Read<'h> {
         (transactions.done, transactions.done_at) = (schedule.order, done_at);
         transactions.turn_all();
         transactions.order_by_schedule();
-        (self.spans, self.is_serial) = (spans, is_serial);
+        (self.spans, self.is_serial) = (spans, Some(is_serial));
+        is_serial
     }
 
     /// Whether one order of all transactions explains every answer, whenever they were open. Those that real
@@ -156,7 +177,7 @@ impl<'h> Read<'h> {
         let times = (ARRANGED_MAX / it.takes_part.len().max(1)).clamp(1, FREED_MAX);
         let before = (it.begins.clone(), it.ends.clone(), it.done.clone(), it.done_at.clone());
         let spans = self.spans.clone();
-        for _ in 0..times {
+        for _ in (0..times).take_while(|_| !is_time_over()) {
             let found: Vec<Found> = Graph::of(&self.transactions).find(STRICT).collect();
             let cycles = found.iter().filter_map(|found| match found {
                 Found::Cycle(steps) => Some(steps),
@@ -165,13 +186,12 @@ impl<'h> Read<'h> {
             for node in cycles.flatten().map(|step| step.from as usize) {
                 (self.transactions.begins[node], self.transactions.ends[node]) = (0, NEVER);
             }
-            self.arrange();
-            if self.is_serial || found.is_empty() {
+            if self.arrange() || found.is_empty() {
                 break;
             }
         }
-        let is_serializable = self.is_serial;
-        (self.spans, self.is_serial) = (spans, false);
+        let is_serializable = self.is_serial == Some(true);
+        (self.spans, self.is_serial) = (spans, Some(false));
         let it = &mut self.transactions;
         (it.begins, it.ends, it.done, it.done_at) = before;
         it.turn_all();
@@ -191,7 +211,8 @@ impl<'h> Read<'h> {
 
     /// Judges each list alone. Whoever breaks one shows that in a single read, or is part of a cycle: all other
     /// lists have an order.
-    fn judge_lists(&self) -> Judgement {
+    fn judge_lists(&mut self) -> Judgement {
+        let is_serial = self.is_serial();
         let it = &self.transactions;
         if !self.is_of_lists() {
             return list::check(it.history);
@@ -205,7 +226,7 @@ impl<'h> Read<'h> {
         };
         let is_wrong = |object: &Object<'_>| object.is_torn || object.has_aborted;
         let mut open: Vec<bool> = it.objects.iter().map(is_wrong).collect();
-        if !self.is_serial {
+        if !is_serial {
             for node in Graph::of(it).nodes() {
                 for version in it.reads.get(*node).iter().chain(it.writes.get(*node)) {
                     open[it.versions[*version as usize].object as usize] = true;
@@ -239,12 +260,12 @@ impl<'h> Read<'h> {
     fn judge_strictly(&mut self) -> Judgement {
         let is_of_lists = self.is_of_lists();
         // The checker of lists tells them.
-        let is_told = |kind| {
+        let is_told = |single: &Candidate<Proof>| {
             let told =
                 [AnomalyKind::Phantom, AnomalyKind::Duplicate, AnomalyKind::IncompatibleOrder];
-            is_of_lists && told.contains(&kind)
+            is_of_lists && told.contains(&single.kind)
         };
-        let cycles = self.cycles(STRICT);
+        let cycles = self.counterexamples(Level::named("strict-serializable").row);
         self.judge(NAME, cycles, is_told, "one order of {} explains every answer")
     }
 
@@ -252,7 +273,7 @@ impl<'h> Read<'h> {
     pub(super) fn doubt(&self) -> Option<String> {
         let it = &self.transactions;
         let torn = it.objects.iter().find(|object| object.is_torn);
-        match (it.answered, it.answers, &it.doubt, torn) {
+        match (it.answered, it.answers, it.ambiguity.as_ref().or(it.doubt.as_ref()), torn) {
             (0, ..) => Some("no transaction was answered, so nothing can be checked".to_string()),
             (_, 0, ..) => Some("nothing was read, so nothing can be checked".to_string()),
             (_, _, Some(doubt), _) => Some(doubt.clone()),
@@ -264,31 +285,27 @@ impl<'h> Read<'h> {
         }
     }
 
-    /// Judges by cycles that were found, `None` if it was not found out whether there are any, and by what
-    /// single reads show that is not allowed. In `proven`, `{}` stands for how many transactions there are.
-    pub(super) fn judge(
+    /// Judges by the cycles that were found, or by why that is undecided, and by what single reads show that
+    /// is not allowed. In `proven`, `{}` stands for how many transactions there are.
+    fn judge(
         &self,
         name: &str,
-        cycles: Option<Vec<Cycle>>,
-        is_allowed: impl Fn(AnomalyKind) -> bool,
+        cycles: Result<Vec<Cycle>, String>,
+        is_allowed: impl Fn(&Candidate<Proof>) -> bool,
         proven: &str,
     ) -> Judgement {
         let answered = counted(self.transactions.answered, "transaction");
-        let (verdict, summary) = match self.doubt() {
-            Some(why) => (Verdict::Unknown, why),
-            None if cycles.is_none() => {
-                let why = format!("the versions of {answered} have too many possible orders");
-                (Verdict::Unknown, why)
-            }
-            None => (Verdict::Pass, proven.replace("{}", &answered)),
+        let (verdict, summary, cycles) = match cycles {
+            Ok(cycles) => (Verdict::Pass, proven.replace("{}", &answered), cycles),
+            Err(why) => (Verdict::Unknown, why, Vec::new()),
         };
         let (transactions, mut findings) = (&self.transactions, self.findings.clone());
-        findings.leave_out(is_allowed);
-        let cycles = cycles.unwrap_or_default();
+        findings.retain(|single| !is_allowed(single));
         for (index, cycle) in cycles.iter().enumerate() {
             let nodes = cycle.steps.iter().map(|step| step.from);
-            let culprit = OperationId(nodes.clone().max().unwrap_or_default());
-            let span = u64::from(culprit.0 - nodes.min().unwrap_or_default());
+            let last = nodes.clone().max().unwrap_or_default();
+            let span = u64::from(last - nodes.min().unwrap_or_default());
+            let culprit = OperationId(cycle.reader.unwrap_or(last));
             let rank = Rank { operations: cycle.steps.len() as u64, span };
             findings.push(Candidate {
                 kind: cycle.kind,
@@ -305,7 +322,7 @@ impl<'h> Read<'h> {
 
     /// Whether some order of the versions has none of the cycles that a level forbids.
     pub(super) fn keeps(&mut self, forbidden: Cycles) -> Kept {
-        if self.is_serial {
+        if self.is_serial() {
             return Kept::Yes;
         }
         match self.decide(forbidden) {
@@ -328,48 +345,8 @@ impl<'h> Read<'h> {
         (0..steps.len()).filter(|place| is_open(&steps[*place])).collect()
     }
 
-    /// What a single read shows, if something of it is forbidden.
-    pub(super) fn single(&self, is_forbidden: impl Fn(AnomalyKind) -> bool) -> Option<Kept> {
-        let kinds = self.findings.kinds();
-        kinds.into_iter().find(|kind| is_forbidden(*kind)).map(Kept::named)
-    }
-
-    /// Whether whoever sees a write sees all that its writer had done, and had seen if it `hears` of that.
-    pub(super) fn is_causal(&self, hears: bool) -> Kept {
-        if self.is_serial {
-            return Kept::Yes;
-        }
-        match causal::check(&self.transactions, hears) {
-            Explained::Yes => Kept::Yes,
-            Explained::No(steps) => {
-                let order = match self.needs_sessions(&steps) {
-                    true => Order::Sessions,
-                    false => Order::Dependencies,
-                };
-                Kept::No(Cycle { kind: kind(&steps, order), ..cycle(steps) })
-            }
-            Explained::TooLarge => Kept::Open,
-        }
-    }
-
-    /// Whether only the order of a session says that what a transaction missed is newer than what it read.
-    fn needs_sessions(&self, steps: &[Step]) -> bool {
-        let (it, places) = (&self.transactions, self.transactions.places());
-        let object = |version: Version| it.versions[version as usize].object;
-        let rule = Cycles { order: Order::Dependencies, ..STRICT };
-        steps.iter().any(|step| {
-            let Dependency::Rw(missed) = step.how else { return false };
-            let mut read = it.reads.get(step.from).iter();
-            read.find(|read| object(**read) == object(missed))
-                .is_some_and(|read| !it.is_known((*read, missed), &places, &self.spans, rule))
-        })
-    }
-
     /// Whether the sessions keep a promise, which has the name of what breaks it.
-    pub(super) fn keeps_promise(&self, promise: AnomalyKind) -> Kept {
-        if self.is_serial {
-            return Kept::Yes;
-        }
+    fn keeps_promise(&self, promise: AnomalyKind) -> Kept {
         match promises::check(&self.transactions, promise) {
             Promise::Kept => Kept::Yes,
             Promise::Broken(steps) => Kept::No(Cycle { kind: promise, ..cycle(steps) }),
@@ -378,7 +355,7 @@ impl<'h> Read<'h> {
     }
 
     /// Whether no two transactions read the same version of an object and then both wrote it.
-    pub(super) fn loses_no_update(&self) -> Kept {
+    fn loses_no_update(&self) -> Kept {
         let (it, places) = (&self.transactions, self.transactions.places());
         let own = |node: u32, object: u32| {
             let is_of_it = |version: &&u32| it.versions[**version as usize].object == object;
@@ -436,61 +413,6 @@ impl<'h> Read<'h> {
         if is_open { Kept::Open } else { Kept::Yes }
     }
 
-    /// Whether who saw one write of a transaction missed none of its others, or none `later`.
-    pub(super) fn sees_all_or_nothing(&self, later: bool) -> Kept {
-        let (it, places) = (&self.transactions, self.transactions.places());
-        let (mut is_open, mut looks) = (false, LOOKS_MAX);
-        // Versions of lists have one order, in which whoever saw a half is part of a cycle.
-        let readers = match self.is_of_lists() {
-            true => Graph::of(it).nodes().to_vec(),
-            false => (0..it.takes_part.len() as u32).collect(),
-        };
-        for reader in readers {
-            let seen = it.reads.get(reader);
-            for (at, saw) in seen.iter().enumerate() {
-                if seen.len() < 2 {
-                    continue;
-                }
-                // Who reads a list sees all its elements.
-                let object = &it.objects[it.versions[*saw as usize].object as usize];
-                let all = match object.is_list {
-                    true => &object.order[..=places[*saw as usize]],
-                    false => std::slice::from_ref(saw),
-                };
-                looks = looks.saturating_sub(all.len());
-                if looks == 0 {
-                    return Kept::Open;
-                }
-                let all = all.iter().map(|version| (*version, it.versions[*version as usize].by));
-                let all = all.filter(|(_, by)| *by != NOBODY && *by != reader);
-                let pairs = all.flat_map(|(saw, by)| {
-                    it.writes.get(by).iter().flat_map(move |wrote| {
-                        let object = it.versions[*wrote as usize].object;
-                        let of_it = move |old: &&u32| it.versions[**old as usize].object == object;
-                        let since = if later { at } else { 0 };
-                        let seen = seen[since..].iter().filter(of_it);
-                        seen.map(move |old| (*old, *wrote, saw, by))
-                    })
-                });
-                for (old, wrote, saw, by) in pairs {
-                    let [one, two] = [old, wrote].map(|version| places[version as usize]);
-                    let rule = Cycles { order: Order::Dependencies, ..STRICT };
-                    if one >= two {
-                        is_open |=
-                            old != wrote && !it.is_known((wrote, old), &places, &self.spans, rule);
-                    } else if it.is_known((old, wrote), &places, &self.spans, rule) {
-                        let missed = Step { from: reader, to: by, how: Dependency::Rw(wrote) };
-                        let read = Step { from: by, to: reader, how: Dependency::Wr(saw) };
-                        return no(vec![missed, read]);
-                    } else {
-                        is_open = true;
-                    }
-                }
-            }
-        }
-        if is_open { Kept::Open } else { Kept::Yes }
-    }
-
     /// What is wrong, in a few words.
     pub(super) fn brief(&self, cycle: &Cycle) -> String {
         self.transactions.brief(cycle)
@@ -507,8 +429,8 @@ impl<'h> Read<'h> {
 
     /// The cycles that a level forbids: of each tangle of transactions one, of the gravest kind. `None` if
     /// it was not found out whether there are any.
-    pub(super) fn cycles(&mut self, forbidden: Cycles) -> Option<Vec<Cycle>> {
-        if self.is_serial {
+    fn cycles(&mut self, forbidden: Cycles) -> Option<Vec<Cycle>> {
+        if self.is_serial() {
             return Some(Vec::new());
         }
         match self.decide(forbidden) {
@@ -531,6 +453,9 @@ impl<'h> Read<'h> {
                 continue;
             }
             for component in graph.tangled(class) {
+                if !cycles.is_empty() && is_time_over() {
+                    return Some(cycles);
+                }
                 if component.iter().any(|node| told[*node as usize]) {
                     continue;
                 }
@@ -592,7 +517,8 @@ impl<'h> Read<'h> {
             self.transactions.turn_all();
             let witnesses = witnesses.into_iter().map(OperationId).collect();
             let supposed = self.supposed(&steps, class);
-            return Some(Cycle { kind: self.name(&steps, *order), steps, witnesses, supposed });
+            let kind = self.name(&steps, *order);
+            return Some(Cycle { steps, witnesses, supposed, ..Cycle::named(kind) });
         }
         None
     }
@@ -601,7 +527,7 @@ impl<'h> Read<'h> {
 impl Kept {
     /// Broken, as the name alone says.
     pub(super) fn named(kind: AnomalyKind) -> Kept {
-        Kept::No(Cycle { kind, ..cycle(Vec::new()) })
+        Kept::No(Cycle::named(kind))
     }
 }
 
@@ -609,14 +535,10 @@ fn lost_update(steps: Vec<Step>) -> Kept {
     Kept::No(Cycle { kind: AnomalyKind::LostUpdate, ..cycle(steps) })
 }
 
-fn no(steps: Vec<Step>) -> Kept {
-    Kept::No(cycle(steps))
-}
-
 /// A cycle of versions whose order is known.
 fn cycle(steps: Vec<Step>) -> Cycle {
     let kind = kind(&steps, Order::Dependencies);
-    Cycle { kind, steps, witnesses: Vec::new(), supposed: Vec::new() }
+    Cycle { steps, ..Cycle::named(kind) }
 }
 
 /// The kinds of cycles that a level forbids, from the gravest on: those of dependencies alone first.
@@ -646,7 +568,9 @@ fn kind(steps: &[Step], order: Order) -> AnomalyKind {
     let has = |how: fn(&Dependency) -> bool| steps.iter().any(|step| how(&step.how));
     let next = steps.iter().cycle().skip(1);
     let class = match steps.iter().filter(|step| is_missed(step)).count() {
-        0 if !has(|how| matches!(how, Dependency::Wr(_) | Dependency::Heard(_))) => 0,
+        // Whichever of the two writes came first, a reader missed one.
+        0 if has(|how| matches!(how, Dependency::Superseded { .. })) => 2,
+        0 if !has(|how| matches!(how, Dependency::Wr(_))) => 0,
         0 => 1,
         1 => 2,
         _ if !steps.iter().zip(next).any(|(one, two)| is_missed(one) && is_missed(two)) => 3,
@@ -660,9 +584,7 @@ fn kind(steps: &[Step], order: Order) -> AnomalyKind {
             AnomalyKind::GNonadjacentRealTime,
             AnomalyKind::G2RealTime,
         ]
-    } else if order == Order::Sessions
-        || has(|how| matches!(how, Dependency::Session | Dependency::Heard(_)))
-    {
+    } else if order == Order::Sessions || has(|how| *how == Dependency::Session) {
         [
             AnomalyKind::G0Process,
             AnomalyKind::G1cProcess,

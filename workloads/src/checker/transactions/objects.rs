@@ -14,12 +14,14 @@
 //! On the way it finds what single reads show, whatever the order: values from nowhere, of failed
 //! and of unfinished transactions, and answers that contradict the transaction's own steps.
 
+mod reads;
+
 use std::cell::OnceCell;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::graph::Dependencies;
-use crate::checker::findings::{Candidate, Findings, Rank};
+use crate::checker::findings::Findings;
 use crate::checker::rows::Rows;
 use crate::checker::versions::{Place, begin, end};
 use crate::history::{History, MISMATCH, Operation, OperationId};
@@ -59,6 +61,8 @@ pub(super) struct Object<'h> {
     /// Whether a read of it has elements of failed transactions. They are no versions.
     pub(super) has_aborted: bool,
     pub(super) is_list: bool,
+    /// Whether it was deleted, so that a read which finds it absent names no version.
+    is_deleted: bool,
     /// The longest read of a list, of several the first, and who read it.
     longest: Option<(Node, &'h [Value])>,
 }
@@ -99,6 +103,11 @@ pub(super) struct Transactions<'h> {
     pub(super) is_hurried: bool,
     /// Who may be part of a cycle, once somebody has asked, and until the order of versions changes.
     pub(super) dependencies: OnceCell<Dependencies>,
+    /// A transaction, another one and a register: after its last write of the register, the first one
+    /// read a value of the second. Sorted.
+    pub(super) overwritten: Vec<(Node, Node, u32)>,
+    /// Why some reads name no writer. They are left out, so only a violation can be proven from the rest.
+    pub(super) ambiguity: Option<String>,
     /// Why some answers were left out, so that no order is a proof.
     pub(super) doubt: Option<String>,
     /// How many were answered.
@@ -123,7 +132,7 @@ pub(in crate::checker) enum Proof {
     /// A read of what its writer had not finished.
     Intermediate { object: u32, value: Value, then: Value, by: OperationId },
     /// A read that contradicts what its own transaction saw or did before.
-    Internal { object: u32, between: [Option<OperationId>; 2] },
+    Internal { object: u32, between: [Option<OperationId>; 2], misses_own_write: bool },
     /// Two elements of one transaction, against the order of its steps.
     Swapped { object: u32, values: [Value; 2], by: OperationId, read: OperationId },
     /// A read of what its own transaction wrote only after it.
@@ -150,6 +159,34 @@ struct Writer {
     version: Option<Version>,
 }
 
+/// What the steps so far of one transaction did to one object. A transaction can have a million steps, so
+/// they are not searched.
+#[derive(Clone, Copy)]
+struct OwnSteps {
+    node: Node,
+    /// What it last read or wrote.
+    held: Option<Option<Value>>,
+    wrote: Option<Value>,
+}
+
+impl OwnSteps {
+    const NONE: OwnSteps = OwnSteps { node: NOBODY, held: None, wrote: None };
+
+    /// The entry of an object, emptied if it is of another transaction.
+    fn of(entry: &mut OwnSteps, node: Node) -> &mut OwnSteps {
+        if entry.node != node {
+            *entry = OwnSteps { node, ..OwnSteps::NONE };
+        }
+        entry
+    }
+
+    /// Records a write, and returns the one before it.
+    fn write(&mut self, value: Value) -> Option<Value> {
+        self.held = Some(Some(value));
+        self.wrote.replace(value)
+    }
+}
+
 /// What is known while a history is read.
 #[derive(Default)]
 struct Reader<'h> {
@@ -162,9 +199,10 @@ struct Reader<'h> {
     written: Vec<FxHashMap<Value, Writer>>,
     versions: Vec<Written>,
     takes_part: Vec<bool>,
-    /// The versions of those who wrote a value that another one had written before. Nobody read it, or
-    /// nothing would be known.
-    again: FxHashMap<(Node, u32, Value), Version>,
+    /// By object.
+    own: Vec<OwnSteps>,
+    overwritten: Vec<(Node, Node, u32)>,
+    ambiguity: Option<String>,
     /// The lists to which an element was appended twice.
     repeated: FxHashSet<u32>,
     doubt: Option<String>,
@@ -175,7 +213,7 @@ struct Reader<'h> {
 ///
 /// # Errors
 ///
-/// Why nothing is known of which read saw which write.
+/// Why the history is not one of registers and of lists that only grow.
 pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proof>), String> {
     let mut reader = Reader::default();
     for operation in &history.operations {
@@ -185,13 +223,19 @@ pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proo
     let mut findings = Findings::new();
     reader.contradictions_of_repeated(&mut findings);
     reader.leave_out_repeated();
-    if let Some(key) = reader.deleted.iter().find(|key| reader.index.contains_key(key.as_str())) {
-        let object = &reader.objects[reader.index[key.as_str()] as usize];
-        let what = if object.is_list { "list" } else { "register" };
-        return Err(format!("{key} is a {what} that was deleted: undecided"));
+    for key in &reader.deleted {
+        let Some(object) = reader.index.get(key.as_str()) else { continue };
+        let object = &mut reader.objects[*object as usize];
+        if object.is_list {
+            return Err(format!("{key} is a list that was deleted: undecided"));
+        }
+        object.is_deleted = true;
+        let why = || format!("{key} is a register that was deleted: undecided");
+        reader.ambiguity.get_or_insert_with(why);
     }
     reader.find_longest();
-    reader.find_effective()?;
+    reader.find_effective();
+    reader.own.fill(OwnSteps::NONE);
     let writes = reader.number_versions();
     let initial = history.operations.iter().take_while(|it| it.client == ClientId::INITIAL);
     reader.begin_with(initial.count() as Node);
@@ -208,23 +252,27 @@ pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proo
             let version = match step {
                 Step::List(values) => reader.list(operation, at, object, values, &mut findings),
                 Step::Read(value) => reader.register(operation, at, object, value, &mut findings),
-                Step::Append(_) | Step::Write(_) => continue,
+                Step::Write(value) => {
+                    OwnSteps::of(&mut reader.own[object as usize], node).write(value);
+                    continue;
+                }
+                Step::Append(_) => continue,
             };
             answers += 1;
             reads.extend(version.map(|version| (node, version)));
         }
     }
     reader.own_orders(&writes, &mut findings);
+    reader.overwritten.sort_unstable();
     let count = history.operations.len();
-    let readers: Vec<(Version, Node)> =
-        reads.iter().map(|(node, version)| (*version, *node)).collect();
-    let Reader { objects, versions, takes_part, doubt, .. } = reader;
+    let readers = reads.iter().map(|(node, version)| (*version, *node));
+    let Reader { objects, versions, takes_part, doubt, overwritten, ambiguity, .. } = reader;
     let doubt = doubt.or_else(|| history.header.doubt.clone());
     let transactions = Transactions {
         history,
         reads: Rows::of(count, &reads),
         writes: Rows::of(count, &writes),
-        readers: Rows::of(versions.len(), &readers),
+        readers: Rows::collect(versions.len(), readers),
         begins: history.operations.iter().map(begin).collect(),
         ends: history.operations.iter().map(end).collect(),
         done: Vec::new(),
@@ -237,6 +285,8 @@ pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proo
         objects,
         versions,
         takes_part,
+        overwritten,
+        ambiguity,
         doubt,
         answered,
         answers,
@@ -262,10 +312,7 @@ impl<'h> Reader<'h> {
             };
             let by = operation.id.0;
             // What the transaction wrote before it to the same object was never left there.
-            let before = self.steps[first..at].iter().rev().find_map(|(other, step)| match step {
-                Step::Append(value) | Step::Write(value) if *other == object => Some(*value),
-                _ => None,
-            });
+            let before = OwnSteps::of(&mut self.own[object as usize], by).write(value);
             if let Some(before) = before
                 && let Some(writer) = self.written[object as usize].get_mut(&before)
                 && writer.by == by
@@ -396,6 +443,7 @@ impl<'h> Reader<'h> {
             let object = self.objects.len() as u32;
             self.versions.push(Written { object, by: NOBODY, value: None });
             self.written.push(FxHashMap::default());
+            self.own.push(OwnSteps::NONE);
             self.objects.push(Object {
                 key,
                 order: vec![object],
@@ -403,6 +451,7 @@ impl<'h> Reader<'h> {
                 is_torn: false,
                 has_aborted: false,
                 is_list,
+                is_deleted: false,
                 longest: None,
             });
             object
@@ -427,12 +476,12 @@ impl<'h> Reader<'h> {
                 let is_first = before.iter().all(|(other, _)| other != object);
                 if !is_first
                     && self.repeated.contains(object)
-                    && difference(before, *object, values).is_some()
+                    && reads::difference(before, *object, values).is_some()
                 {
-                    let proof = Proof::Internal { object: *object, between: [None, None] };
-                    let (culprit, rank) =
-                        (OperationId(node as u32), Rank { operations: 1, span: 0 });
-                    findings.push(Candidate { kind: AnomalyKind::Internal, culprit, rank, proof });
+                    let (object, between) = (*object, [None, None]);
+                    let proof = Proof::Internal { object, between, misses_own_write: false };
+                    let culprit = OperationId(node as u32);
+                    findings.push(reads::found(AnomalyKind::Internal, culprit, 1, proof));
                 }
             }
         }
@@ -473,7 +522,7 @@ impl<'h> Reader<'h> {
     }
 
     /// Lets those of unknown outcome take part of which somebody saw something.
-    fn find_effective(&mut self) -> Result<(), String> {
+    fn find_effective(&mut self) {
         let mut seen: Vec<(u32, Value)> = Vec::new();
         for (object, longest) in self.objects.iter().zip(0..).map(|(it, at)| (at, it.longest)) {
             let (_, values) = longest.unwrap_or((NOBODY, &[]));
@@ -488,17 +537,19 @@ impl<'h> Reader<'h> {
             let Some(writer) = self.written[object as usize].get(&value) else { continue };
             if writer.is_repeated {
                 let key = self.objects[object as usize].key;
-                return Err(format!(
-                    "several operations wrote {key}={value}, so it is not known which of them a \
-                     read saw"
-                ));
+                self.ambiguity.get_or_insert_with(|| {
+                    format!(
+                        "several operations wrote {key}={value}, so it is not known which of them a \
+                         read saw"
+                    )
+                });
+                continue;
             }
             let by = writer.by;
             if !writer.failed && !std::mem::replace(&mut self.takes_part[by as usize], true) {
                 self.saw(by, &mut seen);
             }
         }
-        Ok(())
     }
 
     /// What a transaction saw that is not in the longest read of a list.
@@ -553,7 +604,8 @@ impl<'h> Reader<'h> {
             if !self.takes_part[node] {
                 continue;
             }
-            for (object, step) in &self.steps[self.starts[node]..self.starts[node + 1]] {
+            let steps = &self.steps[self.starts[node]..self.starts[node + 1]];
+            for (at, (object, step)) in steps.iter().enumerate() {
                 let (value, is_left) = match step {
                     Step::Append(value) => (*value, true),
                     Step::Write(value) => (*value, false),
@@ -564,13 +616,16 @@ impl<'h> Reader<'h> {
                 let it = &mut self.objects[*object as usize];
                 let by = node as Node;
                 let version = if writer.by != by {
+                    // Another transaction wrote the same value before.
+                    let is_write = |(other, step): &(u32, Step<'_>)| {
+                        other == object && matches!(step, Step::Write(_))
+                    };
                     let mut own = Writer { by, version: None, ..*writer };
-                    let again = self.again.entry((by, *object, value));
-                    Some(*again.or_insert_with(|| number(it, &mut own, value)))
+                    (!steps[at + 1..].iter().any(is_write)).then(|| number(it, &mut own, value))
                 } else if writer.version.is_none() && (is_left || writer.then.is_none()) {
                     Some(number(it, writer, value))
                 } else {
-                    writer.version
+                    writer.version.filter(|_| is_left)
                 };
                 writes.extend(version.map(|it| (by, it)));
             }
@@ -587,212 +642,4 @@ impl<'h> Reader<'h> {
             }
         }
     }
-
-    /// Holds a read of a list against everything but order; the version that it saw.
-    fn list(
-        &mut self,
-        operation: &Operation,
-        at: usize,
-        object: u32,
-        values: &'h [Value],
-        findings: &mut Findings<Proof>,
-    ) -> Option<Version> {
-        let id = operation.id;
-        let first = self.starts[id.0 as usize];
-        let mut push = |kind, operations, proof| {
-            let rank = Rank { operations, span: 0 };
-            findings.push(Candidate { kind, culprit: id, rank, proof });
-        };
-        let steps = self.of(id.0);
-        let appended = |(other, step): &(u32, Step<'h>)| match step {
-            Step::Append(value) if *other == object => Some(*value),
-            _ => None,
-        };
-        let later = steps[at - first + 1..].iter().filter_map(appended);
-        // A request that is sent again may be answered with what its first sending left.
-        if let Some(value) = later.into_iter().find(|value| values.contains(value))
-            && !matches!(operation.op, Op::Once { .. })
-        {
-            push(AnomalyKind::FutureRead, 1, Proof::Ahead { object, value });
-        }
-        let writer = |value: Value| {
-            self.written[object as usize]
-                .get(&value)
-                .filter(|it| !it.failed)
-                .map(|it| OperationId(it.by))
-        };
-        let before = &steps[..at - first];
-        let is_first = before.iter().all(|(other, _)| *other != object);
-        if !is_first
-            && let Some(between) = difference(before, object, values)
-            // An element that should not be there at all says more.
-            && between.iter().flatten().all(|value| writer(*value).is_some())
-        {
-            let between = between.map(|value| writer(value?));
-            push(AnomalyKind::Internal, 1, Proof::Internal { object, between });
-        }
-        let Object { is_torn, known, longest, .. } = self.objects[object as usize];
-        let (all_by, all) = longest?;
-        let (mut is_beginning, mut count) = (all.starts_with(values), values.len());
-        // Each element of the longest read is a version, unless some should not be there.
-        if known <= all.len() || !is_beginning {
-            let mut seen = rustc_hash::FxHashSet::default();
-            let (mut is_right, mut aborted) = (true, false);
-            for value in values {
-                match self.written[object as usize].get(value) {
-                    None => push(AnomalyKind::Phantom, 1, Proof::Phantom { object, value: *value }),
-                    Some(writer) if writer.failed => {
-                        let by = OperationId(writer.by);
-                        if !std::mem::replace(&mut aborted, true) {
-                            push(AnomalyKind::G1a, 2, Proof::Aborted { object, value: *value, by });
-                        }
-                    }
-                    Some(writer) if !seen.insert(*value) => {
-                        let by = OperationId(writer.by);
-                        push(AnomalyKind::Duplicate, 2, Proof::Twice { object, value: *value, by });
-                    }
-                    Some(_) => continue,
-                }
-                is_right = false;
-            }
-            let differ = self
-                .committed(object, all)
-                .zip(self.committed(object, values))
-                .find(|(one, other)| one != other);
-            count = self.committed(object, values).count();
-            is_beginning = differ.is_none() && count <= self.committed(object, all).count();
-            if let (true, Some((one, other))) = (is_right && !is_torn, differ) {
-                let (other_by, values) = (OperationId(all_by), [*one, *other]);
-                let proof = Proof::Forked { object, other: other_by, values };
-                push(AnomalyKind::IncompatibleOrder, 4, proof);
-            }
-            self.objects[object as usize].has_aborted |= aborted;
-        }
-        if let Some(value) = values.last()
-            && let Some(Writer { by, failed: false, then: Some(then), .. }) =
-                self.written[object as usize].get(value)
-            && *by != id.0
-        {
-            let (by, then) = (OperationId(*by), *then);
-            push(AnomalyKind::G1b, 2, Proof::Intermediate { object, value: *value, then, by });
-        }
-        if !is_beginning {
-            self.objects[object as usize].is_torn = true;
-            return None;
-        }
-        // Behind its own append it sees that, and what others had appended before.
-        let order = self.objects[object as usize].order.get(..=count)?;
-        order.iter().rev().find(|it| self.versions[**it as usize].by != id.0).copied()
-    }
-
-    /// The same of a read of a register.
-    fn register(
-        &self,
-        operation: &Operation,
-        at: usize,
-        object: u32,
-        value: Option<Value>,
-        findings: &mut Findings<Proof>,
-    ) -> Option<Version> {
-        let id = operation.id;
-        let first = self.starts[id.0 as usize];
-        let mut push = |kind, operations, proof| {
-            let rank = Rank { operations, span: 0 };
-            findings.push(Candidate { kind, culprit: id, rank, proof });
-        };
-        let steps = self.of(id.0);
-        let own = |step: &(u32, Step<'h>)| match step {
-            (other, Step::Read(value)) if *other == object => Some(*value),
-            (other, Step::Write(value)) if *other == object => Some(Some(*value)),
-            _ => None,
-        };
-        let expected = steps[..at - first].iter().rev().find_map(own);
-        let writer = |value: Option<Value>| self.written[object as usize].get(&value?);
-        if let Some(expected) = expected.filter(|expected| *expected != value) {
-            let between = [expected, value].map(|value| writer(value).map(|it| OperationId(it.by)));
-            push(AnomalyKind::Internal, 1, Proof::Internal { object, between });
-        }
-        let Some(value) = value else { return Some(object) };
-        let Some(writer) = writer(Some(value)) else {
-            push(AnomalyKind::Phantom, 1, Proof::Phantom { object, value });
-            return None;
-        };
-        let by = OperationId(writer.by);
-        if writer.failed {
-            push(AnomalyKind::G1a, 2, Proof::Aborted { object, value, by });
-            return None;
-        }
-        if by == id {
-            let is_its_write = |step: &(u32, Step<'h>)| matches!(step, (other, Step::Write(written)) if *other == object && *written == value);
-            let (before, after) = steps.split_at(at - first);
-            if after.iter().any(is_its_write) && !before.iter().any(is_its_write) {
-                push(AnomalyKind::FutureRead, 1, Proof::Ahead { object, value });
-            }
-            return None;
-        }
-        if let Some(then) = writer.then {
-            push(AnomalyKind::G1b, 2, Proof::Intermediate { object, value, then, by });
-        }
-        writer.version
-    }
-
-    /// Elements of one transaction that stand in another order than that of its steps. What it
-    /// appended to a list of which the reads have one order is seen in the longest read.
-    fn own_orders(&self, writes: &[(Node, Version)], findings: &mut Findings<Proof>) {
-        for (at, (by, own)) in writes.iter().enumerate() {
-            let Written { object: index, value: Some(value), .. } = self.versions[*own as usize]
-            else {
-                continue;
-            };
-            let object = &self.objects[index as usize];
-            let Some((read, _)) = object.longest.filter(|_| !object.is_torn) else { continue };
-            let mut later = writes[at + 1..].iter().take_while(|(other, _)| other == by);
-            let is_next =
-                |(_, then): &&(Node, Version)| self.versions[*then as usize].object == index;
-            let Some((_, then)) = later.find(is_next) else { continue };
-            // Who reads its own elements knows better what it should have seen. Versions of a list are numbered
-            // in its order.
-            let is_read = *by != read && object.order[..object.known].contains(then);
-            if then < own && is_read {
-                let (by, read) = (OperationId(*by), OperationId(read));
-                let then = self.versions[*then as usize].value.unwrap_or(value);
-                let proof = Proof::Swapped { object: index, values: [value, then], by, read };
-                let rank = Rank { operations: 2, span: 0 };
-                let kind = AnomalyKind::OutOfOrder;
-                findings.push(Candidate { kind, culprit: by, rank, proof });
-            }
-        }
-    }
-}
-
-/// Where a read of a list differs from what the steps before it make expected: the element that is
-/// expected and that which is there. Before its first read, a transaction knows only how the list ends.
-fn difference(
-    before: &[(u32, Step<'_>)],
-    object: u32,
-    values: &[Value],
-) -> Option<[Option<Value>; 2]> {
-    let mut own = Vec::new();
-    let mut last = None;
-    for (_, step) in before.iter().rev().filter(|(other, _)| *other == object) {
-        match step {
-            Step::Append(value) => own.push(*value),
-            Step::List(values) => {
-                last = Some(*values);
-                break;
-            }
-            _ => {}
-        }
-    }
-    own.reverse();
-    let (expected, seen) = match last {
-        Some(last) => ([last, &own].concat(), values),
-        None => {
-            let from = values.len().saturating_sub(own.len());
-            (own, &values[from..])
-        }
-    };
-    let count = expected.len().max(seen.len());
-    let at = (0..count).find(|at| expected.get(*at) != seen.get(*at))?;
-    Some([expected.get(at).copied(), seen.get(at).copied()])
 }

@@ -14,6 +14,8 @@ use rustc_hash::FxHashSet;
 
 use super::graph::{Dependency, Found, Graph, Step};
 use super::objects::{NOBODY, Node, Object, Transactions, Version};
+use crate::checker::bugs::{Bug, is_seeded};
+use crate::checker::frontier::is_time_over;
 use crate::checker::versions::Place;
 use crate::consistency::{Cycles, Missed, Order};
 use crate::history::OperationId;
@@ -54,6 +56,9 @@ pub(super) fn decide(
     spans: &[(Place, Place)],
     cycles: Cycles,
 ) -> (Decided, FxHashSet<Node>) {
+    if is_time_over() {
+        return (Decided::Open, FxHashSet::default());
+    }
     transactions.order_by_schedule();
     let places = transactions.places();
     let (decided, witnesses) = (FxHashSet::default(), FxHashSet::default());
@@ -101,7 +106,7 @@ impl Search<'_, '_> {
                 let Found::Cycle(steps) = found else { continue };
                 let open = self.open(steps);
                 // What is turned must be looked at again.
-                if open.len() > OPEN_MAX || self.nodes_left < nodes {
+                if open.len() > OPEN_MAX || self.nodes_left < nodes || is_time_over() {
                     continue;
                 }
                 let mut new = open.into_iter().filter(|pair| !turned.contains(pair));
@@ -162,7 +167,7 @@ impl Search<'_, '_> {
     /// Looks for a cycle, unless that has been done too often.
     fn look(&mut self) -> Found {
         let nodes = Graph::of(self.transactions).cost;
-        if self.nodes_left < nodes || self.tries > TRIES_MAX {
+        if self.nodes_left < nodes || self.tries > TRIES_MAX || is_time_over() {
             return Found::TooLarge;
         }
         self.nodes_left -= nodes;
@@ -282,7 +287,8 @@ impl Transactions<'_> {
             Dependency::Ww(version) => (version, self.writes.get(step.from)),
             Dependency::Rw(version) => (version, self.reads.get(step.from)),
             Dependency::Wr(_)
-            | Dependency::Heard(_)
+            | Dependency::Superseded { .. }
+            | Dependency::Overwritten(_)
             | Dependency::Session
             | Dependency::RealTime => return None,
         };
@@ -305,7 +311,10 @@ impl Transactions<'_> {
     ) -> bool {
         let written = self.versions[one as usize];
         let (by, then) = (written.by, self.versions[two as usize].by);
-        if places[one as usize] < self.objects[written.object as usize].known || by == NOBODY {
+        if places[one as usize] < self.objects[written.object as usize].known
+            || by == NOBODY
+            || is_seeded(Bug::KnowsEveryOrder)
+        {
             return true;
         }
         if cycles.reads && self.reads.get(then).contains(&one) {

@@ -9,13 +9,16 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::LOOKS_MAX;
-use super::causal::Sessions;
 use super::graph::{Dependency, Step};
 use super::objects::{NOBODY, Node, Transactions, Version};
+use super::paths::Sessions;
+use crate::checker::frontier::is_time_over;
 use crate::checker::versions::NEVER;
 use crate::operation::ClientId;
 use crate::verdict::AnomalyKind;
+
+/// So many pairs of a read and a writing session are compared for monotonic writes: some seconds.
+const LOOKS_MAX: usize = 50_000_000;
 
 /// Whether the sessions keep a promise.
 pub(super) enum Promise {
@@ -247,7 +250,7 @@ impl Known<'_, '_> {
                 let object = self.object(*version);
                 let theirs = writes.get(&object);
                 looks = looks.saturating_sub(1 + theirs.map_or(0, FxHashMap::len));
-                if looks == 0 {
+                if looks == 0 || is_time_over() {
                     return Promise::Open;
                 }
                 for (writer, theirs) in theirs.into_iter().flatten() {

@@ -16,6 +16,7 @@ use rustc_hash::FxHashSet;
 
 use super::links::Links;
 use super::objects::{NOBODY, Node, Transactions, Version};
+use crate::checker::frontier::is_time_over;
 use crate::checker::versions::{NEVER, Place};
 
 /// What is undone to try another choice: more than are open at once in most histories.
@@ -132,7 +133,7 @@ impl Scheduler<'_, '_> {
                 self.others.drain(..self.others.len() - last.len());
             }
             (vain, in_all) = (vain + 1, in_all + 1);
-            if vain > VAIN_MAX || in_all > VAIN_IN_ALL || !self.try_another() {
+            if vain > VAIN_MAX || in_all > VAIN_IN_ALL || is_time_over() || !self.try_another() {
                 // The order that came furthest, and then one that does not fit.
                 while self.others.pop().is_some() {
                     self.undo();

@@ -5,6 +5,7 @@ use super::graph::{Dependency, Step};
 use super::objects::{NOBODY, Node, Proof, Transactions, Version};
 use crate::checker::explanation;
 use crate::checker::findings::Candidate;
+use crate::consistency::Order;
 use crate::history::OperationId;
 use crate::operation::{Key, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
@@ -18,18 +19,64 @@ pub(in crate::checker) struct Cycle {
     /// The steps that are only there if versions came in an order that nothing shows. In the other order they
     /// close another cycle.
     pub(in crate::checker) supposed: Vec<usize>,
+    /// For each [`Dependency::Superseded`], the path by which its first transaction is visible to the
+    /// reader.
+    pub(super) reasons: Vec<Vec<Step>>,
+    /// The transaction whose read shows it, if one does more than the others.
+    pub(super) reader: Option<Node>,
+    /// A second proof that is needed as well.
+    pub(super) also: Option<Box<Cycle>>,
+    /// A last sentence, which says what it proves.
+    pub(super) conclusion: Option<String>,
 }
 
 impl Cycle {
+    /// An anomaly of which only the name is known so far.
+    pub(super) fn named(kind: AnomalyKind) -> Cycle {
+        Cycle {
+            kind,
+            steps: Vec::new(),
+            witnesses: Vec::new(),
+            supposed: Vec::new(),
+            reasons: Vec::new(),
+            reader: None,
+            also: None,
+            conclusion: None,
+        }
+    }
+
+    /// A cycle that follows from what was read, without any assumed order of versions.
+    pub(super) fn of_reads(steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Cycle {
+        let all: Vec<Step> = steps.iter().chain(reasons.iter().flatten()).copied().collect();
+        let reader = steps.iter().filter_map(|step| match step.how {
+            Dependency::Superseded { reader, .. } => Some(reader),
+            Dependency::Rw(_) => Some(step.from),
+            _ => None,
+        });
+        let (reader, kind) = (reader.max(), super::kind(&all, Order::Dependencies));
+        Cycle { steps, reasons, reader, ..Cycle::named(kind) }
+    }
+
+    pub(super) fn all_steps(&self) -> impl Iterator<Item = &Step> {
+        self.steps.iter().chain(self.reasons.iter().flatten())
+    }
+
+    /// All operations of the proof, some of them several times.
+    pub(super) fn operations(&self) -> Vec<OperationId> {
+        let nodes = self.all_steps().flat_map(|step| [step.from, step.to]).map(OperationId);
+        let also = self.also.iter().flat_map(|also| also.operations());
+        nodes.chain(self.witnesses.iter().copied()).chain(also).collect()
+    }
+
     /// Whether a transaction saw a write and missed what the client of that write had read before.
-    pub(in crate::checker) fn breaks_writes_follow_reads(&self) -> bool {
-        let first = self.steps.iter().position(|step| matches!(step.how, Dependency::Rw(_)));
-        let (before, after) = self.steps.split_at(first.unwrap_or_default());
-        let hows: Vec<Dependency> = after.iter().chain(before).map(|step| step.how).collect();
-        matches!(
-            *hows,
-            [Dependency::Rw(_), Dependency::Wr(_), Dependency::Session, Dependency::Wr(_)]
-        )
+    pub(super) fn breaks_writes_follow_reads(&self) -> bool {
+        let path = match (&self.steps[..], &self.reasons[..]) {
+            ([Step { how: Dependency::Rw(_), .. }, path @ ..], []) => path,
+            (_, [path]) => path,
+            _ => return false,
+        };
+        let hows: Vec<Dependency> = path.iter().map(|step| step.how).collect();
+        matches!(*hows, [Dependency::Wr(_), Dependency::Session, Dependency::Wr(_)])
     }
 }
 
@@ -47,18 +94,26 @@ impl Transactions<'_> {
         let reader = candidate.culprit;
         let (object, mut operations, explanation) = match candidate.proof {
             Proof::Cycle(index) => {
-                let Cycle { steps, witnesses, supposed, .. } = &cycles[index];
-                let version = steps.iter().find_map(|step| match step.how {
-                    Dependency::Ww(it)
-                    | Dependency::Wr(it)
-                    | Dependency::Rw(it)
-                    | Dependency::Heard(it) => Some(it),
-                    Dependency::Session | Dependency::RealTime => None,
+                let cycle = &cycles[index];
+                let superseded = cycle.steps.iter().find_map(|step| match step.how {
+                    Dependency::Superseded { read, .. } => Some(read),
+                    _ => None,
                 });
-                let object = version.map_or(0, |it| self.versions[it as usize].object);
-                let own = steps.iter().map(|step| OperationId(step.from));
-                let operations = own.chain(witnesses.iter().copied()).collect();
-                (object, operations, self.sentences(steps, supposed))
+                let version = superseded.or(cycle.steps.iter().find_map(|step| match step.how {
+                    Dependency::Ww(version)
+                    | Dependency::Wr(version)
+                    | Dependency::Rw(version)
+                    | Dependency::Overwritten(version) => Some(version),
+                    _ => None,
+                }));
+                let key = self.history.operation(reader).op.key();
+                let object = match version {
+                    Some(version) => self.versions[version as usize].object,
+                    None => {
+                        self.objects.iter().position(|object| object.key == key).unwrap_or(0) as u32
+                    }
+                };
+                (object, cycle.operations(), self.story(cycle))
             }
             Proof::Phantom { object, value } => {
                 let key = self.key(object);
@@ -118,7 +173,7 @@ impl Transactions<'_> {
                 );
                 (object, vec![reader], vec![text])
             }
-            Proof::Internal { object, between } => {
+            Proof::Internal { object, between, .. } => {
                 let text = format!(
                     "{}: what it read of {} contradicts its own earlier steps.",
                     whole(reader),
@@ -137,18 +192,51 @@ impl Transactions<'_> {
         if self.objects[object as usize].is_list { "appended" } else { "written" }
     }
 
+    fn story(&self, cycle: &Cycle) -> Vec<String> {
+        let mut story = match cycle.steps.is_empty() {
+            true => self.without_order(&cycle.witnesses),
+            false => self.sentences(cycle),
+        };
+        story.extend(cycle.conclusion.clone());
+        story.extend(cycle.also.iter().flat_map(|also| self.story(also)));
+        story
+    }
+
+    /// The operations of a counterexample that a search found, client by client.
+    fn without_order(&self, operations: &[OperationId]) -> Vec<String> {
+        let mut operations: Vec<_> =
+            operations.iter().map(|id| self.history.operation(*id)).collect();
+        operations.sort_by_key(|operation| (operation.client, operation.id));
+        let told =
+            operations.iter().map(|operation| format!("{}.", explanation::operation(operation)));
+        let end = "No order of these operations that keeps the order of each client explains the reads, \
+                   whichever write of a repeated value they saw.";
+        told.chain([end.to_string()]).collect()
+    }
+
     /// "T1: c3 appended ... T1 must come before T2, because ...", and the last one back to T1.
-    fn sentences(&self, steps: &[Step], supposed: &[usize]) -> Vec<String> {
-        let name = |place: usize| format!("T{}", place % steps.len() + 1);
-        let both_updated = self.both_updated(steps);
-        let mut nodes: Vec<Node> = steps.iter().map(|step| step.from).collect();
+    fn sentences(&self, cycle: &Cycle) -> Vec<String> {
+        let Cycle { steps, supposed, reasons, .. } = cycle;
+        let both_updated =
+            self.both_updated(steps).filter(|_| cycle.kind == AnomalyKind::LostUpdate);
+        let mut nodes: Vec<Node> = Vec::new();
+        for node in cycle.all_steps().flat_map(|step| [step.from, step.to]) {
+            if !nodes.contains(&node) {
+                nodes.push(node);
+            }
+        }
         if both_updated.is_some() {
             nodes.sort_unstable();
         }
+        // Others than the transactions of the proof are called by their clients.
+        let name = |node: Node| match nodes.iter().position(|other| *other == node) {
+            Some(place) => format!("T{}", place + 1),
+            None => self.history.operation(OperationId(node)).client.to_string(),
+        };
         let mut explanation: Vec<String> = Vec::new();
-        for (place, node) in nodes.into_iter().enumerate() {
-            let what = explanation::operation(self.history.operation(OperationId(node)));
-            explanation.push(format!("{}: {what}.", name(place)));
+        for node in &nodes {
+            let what = explanation::operation(self.history.operation(OperationId(*node)));
+            explanation.push(format!("{}: {what}.", name(*node)));
         }
         if let Some(read) = both_updated {
             let value = explanation::value(self.versions[read as usize].value);
@@ -161,9 +249,15 @@ impl Transactions<'_> {
             });
             return explanation;
         }
+        for path in reasons {
+            let (Some(first), Some(last)) = (path.first(), path.last()) else { continue };
+            let why: Vec<String> = path.iter().map(|step| self.why(step, &name)).collect();
+            let (writer, reader, why) = (name(first.from), name(last.to), why.join(", and "));
+            explanation.push(format!("{reader} must see the writes of {writer}, because {why}."));
+        }
         for (place, step) in steps.iter().enumerate() {
-            let (one, two) = (name(place), name(place + 1));
-            let why = self.why(steps, step, &one, &two);
+            let (one, two) = (name(step.from), name(step.to));
+            let why = self.why(step, &name);
             let end = if place + 1 == steps.len() { ": a contradiction" } else { "" };
             explanation.push(match self.versions_of(step).filter(|_| supposed.contains(&place)) {
                 Some(versions) => {
@@ -199,7 +293,8 @@ impl Transactions<'_> {
         both.filter(|_| has_written(*one) && has_written(*two)).copied().next()
     }
 
-    fn why(&self, steps: &[Step], step: &Step, one: &str, two: &str) -> String {
+    fn why(&self, step: &Step, name: &dyn Fn(Node) -> String) -> String {
+        let (one, two) = (name(step.from), name(step.to));
         let value = |version: Version| explanation::value(self.versions[version as usize].value);
         match step.how {
             Dependency::Session => {
@@ -222,11 +317,23 @@ impl Transactions<'_> {
                     false => format!("{two} read {key}={last}, which {one} wrote"),
                 }
             }
-            Dependency::Heard(version) => format!(
-                "a client that had heard of {one} read {}={}, which {two} wrote",
-                self.key_of(version),
-                value(version)
-            ),
+            Dependency::Superseded { reader, read } => {
+                let (key, seen) = (self.key_of(read), value(read));
+                let other = value(self.version_beside(step.from, read));
+                format!(
+                    "{} read {key}={seen} of {two} and not {key}={other} of {one}",
+                    name(reader)
+                )
+            }
+            Dependency::Overwritten(version) => {
+                let (key, own) =
+                    (self.key_of(version), value(self.version_beside(step.from, version)));
+                let seen = match self.reads.get(step.from).contains(&version) {
+                    true => format!("{key}={}", value(version)),
+                    false => format!("a value of {key}"),
+                };
+                format!("{one} wrote {key}={own} and then read {seen}, which {two} wrote")
+            }
             Dependency::Rw(version) => {
                 let (key, next) = (self.key_of(version), value(version));
                 if self.is_list(version) {
@@ -257,13 +364,17 @@ impl Transactions<'_> {
                 }
                 // Who wrote first is known from whoever read both.
                 let by = object.read_by().expect("a read has the order");
-                let saw = match steps.iter().position(|step| OperationId(step.from) == by) {
-                    Some(place) => format!("T{}", place + 1),
-                    None => self.history.operation(by).client.to_string(),
-                };
+                let saw = name(by.0);
                 format!("{saw} read {key} with {earlier} of {one} directly before {next} of {two}")
             }
         }
+    }
+
+    /// What a transaction wrote to the object of a version.
+    fn version_beside(&self, node: Node, version: Version) -> Version {
+        let object = |version: Version| self.versions[version as usize].object;
+        let own = self.writes.get(node).iter().rfind(|own| object(**own) == object(version));
+        *own.expect("both transactions of the dependency wrote the object")
     }
 
     /// "x=1 is older than x=2", of the two versions of a dependency.
@@ -303,21 +414,23 @@ impl Transactions<'_> {
             return format!("the answers fit no order in which the values of {key} were written");
         }
         let missed = cycle.steps.iter().find_map(|step| match step.how {
-            Dependency::Rw(version) => Some((step, version)),
+            Dependency::Rw(version) => Some((*step, version)),
+            Dependency::Superseded { reader, read } => {
+                let step = Step { from: reader, to: step.from, ..*step };
+                Some((step, self.version_beside(step.to, read)))
+            }
             _ => None,
         });
         let Some((step, version)) = missed else {
             let has = |how: fn(&Dependency) -> bool| cycle.steps.iter().any(|step| how(&step.how));
-            let kind = match has(|how| matches!(how, Dependency::Wr(_) | Dependency::Heard(_))) {
+            let kind = match has(|how| matches!(how, Dependency::Wr(_))) {
                 _ if cycle.steps.is_empty() => cycle.kind,
                 true => AnomalyKind::G1c,
                 false => AnomalyKind::G0,
             };
             let order = match () {
                 () if has(|how| *how == Dependency::RealTime) => ", with the order of time",
-                () if has(|how| matches!(how, Dependency::Session | Dependency::Heard(_))) => {
-                    ", with the order of a session"
-                }
+                () if has(|how| *how == Dependency::Session) => ", with the order of a session",
                 () => "",
             };
             return format!("{}{order}", kind.meaning());
@@ -329,7 +442,7 @@ impl Transactions<'_> {
             true => (format!("{one} missed {value} in {key}"), "appended"),
             false => (format!("{one} missed {key}={value}"), "written"),
         };
-        let is_pair = cycle.steps.len() == 2;
+        let is_pair = cycle.steps.len() == 2 && cycle.reasons.is_empty();
         let back = cycle.steps.iter().find(|back| back.from == step.to).map(|back| back.how);
         match back.filter(|_| is_pair) {
             Some(Dependency::RealTime) => {

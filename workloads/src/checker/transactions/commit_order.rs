@@ -1,0 +1,435 @@
+//! Read uncommitted, read committed, monotonic atomic view, read atomic and causal convergence, in
+//! polynomial time and without a search.
+//!
+//! Each of these levels asks for one order of all commits in which a writer comes before its readers, and:
+//!
+//! ```text
+//!   T3 read x from T1,  T2 also wrote x,  T2 is visible to T3     =>     T2 commits before T1
+//! ```
+//!
+//! The levels differ in what is [`Visible`]. That never depends on the order itself, so all such
+//! dependencies can be listed, and an order exists exactly if they have no cycle (R. Biswas and C. Enea,
+//! "On the complexity of checking transactional consistency", 2019). Only those are listed that do not
+//! follow from others (L. Møldrup and A. Pavlogiannis, "AWDIT: an optimal weak database isolation tester",
+//! 2025): for n steps of registers this takes O(n^1.5 log n) time, and for the causal past O(n k log n)
+//! with k sessions.
+
+use rustc_hash::FxHashMap;
+
+use super::components::strongly_connected;
+use super::graph::{Dependency, Step};
+use super::objects::{NOBODY, Node, Transactions, Version};
+use super::paths::{Paths, Sessions};
+use super::{Cycle, Kept};
+use crate::checker::bugs::{Bug, is_seeded};
+use crate::checker::frontier::is_time_over;
+use crate::checker::rows::Rows;
+use crate::consistency::Visible;
+
+/// Entries of vector clocks that are held at once: 64 MB. More sessions are taken in several passes.
+const CLOCKS_MAX: usize = 1 << 24;
+
+/// Whether the transactions overwrite each other in one order (no G0).
+pub(super) fn check_writes(transactions: &Transactions<'_>) -> Kept {
+    let mut order = CommitOrder::of(transactions);
+    for (from, to, object) in &transactions.overwritten {
+        let version = order.written(*to, *object).filter(|_| !is_seeded(Bug::AllowsDirtyWrites));
+        let how = version.map(Dependency::Overwritten);
+        order.steps.extend(how.map(|how| Step { from: *from, to: *to, how }));
+    }
+    if let Some(steps) = order.cycle(false) {
+        return order.refuted(steps, Vec::new());
+    }
+    // A store that installs writes at the commit may order a write before the uncommitted value that its
+    // transaction had read. One that writes in place may not, so such a cycle decides nothing.
+    for reader in &order.sessions.nodes {
+        for read in transactions.reads.get(*reader) {
+            let object = transactions.versions[*read as usize].object;
+            let overwritten = (*reader, transactions.writer(*read), object);
+            if !transactions.object_of(*read).is_list
+                && order.written(*reader, object).is_some()
+                && transactions.overwritten.binary_search(&overwritten).is_err()
+            {
+                order.steps.extend(transactions.read_step(*read, *reader));
+            }
+        }
+    }
+    if order.on_cycle().is_some() { Kept::Open } else { Kept::Yes }
+}
+
+/// Whether one order of commits lets no read miss what is visible to it. With `sessions` it must keep
+/// the order of each session. Open only if the time limit is over.
+pub(super) fn check(transactions: &Transactions<'_>, visible: Visible, sessions: bool) -> Kept {
+    let mut order = CommitOrder::of(transactions);
+    // One kind of dependency after the other, so that a cycle gets the name of the least that it needs.
+    if let Some(steps) = order.cycle(false) {
+        return order.refuted(steps, Vec::new());
+    }
+    for reader in &order.sessions.nodes {
+        let reads = transactions.reads.get(*reader).iter();
+        let reads = reads.filter(|read| !transactions.object_of(**read).is_torn);
+        order.steps.extend(reads.filter_map(|read| transactions.read_step(*read, *reader)));
+    }
+    if let Some(steps) = order.cycle(false) {
+        return order.refuted(steps, Vec::new());
+    }
+    if sessions {
+        order.steps.extend(order.sessions.steps());
+        if let Some(steps) = order.cycle(true) {
+            return order.refuted(steps, Vec::new());
+        }
+    }
+    let past = (visible == Visible::CausalPast).then(|| order.causal_steps());
+    let inferred = match (visible, &past) {
+        (Visible::None, _) => return Kept::Yes,
+        (_, Some(past)) => order.infer_from_past(past),
+        _ => order.infer_from_reads(visible, sessions),
+    };
+    let path = |from: Node, reader: Node| match &past {
+        Some(past) => {
+            let steps_from = &|node, steps: &mut Vec<Step>| steps.extend(past.get(node));
+            let paths = Paths { sessions: Some(&order.sessions), steps_from };
+            paths.shortest(from, reader).expect("the writer is in the causal past of the reader")
+        }
+        None => vec![order.direct_step(from, reader)],
+    };
+    let mut inferred = match inferred {
+        Ok(inferred) => inferred,
+        Err(Stop::TimeOver) => return Kept::Open,
+        Err(Stop::Missed(missed)) => {
+            return order
+                .refuted([vec![missed], path(missed.to, missed.from)].concat(), Vec::new());
+        }
+    };
+    inferred.splice(0..0, order.steps.iter().copied());
+    let Some(steps) = cycle(transactions, &inferred, sessions.then_some(&order.sessions)) else {
+        return Kept::Yes;
+    };
+    let reasons = steps.iter().filter_map(|step| match step.how {
+        Dependency::Superseded { reader, .. } => Some(path(step.from, reader)),
+        _ => None,
+    });
+    let reasons = reasons.collect();
+    order.refuted(steps, reasons)
+}
+
+/// Why not all dependencies were listed.
+enum Stop {
+    /// A read missed a visible version that is known to be newer than what it returned.
+    Missed(Step),
+    TimeOver,
+}
+
+struct CommitOrder<'t, 'h> {
+    transactions: &'t Transactions<'h>,
+    sessions: Sessions,
+    /// The place of each version among those of its object.
+    places: Vec<usize>,
+    /// Of each transaction the objects that it wrote and their versions, sorted.
+    writes: Rows<(u32, Version)>,
+    /// The dependencies that need no inference.
+    steps: Vec<Step>,
+}
+
+impl<'t, 'h> CommitOrder<'t, 'h> {
+    /// Begins with the order of the elements of each list.
+    fn of(transactions: &'t Transactions<'h>) -> Self {
+        let sessions = Sessions::of(transactions);
+        let mut writes: Vec<(Node, (u32, Version))> = Vec::new();
+        for node in &sessions.nodes {
+            let first = writes.len();
+            let own = transactions.writes.get(*node).iter();
+            writes.extend(
+                own.map(|own| (*node, (transactions.versions[*own as usize].object, *own))),
+            );
+            writes[first..].sort_unstable();
+        }
+        let mut steps = Vec::new();
+        let lists = transactions.objects.iter().filter(|object| object.is_list && !object.is_torn);
+        for list in lists.filter(|_| !is_seeded(Bug::IgnoresListOrder)) {
+            // Elements that no read saw come after the last one that some read saw.
+            for (place, later) in list.order.iter().enumerate().skip(1) {
+                steps
+                    .extend(transactions.write_step(list.order[place.min(list.known) - 1], *later));
+            }
+        }
+        let writes = Rows::of(transactions.takes_part.len(), &writes);
+        CommitOrder { transactions, sessions, places: transactions.places(), writes, steps }
+    }
+
+    /// The last version of an object that a transaction wrote.
+    fn written(&self, node: Node, object: u32) -> Option<Version> {
+        let writes = self.writes.get(node);
+        let last = writes[..writes.partition_point(|(other, _)| *other <= object)].last()?;
+        (last.0 == object).then_some(last.1)
+    }
+
+    fn on_cycle(&self) -> Option<Vec<Node>> {
+        smallest_component(self.transactions, &self.steps)
+    }
+
+    fn cycle(&self, sessions: bool) -> Option<Vec<Step>> {
+        cycle(self.transactions, &self.steps, sessions.then_some(&self.sessions))
+    }
+
+    fn refuted(&self, steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Kept {
+        let witnesses = steps.iter().filter_map(|step| match step.how {
+            Dependency::Ww(version) => self.transactions.object_of(version).read_by(),
+            _ => None,
+        });
+        Kept::No(Cycle { witnesses: witnesses.collect(), ..Cycle::of_reads(steps, reasons) })
+    }
+
+    /// What follows if the version `visible` is visible to a reader of the version `read`.
+    fn infer(&self, visible: Version, reader: Node, read: Version) -> Result<Option<Step>, Stop> {
+        let object = self.transactions.object_of(read);
+        let (from, to) = (self.transactions.writer(visible), self.transactions.writer(read));
+        if from == to || from == reader || from == NOBODY || object.is_torn {
+            return Ok(None);
+        }
+        let [place_visible, place_read] =
+            [visible, read].map(|version| self.places[version as usize]);
+        if place_visible.min(place_read) >= object.known {
+            return Ok(Some(Step { from, to, how: Dependency::Superseded { reader, read } }));
+        }
+        match place_visible < place_read {
+            true => Ok(None),
+            false => {
+                Err(Stop::Missed(Step { from: reader, to: from, how: Dependency::Rw(visible) }))
+            }
+        }
+    }
+
+    /// The dependencies that come from the transactions that a reader read from, and from its session.
+    fn infer_from_reads(&self, visible: Visible, sessions: bool) -> Result<Vec<Step>, Stop> {
+        let transactions = self.transactions;
+        let is_atomic = visible == Visible::ReadFrom || is_seeded(Bug::SeesLaterReads);
+        let sees_session =
+            sessions && visible == Visible::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
+        let mut steps = Vec::new();
+        // Of each transaction, the last reader that was compared with it.
+        let mut compared = vec![NOBODY; transactions.takes_part.len()];
+        let mut last_of_session: FxHashMap<(u32, u32), Version> = FxHashMap::default();
+        // Object, place among the reads of the transaction, and version.
+        let mut reads: Vec<(u32, usize, Version)> = Vec::new();
+        for reader in self.sessions.nodes.iter().copied() {
+            if reader % 256 == 255 && is_time_over() {
+                return Err(Stop::TimeOver);
+            }
+            let own = transactions.reads.get(reader).iter().copied().enumerate();
+            reads.clear();
+            let object = |read: Version| transactions.versions[read as usize].object;
+            reads.extend(own.clone().map(|(at, read)| (object(read), at, read)));
+            reads.sort_unstable();
+            if sees_session {
+                let session = self.sessions.places[reader as usize].0;
+                for (object, _, read) in &reads {
+                    if let Some(last) = last_of_session.get(&(session, *object)) {
+                        steps.extend(self.infer(*last, reader, *read)?);
+                    }
+                }
+                let writes = self.writes.get(reader).iter();
+                last_of_session.extend(writes.map(|(object, own)| ((session, *object), *own)));
+            }
+            if reads.len() < 2 {
+                continue;
+            }
+            // With these, a writer needs to be compared only with the next read of each object.
+            for pair in reads.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
+                steps.extend(self.infer(pair[0].2, reader, pair[1].2)?);
+            }
+            for (at, read) in own {
+                let since = if is_atomic { 0 } else { at + 1 };
+                for shown in transactions.shown_by(read, &self.places) {
+                    let writer = transactions.writer(*shown);
+                    if writer == NOBODY
+                        || transactions.object_of(read).is_torn
+                        || std::mem::replace(&mut compared[writer as usize], reader) == reader
+                    {
+                        continue;
+                    }
+                    let mut compare = |object: u32, version: Option<Version>| {
+                        let next = reads.partition_point(|read| (read.0, read.1) < (object, since));
+                        let next = reads.get(next).filter(|read| read.0 == object);
+                        if let Some((version, (_, _, read))) = version.zip(next) {
+                            steps.extend(self.infer(version, reader, *read)?);
+                        }
+                        Ok(())
+                    };
+                    // Going through the shorter of the two is what gives the bound of n^1.5.
+                    let writes = self.writes.get(writer);
+                    if writes.len() <= reads.len() {
+                        writes.iter().try_for_each(|write| compare(write.0, Some(write.1)))?;
+                    } else {
+                        let mut objects = reads.iter().map(|read| read.0);
+                        objects
+                            .try_for_each(|object| compare(object, self.written(writer, object)))?;
+                    }
+                }
+            }
+        }
+        Ok(steps)
+    }
+
+    /// How a transaction is visible to a reader without any other one between them.
+    fn direct_step(&self, from: Node, reader: Node) -> Step {
+        let transactions = self.transactions;
+        let reads = transactions.reads.get(reader).iter();
+        let mut shown = reads.flat_map(|read| transactions.shown_by(*read, &self.places));
+        let read = shown.find(|version| transactions.writer(**version) == from);
+        Step {
+            from,
+            to: reader,
+            how: read.map_or(Dependency::Session, |read| Dependency::Wr(*read)),
+        }
+    }
+
+    /// The dependencies of reads and sessions, by the transaction at which they begin.
+    fn causal_steps(&self) -> Rows<Step> {
+        let mut steps: Vec<Step> = Vec::new();
+        for session in 0..self.sessions.count() {
+            let members = self.sessions.members.get(session);
+            steps.extend(self.transactions.reads_of_session(members, &self.places));
+        }
+        steps.retain(|step| {
+            !matches!(step.how, Dependency::Wr(read) if self.transactions.object_of(read).is_torn)
+        });
+        steps.extend(self.sessions.steps());
+        by_start(self.transactions, &steps)
+    }
+
+    /// The dependencies that come from the causal past of each reader. Of each session only the last
+    /// visible write of the object matters, and only if the write that was read had not seen it.
+    fn infer_from_past(&self, past: &Rows<Step>) -> Result<Vec<Step>, Stop> {
+        let (transactions, sessions) = (self.transactions, &self.sessions);
+        let order = topological_order(past);
+        // Of each object: session, place in the session and version of each write, sorted.
+        let members = (0..sessions.count()).flat_map(|session| sessions.members.get(session));
+        let writes = members.flat_map(|node| {
+            let (session, place) = sessions.places[*node as usize];
+            self.writes
+                .get(*node)
+                .iter()
+                .map(move |(object, own)| (*object, (session, place, *own)))
+        });
+        let writes = Rows::collect(transactions.objects.len(), writes);
+        let width = (CLOCKS_MAX / past.len().max(1)).max(8).min(sessions.count().max(1) as usize);
+        let (mut steps, mut clocks) = (Vec::new(), Vec::new());
+        for first in (0..sessions.count()).step_by(width) {
+            self.fill_clocks(&mut clocks, past, &order, first, width);
+            let clock = |node: Node, session: u32| match node {
+                NOBODY => 0,
+                _ => clocks[node as usize * width + (session - first) as usize],
+            };
+            for (index, object) in (0..).zip(&transactions.objects) {
+                let writes = writes.get(index);
+                let bound = |session: u32| writes.partition_point(|write| write.0 < session);
+                let writes = &writes[bound(first)..bound(first + width as u32)];
+                let by_session: Vec<_> = writes.chunk_by(|one, two| one.0 == two.0).collect();
+                for read in &object.order {
+                    if read % 1024 == 0 && is_time_over() {
+                        return Err(Stop::TimeOver);
+                    }
+                    let (writer, readers) =
+                        (transactions.writer(*read), transactions.readers.get(*read));
+                    if readers.is_empty() {
+                        continue;
+                    }
+                    for writes in &by_session {
+                        let session = writes[0].0;
+                        let seen = readers.iter().map(|reader| (clock(*reader, session), *reader));
+                        let (seen, reader) = seen.max().expect("the version has a reader");
+                        let known = clock(writer, session);
+                        if seen <= known {
+                            continue;
+                        }
+                        let visible = &writes[..writes.partition_point(|write| write.1 < seen)];
+                        if let Some(last) = visible.last().filter(|write| write.1 >= known) {
+                            steps.extend(self.infer(last.2, reader, *read)?);
+                        }
+                    }
+                }
+            }
+        }
+        Ok(steps)
+    }
+
+    /// Vector clocks: for each transaction and each of `width` sessions from `first` on, how many
+    /// transactions of the session are in its causal past.
+    fn fill_clocks(
+        &self,
+        clocks: &mut Vec<u32>,
+        past: &Rows<Step>,
+        order: &[Node],
+        first: u32,
+        width: usize,
+    ) {
+        clocks.clear();
+        clocks.resize(past.len() * width, 0);
+        let mut passed_on = vec![0; width];
+        for node in order.iter().filter(|node| !past.get(**node).is_empty()) {
+            passed_on.copy_from_slice(&clocks[*node as usize * width..][..width]);
+            if is_seeded(Bug::ForgetsIndirectPast) {
+                passed_on.fill(0);
+            }
+            let (session, place) = self.sessions.places[*node as usize];
+            if let Some(own) =
+                session.checked_sub(first).and_then(|at| passed_on.get_mut(at as usize))
+            {
+                *own = place + 1;
+            }
+            for step in past.get(*node) {
+                let clock = &mut clocks[step.to as usize * width..][..width];
+                clock.iter_mut().zip(&passed_on).for_each(|(to, from)| *to = (*to).max(*from));
+            }
+        }
+    }
+}
+
+fn by_start(transactions: &Transactions<'_>, steps: &[Step]) -> Rows<Step> {
+    Rows::collect(transactions.takes_part.len(), steps.iter().map(|step| (step.from, *step)))
+}
+
+/// The smallest set of transactions that lead to one another, sorted; `None` if there is no cycle.
+fn smallest_component(transactions: &Transactions<'_>, steps: &[Step]) -> Option<Vec<Node>> {
+    let edges = steps.iter().map(|step| (step.from, step.to));
+    let components = strongly_connected(&Rows::collect(transactions.takes_part.len(), edges));
+    let mut smallest = components.into_iter().min_by_key(Vec::len)?;
+    smallest.sort_unstable();
+    Some(smallest)
+}
+
+fn cycle(
+    transactions: &Transactions<'_>,
+    steps: &[Step],
+    sessions: Option<&Sessions>,
+) -> Option<Vec<Step>> {
+    let component = smallest_component(transactions, steps)?;
+    let rows = by_start(transactions, steps);
+    let steps_from = &|node, steps: &mut Vec<Step>| {
+        if component.binary_search(&node).is_ok() {
+            steps.extend(rows.get(node));
+        }
+    };
+    Some(Paths { sessions, steps_from }.short_cycle(component[0]))
+}
+
+/// All nodes of a graph without a cycle, each after those that lead to it (A. Kahn, 1962).
+fn topological_order(steps: &Rows<Step>) -> Vec<Node> {
+    let nodes = 0..steps.len() as Node;
+    let mut waits = vec![0_u32; steps.len()];
+    nodes.clone().flat_map(|node| steps.get(node)).for_each(|step| waits[step.to as usize] += 1);
+    let mut order: Vec<Node> = nodes.filter(|node| waits[*node as usize] == 0).collect();
+    let mut done = 0;
+    while let Some(node) = order.get(done).copied() {
+        done += 1;
+        for step in steps.get(node) {
+            waits[step.to as usize] -= 1;
+            if waits[step.to as usize] == 0 {
+                order.push(step.to);
+            }
+        }
+    }
+    assert_eq!(order.len(), steps.len(), "cycles of reads and sessions were found before");
+    order
+}

@@ -1,0 +1,163 @@
+//! Sessions, the dependencies that reads and sessions give directly, and short paths and cycles among
+//! dependencies. Shared by [`super::commit_order`] and [`super::client_order`].
+
+use std::collections::VecDeque;
+
+use rustc_hash::FxHashMap;
+
+use super::graph::{Dependency, Step};
+use super::objects::{NOBODY, Node, Object, Transactions, Version};
+use crate::checker::frontier::is_time_over;
+use crate::checker::rows::Rows;
+use crate::operation::ClientId;
+
+/// A shorter cycle is looked for from at most so many transactions.
+const STARTS_MAX: usize = 16;
+
+/// The transactions by sessions.
+pub(super) struct Sessions {
+    /// All transactions, by their beginnings.
+    pub(super) nodes: Vec<Node>,
+    /// Of each transaction its session, and how many come before it there.
+    pub(super) places: Vec<(u32, u32)>,
+    /// Of each session its transactions, in their order.
+    pub(super) members: Rows<Node>,
+}
+
+impl Sessions {
+    pub(super) fn of(transactions: &Transactions<'_>) -> Sessions {
+        let count = transactions.takes_part.len();
+        let nodes = (0..count as Node).filter(|node| transactions.takes_part[*node as usize]);
+        let nodes: Vec<Node> = nodes.collect();
+        let mut next: FxHashMap<ClientId, (u32, u32)> = FxHashMap::default();
+        let mut places = vec![(0, 0); count];
+        for node in &nodes {
+            let new = (next.len() as u32, 0);
+            let client = transactions.history.operations[*node as usize].client;
+            let place = next.entry(client).or_insert(new);
+            places[*node as usize] = *place;
+            place.1 += 1;
+        }
+        let members = nodes.iter().map(|node| (places[*node as usize].0, *node));
+        Sessions { members: Rows::collect(next.len(), members), nodes, places }
+    }
+
+    pub(super) fn count(&self) -> u32 {
+        self.members.len() as u32
+    }
+
+    /// From each transaction to the next one of its session.
+    pub(super) fn steps(&self) -> impl Iterator<Item = Step> {
+        let pairs = (0..self.count()).flat_map(|session| self.members.get(session).windows(2));
+        pairs.map(|pair| Step { from: pair[0], to: pair[1], how: Dependency::Session })
+    }
+}
+
+impl<'h> Transactions<'h> {
+    pub(super) fn writer(&self, version: Version) -> Node {
+        self.versions[version as usize].by
+    }
+
+    pub(super) fn object_of(&self, version: Version) -> &Object<'h> {
+        &self.objects[self.versions[version as usize].object as usize]
+    }
+
+    /// The versions that a read shows: of a list, those of all its elements. `places` is
+    /// [`Transactions::places`].
+    pub(super) fn shown_by(&self, read: Version, places: &[usize]) -> &[Version] {
+        let (object, place) = (self.object_of(read), places[read as usize]);
+        &object.order[if object.is_list { 0 } else { place }..=place]
+    }
+
+    /// From the writer of a version to a transaction that read it, if that is another one.
+    pub(super) fn read_step(&self, version: Version, reader: Node) -> Option<Step> {
+        let from = self.writer(version);
+        let step = Step { from, to: reader, how: Dependency::Wr(version) };
+        (from != NOBODY && from != reader).then_some(step)
+    }
+
+    /// From writers to the readers of one session. An element of a list leads only to the first
+    /// transaction that saw it: the order of the session gives the rest.
+    pub(super) fn reads_of_session(&self, members: &[Node], places: &[usize]) -> Vec<Step> {
+        let mut steps = Vec::new();
+        let mut seen: FxHashMap<u32, usize> = FxHashMap::default();
+        for reader in members {
+            for read in self.reads.get(*reader) {
+                let mut shown = self.shown_by(*read, places);
+                if self.object_of(*read).is_list {
+                    let seen = seen.entry(self.versions[*read as usize].object).or_default();
+                    let known = std::mem::replace(seen, shown.len().max(*seen));
+                    shown = shown.get(known..).unwrap_or_default();
+                }
+                steps.extend(shown.iter().filter_map(|version| self.read_step(*version, *reader)));
+            }
+        }
+        steps
+    }
+
+    /// From the writer of one version to that of a later one, if these are two transactions.
+    pub(super) fn write_step(&self, earlier: Version, later: Version) -> Option<Step> {
+        let (from, to) = (self.writer(earlier), self.writer(later));
+        (from != NOBODY && from != to).then_some(Step { from, to, how: Dependency::Ww(later) })
+    }
+}
+
+/// A graph in which paths are looked for.
+pub(super) struct Paths<'a> {
+    /// If given, each transaction also leads to all later ones of its session, in one step.
+    pub(super) sessions: Option<&'a Sessions>,
+    /// Adds the steps that begin at a transaction.
+    pub(super) steps_from: &'a dyn Fn(Node, &mut Vec<Step>),
+}
+
+impl Paths<'_> {
+    /// A shortest path of at least one step, by a breadth-first search.
+    pub(super) fn shortest(&self, from: Node, to: Node) -> Option<Vec<Step>> {
+        let mut reached: FxHashMap<Node, Step> = FxHashMap::default();
+        // Of each session, the place from which on all its transactions are reached.
+        let mut reached_from: FxHashMap<u32, usize> = FxHashMap::default();
+        let (mut queue, mut steps) = (VecDeque::from([from]), Vec::new());
+        while !reached.contains_key(&to) {
+            let node = queue.pop_front()?;
+            (self.steps_from)(node, &mut steps);
+            if let Some(sessions) = self.sessions {
+                let (session, place) = sessions.places[node as usize];
+                let (members, next) = (sessions.members.get(session), place as usize + 1);
+                let end = reached_from.entry(session).or_insert(members.len());
+                let later = members.get(next..*end).unwrap_or_default().iter();
+                steps.extend(later.map(|to| Step {
+                    from: node,
+                    to: *to,
+                    how: Dependency::Session,
+                }));
+                *end = next.min(*end);
+            }
+            for step in steps.drain(..) {
+                reached.entry(step.to).or_insert_with(|| {
+                    queue.push_back(step.to);
+                    step
+                });
+            }
+        }
+        let back = |step: &Step| (step.from != from).then(|| reached[&step.from]);
+        let mut path: Vec<Step> = std::iter::successors(Some(reached[&to]), back).collect();
+        path.reverse();
+        Some(path)
+    }
+
+    /// A short cycle, given a transaction that is on one. In a long history one wrong read is on all
+    /// cycles, so the search begins again at the transactions of the first cycle that it finds.
+    pub(super) fn short_cycle(&self, start: Node) -> Vec<Step> {
+        let mut best = self.shortest(start, start).expect("the transaction is on a cycle");
+        for step in best.clone().iter().skip(1).take(STARTS_MAX) {
+            if best.len() == 2 || is_time_over() {
+                break;
+            }
+            let cycle = self.shortest(step.from, step.from);
+            best = cycle.filter(|cycle| cycle.len() < best.len()).unwrap_or(best);
+        }
+        let first = (0..best.len()).min_by_key(|place| best[*place].from);
+        best.rotate_left(first.unwrap_or(0));
+        best
+    }
+}
