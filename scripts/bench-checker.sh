@@ -14,6 +14,7 @@
 #   porcupine a port of Porcupine to Rust (porcupine-rs) on the same small histories, for the ratio
 #   files     histories in Jepsen's EDN, of a right store and with one read altered, through the whole
 #             program: seconds on a core and peak memory. Beside it the port of Porcupine, for registers
+#   levels    read committed, read atomic and causal on 1 M steps: scripts/bench-levels.sh
 #   corpus    the folder's porcupine/jepsen-etcd within 5 ms, its knossos within 100 ms
 #
 # With less memory or time: STREAM=10000000 scripts/bench-checker.sh
@@ -100,6 +101,8 @@ counter 100000 1 0.5 1024
 cas 5000 1 5 4096
 cas 100000 1 66 4096 --budget 60s
 ROWS
+
+scripts/bench-levels.sh "$splitbrain" || missed=1
 
 histories=${1:-${SPLITBRAIN_HISTORIES:-}}
 if [ -z "$histories" ]; then

@@ -331,7 +331,12 @@ fn is_defined(all: &[Tried], level: Defined, is_list: bool) -> bool {
                 .rev()
                 .find(|own| own.key == step.key && own.wrote.is_some());
             let seen = step.saw.last().copied();
-            if own.is_some_and(|own| seen == own.wrote) {
+            if let Some(own) = own {
+                let all_own = it.steps[..place].iter().filter(|own| own.key == step.key);
+                let all_own: Vec<i64> = all_own.filter_map(|own| own.wrote).collect();
+                if seen != own.wrote || is_list && !step.saw.ends_with(&all_own) {
+                    return false;
+                }
                 continue;
             }
             if let Some(value) = seen

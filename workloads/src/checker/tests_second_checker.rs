@@ -72,6 +72,40 @@ fn replicated(stream: &mut Stream, is_single: bool, values: Option<u32>) -> Hist
     testing::history(if is_single { "register" } else { "rw-register" }, &lines)
 }
 
+/// Overlapping transactions whose reads see anything that any of them writes, committed or not.
+fn without_isolation(stream: &mut Stream, is_list: bool) -> History {
+    let mut written: [Vec<u32>; 2] = Default::default();
+    let mut transactions: Vec<Vec<(usize, Option<u32>)>> = Vec::new();
+    for number in 1..=stream.random_range(2..=3) {
+        let steps = (0..stream.random_range(2..=3)).map(|step| {
+            let (key, value) = (stream.random_range(0..2), 10 * number + step);
+            let is_write = stream.random_bool(0.6);
+            if is_write {
+                written[key].insert(stream.random_range(0..=written[key].len()), value);
+            }
+            (key, is_write.then_some(value))
+        });
+        transactions.push(steps.collect());
+    }
+    let mut lines = String::new();
+    for (client, steps) in transactions.iter().enumerate() {
+        write!(lines, "\nc{client} n1 1{client}-5{client} txn").unwrap();
+        for (key, value) in steps {
+            let seen = &written[*key][..stream.random_range(0..=written[*key].len())];
+            let seen: Vec<String> = seen.iter().map(u32::to_string).collect();
+            match (value, is_list) {
+                (Some(value), true) => write!(lines, " a:k{key}={value}"),
+                (Some(value), false) => write!(lines, " w:k{key}={value}"),
+                (None, true) => write!(lines, " l:k{key}={}", seen.join(",")),
+                (None, false) => write!(lines, " r:k{key}={}", seen.last().map_or("", |last| last)),
+            }
+            .unwrap();
+        }
+        lines += if stream.random_bool(0.1) { " fail" } else { "" };
+    }
+    testing::history(if is_list { "append" } else { "rw-register" }, &lines)
+}
+
 #[derive(Debug, Default)]
 struct Counts {
     passed: usize,
@@ -81,12 +115,13 @@ struct Counts {
 }
 
 fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), String> {
-    let history = match case % 6 {
+    let history = match case % 8 {
         0 => random_history(stream, true, 5),
         1 => random_history(stream, false, 5),
         2 | 3 => replicated(stream, false, None),
         4 => replicated(stream, true, None),
-        _ => replicated(stream, case % 12 == 5, Some(3)),
+        5 => replicated(stream, case % 16 == 5, Some(3)),
+        _ => without_isolation(stream, case % 32 == 6),
     };
     let text = file(&history);
     let mut refuted: Vec<&Row> = Vec::new();

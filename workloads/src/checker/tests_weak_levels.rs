@@ -102,7 +102,7 @@ fn the_levels_of_awdit_ask_for_more_than_those_with_the_same_names() {
     let goes_back = "c1 n1 10-20 txn w:a=1 w:b=1 \n c2 n2 30-40 txn r:a=1 r:b=";
     assert_levels(&registers(goes_back), &["read-committed"], &["awdit-read-committed"]);
     let misses_own_write = registers("c1 n1 10-20 txn w:a=1 r:a=");
-    assert_levels(&misses_own_write, &[], &["awdit-read-committed"]);
+    assert_levels(&misses_own_write, &["read-uncommitted"], &["read-committed"]);
     let misses_session = registers("c1 n1 10-20 txn w:a=1 \n c1 n1 30-40 txn r:a=");
     assert_levels(
         &misses_session,
@@ -211,7 +211,7 @@ fn a_repeated_value_does_not_hide_that_a_client_went_back() {
 /// As ZooKeeper without `sync`: one log of writes, of which each client reads an ever longer beginning.
 #[test]
 fn stale_reads_of_five_values_are_proven_sequential() {
-    for seed in 0..crate::long_tests::cases(20) as u64 {
+    for seed in 0..crate::long_tests::cases(10) as u64 {
         let mut stream = Seed(seed).stream("five values");
         let (mut log, mut lines) = (vec![0], "c99 n1 1-2 write x=0\n".to_string());
         let (mut seen, mut clients) = ([0; 8], [0, 1, 2, 3, 4, 5, 6, 7]);

@@ -56,7 +56,7 @@ fn the_order_of_the_lines_is_not_taken_for_real_time() {
         assert_eq!(judged(text, "strong-session-serializable"), "pass", "{text}");
     }
     let misses_own = "w(1,5,0,0)\nr(1,0,0,1)\n";
-    assert_eq!(judged(misses_own, "strict-serializable"), "fail g-single-process");
+    assert_eq!(judged(misses_own, "strict-serializable"), "fail read-your-writes");
     assert_eq!(opened(misses_own).unwrap().judge()[0].verdict, Verdict::Fail);
 }
 

@@ -37,8 +37,7 @@ pub fn judge_file(text: &str, level: &str) -> Result<BruteForce, String> {
     let mut holds = |level: &str| keeps(&all, definition(level)?, &mut tried);
     let possible = match level {
         "causal" => holds("causal-convergence")? || holds("causal-memory")?,
-        "causal-memory" | "pram" => holds(level)?,
-        _ => holds(level)? && holds("read-uncommitted")?,
+        _ => holds(level)?,
     };
     Ok(BruteForce { possible, orders_tried: tried, operations: recorded.len() })
 }
@@ -233,7 +232,7 @@ fn keeps(all: &[Transaction<'_>], level: (Visible, Time), tried: &mut u64) -> Re
         let steps = (0..done.len())
             .flat_map(|reader| (0..done[reader].steps.len()).map(move |step| (reader, step)));
         let ways: Vec<Vec<Seen<'_>>> =
-            steps.filter_map(|at| ways(&done, &failed, at, level)).collect();
+            steps.filter_map(|at| ways(&done, &failed, at, level.0)).collect();
         if ways.iter().all(|ways| !ways.is_empty())
             && choose(&done, &ways, &mut Vec::new(), level, tried)?
         {
@@ -248,15 +247,10 @@ fn ways<'r>(
     done: &[&Transaction<'r>],
     failed: &[&Transaction<'r>],
     (reader, step): (usize, usize),
-    (visible, time): (Visible, Time),
+    visible: Visible,
 ) -> Option<Vec<Seen<'r>>> {
     let (key, did) = &done[reader].steps[step];
     let own = done[reader].wrote(key, step);
-    let may_miss_own = time == Time::Free
-        && matches!(
-            visible,
-            Visible::Uncommitted | Visible::None | Visible::IfUpdated | Visible::ReadEarlier
-        );
     let others = || (0..done.len()).filter(|other| *other != reader);
     let seen = |source: Option<usize>| {
         let shown = source.map_or(0, |source| 1 << source);
@@ -279,7 +273,7 @@ fn ways<'r>(
                 elements.iter().rposition(|value| !own.contains(value)).map_or(0, |at| at + 1);
             let writer = |value| others().find(|other| done[*other].all_of(key).contains(value));
             let writers: Option<Vec<usize>> = elements[..count].iter().map(writer).collect();
-            let Some(writers) = writers.filter(|_| may_miss_own || elements.ends_with(&own)) else {
+            let Some(writers) = writers.filter(|_| elements.ends_with(&own)) else {
                 return Some(Vec::new());
             };
             let source = writers.last().copied();
@@ -302,7 +296,7 @@ fn ways<'r>(
             let writers = others().filter(|other| wrote(&done[*other]));
             writers.map(|writer| seen(is_behind_own.then_some(writer))).collect()
         }
-        _ if !own.is_empty() && !may_miss_own => Vec::new(),
+        _ if !own.is_empty() => Vec::new(),
         _ => {
             let writers =
                 others().filter(|other| done[*other].all_of(key).last().is_some_and(fits));

@@ -41,10 +41,10 @@ pub(in crate::checker) fn forbids(row: &Row, kind: AnomalyKind) -> bool {
 }
 
 fn forbids_read(row: &Row, single: &Candidate<Proof>) -> bool {
-    // AWDIT's read committed allows reads that do not repeat, but not to miss an own write.
+    // Read committed allows reads that do not repeat, but not to miss an own write.
     let misses_own_write = matches!(single.proof, Proof::Internal { misses_own_write: true, .. });
     forbids(row, single.kind)
-        || misses_own_write && matches!(row.rule, Rule::CommitOrder { sessions: true, .. })
+        || misses_own_write && implies(row, Level::named("read-committed").row)
 }
 
 /// Whether a violation of a level may be none: a transaction that reads rows by a condition may miss some
@@ -254,17 +254,7 @@ impl Read<'_> {
             Rule::Linearizable => self.keeps(STRICT),
             Rule::WriteOrder => commit_order::check_writes(&self.transactions),
             Rule::CommitOrder { visible, sessions } => {
-                // A dirty write follows from an internal anomaly, which the weakest levels allow.
-                let has_dirty_writes = !self.transactions.overwritten.is_empty();
-                match commit_order::check(&self.transactions, visible, sessions) {
-                    Kept::Yes if has_dirty_writes => {
-                        match commit_order::check_writes(&self.transactions) {
-                            Kept::Open => Kept::Yes,
-                            kept => kept,
-                        }
-                    }
-                    kept => kept,
-                }
+                commit_order::check(&self.transactions, visible, sessions)
             }
             Rule::CausalMemory | Rule::Pram | Rule::Session(_) | Rule::Implied
                 if !history.header.lacks_real_time
@@ -298,24 +288,34 @@ impl Read<'_> {
             },
             Rule::Stale | Rule::Atomicity => Kept::Open,
         };
-        match (self.unless_in_doubt(kept), row.rule) {
-            (Kept::Open, Rule::Causal | Rule::Pram) if is_ambiguous => {
-                interleavings::refute_one_client(history, is_hurried).map_or(Kept::Open, Kept::No)
-            }
-            (Kept::Open, Rule::Session(kind @ AnomalyKind::MonotonicReads)) if is_ambiguous => {
-                // If the client wrote as well, it may be another guarantee that is broken.
-                let only_reads = |cycle: &Cycle| {
-                    let client =
-                        cycle.reader.map(|node| history.operation(OperationId(node)).client);
-                    let mut operations = cycle.witnesses.iter().map(|id| history.operation(*id));
-                    operations
-                        .all(|operation| Some(operation.client) != client || operation.op.is_read())
-                };
-                let cycle =
-                    interleavings::refute_one_client(history, is_hurried).filter(only_reads);
-                cycle.map_or(Kept::Open, |cycle| Kept::No(Cycle { kind, ..cycle }))
-            }
-            (kept, _) => kept,
+        match self.unless_in_doubt(kept) {
+            Kept::Open if is_ambiguous => self.by_one_client(row),
+            kept => kept,
+        }
+    }
+
+    /// Decides a level that the reads of one client can refute although values repeat.
+    fn by_one_client(&mut self, row: &Row) -> Kept {
+        let (history, is_hurried) = (self.transactions.history, self.transactions.is_hurried);
+        let is_monotonic_reads = matches!(row.rule, Rule::Session(AnomalyKind::MonotonicReads));
+        if !is_monotonic_reads && !matches!(row.rule, Rule::Causal | Rule::Pram) {
+            return Kept::Open;
+        }
+        // One order for all clients is found faster than one for each.
+        if self.own(Level::named("sequential").row) == Kept::Yes {
+            return Kept::Yes;
+        }
+        let Some(cycle) = interleavings::refute_one_client(history, is_hurried) else {
+            return Kept::Open;
+        };
+        // If the client wrote as well, it may be another guarantee than monotonic reads that is broken.
+        let client = cycle.reader.map(|node| history.operation(OperationId(node)).client);
+        let mut proof = cycle.witnesses.iter().map(|id| history.operation(*id));
+        let has_written = proof.any(|one| Some(one.client) == client && !one.op.is_read());
+        match (is_monotonic_reads, has_written) {
+            (false, _) => Kept::No(cycle),
+            (true, false) => Kept::No(Cycle { kind: AnomalyKind::MonotonicReads, ..cycle }),
+            (true, true) => Kept::Open,
         }
     }
 
