@@ -81,7 +81,9 @@ fn without_isolation(stream: &mut Stream, is_list: bool) -> History {
             let (key, value) = (stream.random_range(0..2), 10 * number + step);
             let is_write = stream.random_bool(0.6);
             if is_write {
-                written[key].insert(stream.random_range(0..=written[key].len()), value);
+                let own = written[key].iter().rposition(|other| other / 10 == number);
+                let place = stream.random_range(own.map_or(0, |own| own + 1)..=written[key].len());
+                written[key].insert(place, value);
             }
             (key, is_write.then_some(value))
         });

@@ -13,7 +13,9 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashSet;
 
 use super::{BruteForce, Recorded, is_local, parse};
-use crate::operation::{ClientId, Condition, Key, Op, Outcome, Reply, Step, StepReply, Value};
+use crate::operation::{
+    ClientId, Condition, Consistency, Key, Op, Outcome, Reply, Step, StepReply, Value,
+};
 
 /// A set of transactions is one machine word.
 const TRANSACTIONS_MAX: usize = 32;
@@ -154,6 +156,9 @@ impl Transaction<'_> {
 fn transaction(recorded: &Recorded) -> Result<Transaction<'_>, String> {
     let unknown = || format!("\"{}\" is no read or write of a register or a list", recorded.op);
     let steps = match (&recorded.op, recorded.reply()) {
+        (Op::Read { consistency: Consistency::Bounded(_), .. }, _) => {
+            return Err("reads that may be old are not judged by other levels".to_string());
+        }
         (Op::Write { key, value }, _) => vec![(key, Did::Write(Some(*value)))],
         (Op::Delete { key }, _) => vec![(key, Did::Write(None))],
         (Op::Append { key, value }, _) => vec![(key, Did::Append(*value))],
