@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::broken_stores::{ENVIRONMENT, PASS, Toy, USAGE};
+use crate::broken_stores::{COMMAND, ENVIRONMENT, PASS, Toy, UNDECIDED, USAGE};
 
 /// Large enough to be the file that a disk fault chooses.
 static PRECIOUS: [u8; 100_000] = [b'7'; 100_000];
@@ -78,4 +78,30 @@ fn what_only_looks_like_our_results_is_neither_pruned_nor_replaced() {
     let smoke = concat!(env!("CARGO_MANIFEST_DIR"), "/../workloads/suites/smoke.yaml");
     assert_eq!(splitbrain(out.path(), &["run", smoke]), Some(ENVIRONMENT));
     assert!(files.iter().all(|file| fs::read_to_string(file).unwrap() == "theirs"));
+}
+
+/// Three nodes without roles, of which one is wiped. The toy store keeps nothing in `{data}`.
+fn wiped() -> Toy {
+    Toy::new()
+        .nodes(3)
+        .target("applied: /applied")
+        .target("committed: /committed")
+        .run("duration: 4s")
+        .run("faults: [{ wipe: { node: n2, at: 500ms, for: 100ms } }]")
+}
+
+#[test]
+fn a_wipe_of_a_node_without_data_has_no_effect() {
+    wiped().ends(UNDECIDED, &["n2 had no data to delete"]);
+}
+
+#[test]
+fn a_wipe_leaves_what_a_link_points_to_and_says_so() {
+    leaves_alone(|theirs| {
+        let start = format!("mkdir -p {{data}}; ln -sfn {theirs} {{data}}/wal; exec \"$@\"");
+        wiped()
+            .command(&format!("sh {{folder}}/start.sh {COMMAND}"))
+            .target(&format!("files: {{ start.sh: '{start}' }}"))
+            .ends(UNDECIDED, &["n2 kept `wal`"]);
+    });
 }

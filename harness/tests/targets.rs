@@ -117,6 +117,9 @@ runs:
 "#
     );
     run(cluster.folder.path(), &suite, 0, &["linearizable"]);
+    let typo = suite[..suite.find("  duration").unwrap()].replace(".sh KILL", ".sh KLIL")
+        + "  duration: 2s\n  faults: [{ kill: { node: n1, at: 500ms, for: 100ms } }]\n";
+    run(cluster.folder.path(), &typo, 4, &["KLIL"]);
     let refused = suite.replace("- pause: {", "- wipe: {").replace("fault: pause", "fault: wipe");
     run(cluster.folder.path(), &refused, 2, &["does not support this wipe"]);
 }

@@ -19,7 +19,7 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -42,6 +42,8 @@ const FROZEN: &str = "frozen";
 const DISK: &str = "disk";
 /// Copies of programs that nodes were upgraded to.
 const PROGRAMS: &str = "programs";
+/// The copy of the target's own program among them.
+const PROGRAM_COPY: &str = "copy";
 
 /// Writes a whole file.
 ///
@@ -346,7 +348,7 @@ impl RunDirectory {
 
     /// A copy of the target's program.
     pub fn copy_of_program(&self) -> PathBuf {
-        self.programs().join("copy")
+        self.programs().join(PROGRAM_COPY)
     }
 
     /// Makes that copy, and waits until the disk has it: what is written back while a store waits
@@ -356,10 +358,13 @@ impl RunDirectory {
     ///
     /// When it cannot be read or written.
     pub fn copy_program(&self, program: &Path) -> io::Result<()> {
-        fs::create_dir_all(self.programs())?;
-        let copy = self.copy_of_program();
-        fs::copy(program, &copy)?;
-        fs::File::open(copy)?.sync_all()
+        let programs = self.location.open()?.create_dir_all(Path::new(PROGRAMS))?;
+        let mut source = fs::File::open(program)?;
+        programs.replace(Path::new(PROGRAM_COPY), |mut copy| {
+            io::copy(&mut source, &mut copy)?;
+            copy.set_permissions(fs::Permissions::from_mode(0o755))?;
+            copy.sync_all()
+        })
     }
 
     /// Removes the data of every node there is, copies of it, and copies of programs. Logs stay.

@@ -314,13 +314,11 @@ impl Run<'_> {
         traces.unproxied.dropped = self.cluster.dropped_udp();
         let Some(mut found) = self.cluster.bypasses().await? else { return Ok(()) };
         found.extend(self.callers.bypasses());
-        for bypass in &found {
-            self.journal.report(Event::Note(bypass.to_string()));
-        }
         let members = NodeId::first(self.target.nodes() + self.target.spares()).collect();
         let has_regions = self.plan.regions.is_some();
-        traces.unproxied.bypasses =
-            Some(unproxied::apply(found, &members, has_regions, &mut traces.faults));
+        let found = unproxied::apply(found, &members, has_regions, &mut traces.faults);
+        found.iter().for_each(|bypass| self.journal.report(Event::Note(bypass.to_string())));
+        traces.unproxied.bypasses = Some(found);
         Ok(())
     }
 

@@ -6,6 +6,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, Thread};
@@ -56,7 +57,9 @@ impl WriteBehind {
     ///
     /// When it cannot be created.
     pub(super) fn create(path: &Path) -> io::Result<WriteBehind> {
-        let disk = Disk { file: File::create(path)?, bytes: Vec::new() };
+        let mut options = File::options();
+        options.write(true).create(true).truncate(true).custom_flags(nix::libc::O_NOFOLLOW);
+        let disk = Disk { file: options.open(path)?, bytes: Vec::new() };
         let file = Arc::new(Behind { waiting: Mutex::default(), disk: Mutex::new(disk) });
         let written = Arc::downgrade(&file);
         let writer = thread::Builder::new().name("write-behind".to_string()).spawn(move || {

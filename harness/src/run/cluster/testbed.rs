@@ -252,7 +252,7 @@ impl Testbed for Cluster {
 
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()> {
         let waiting = async {
-            let mut led: Option<((NodeId, Option<u64>), tokio::time::Instant)> = None;
+            let mut led: Option<(Leadership, tokio::time::Instant)> = None;
             let mut floor = None;
             loop {
                 let others = self.statuses_without(node).await;
@@ -281,7 +281,11 @@ impl Testbed for Cluster {
                  be started without its data",
                 REPLICATED_BOUND.as_secs()
             );
-            TargetFailed(what).into()
+            // Without that promise they may rightly wait for an operator, or for the wiped leader.
+            match self.target.promises_progress() {
+                true => TargetFailed(what).into(),
+                false => anyhow::anyhow!(what),
+            }
         })
     }
 
@@ -481,11 +485,17 @@ fn of_the_target(error: ClusterError) -> anyhow::Error {
     }
 }
 
-/// The leader on whom all of these agree, and its epoch.
-fn agreed(statuses: &[(NodeId, NodeStatus)]) -> Option<(NodeId, Option<u64>)> {
+/// A leader and its epoch; `None` in a store without leaders.
+type Leadership = Option<(NodeId, Option<u64>)>;
+
+/// The leadership on which all of these agree, if they do.
+fn agreed(statuses: &[(NodeId, NodeStatus)]) -> Option<Leadership> {
+    if statuses.iter().all(|(_, status)| status.role == Role::Up) {
+        return Some(None);
+    }
     let (node, leader) = statuses.iter().find(|(_, status)| status.role == Role::Leader)?;
     let follows = |(_, status): &(NodeId, NodeStatus)| {
         status.leader == Some(*node) && status.epoch == leader.epoch
     };
-    statuses.iter().all(follows).then_some((*node, leader.epoch))
+    statuses.iter().all(follows).then_some(Some((*node, leader.epoch)))
 }
