@@ -276,3 +276,50 @@ fn a_history_is_held_against_a_level_of_consistency() {
         check(folder.path(), &["strings.txt", "--consistency", "monotonic-reads"]);
     assert_eq!(code, 3, "{stderr}");
 }
+
+#[test]
+fn the_directory_of_a_jepsen_test_is_read_also_through_its_link() {
+    let folder = folder();
+    let test = folder.path().join("store/etcd/20260101T000000");
+    fs::create_dir_all(&test).unwrap();
+    std::os::unix::fs::symlink(&test, folder.path().join("store/latest")).unwrap();
+    assert_eq!(check(folder.path(), &["store"]).0, 2);
+    fs::write(test.join("history.txt"), "0 :invoke :write 1\n0 :ok :write 1\n").unwrap();
+    assert_eq!(check(folder.path(), &["store"]).0, 0);
+    fs::write(test.join("history.edn"), REGISTER).unwrap();
+    for path in ["store", "store/latest", "store/etcd/20260101T000000"] {
+        let (code, stdout, stderr) = check(folder.path(), &[path]);
+        assert!(code == 1 && stdout.contains("history.edn"), "{path}: {stdout}{stderr}");
+    }
+}
+
+#[test]
+fn an_ambiguous_file_is_undecided_until_a_flag_settles_it_also_from_a_pipe() {
+    let log = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read 1\n\
+               1 :invoke :read nil\n1 :ok :read nil\n";
+    let folder = folder();
+    fs::write(folder.path().join("nil.txt"), log).unwrap();
+    let (code, stdout, _) = check(folder.path(), &["nil.txt"]);
+    assert_eq!(code, 3);
+    insta::assert_snapshot!(stdout, @"
+    history nil.txt
+
+    UNDECIDED  the verdict depends on how the file is read. In line 6 a read is answered with nil; say
+               what is meant with --nil-read absent or --nil-read unknown
+
+      model       register
+      format      jepsen-log
+      operations  3
+      reading     with --nil-read absent it fails: stale-read: c0 wrote register=1, acknowledged at
+                  0.002 s; c1 found register absent from 0.005 s to 0.006 s, although register has had a
+                  value since 1 was written.
+      reading     with --nil-read unknown it passes
+
+    exit 3: no violation was found, but there is too little evidence to pass
+    ");
+    assert_eq!(check(folder.path(), &["nil.txt", "--nil-read", "absent"]).0, 1);
+    assert_eq!(check(folder.path(), &["nil.txt", "--nil-read", "unknown"]).0, 0);
+    let mut piped = Command::new("sh");
+    piped.args(["-c", r#"cat nil.txt | "$0" check /dev/stdin"#, env!("CARGO_BIN_EXE_splitbrain")]);
+    assert_eq!(piped.current_dir(folder.path()).output().unwrap().status.code(), Some(3));
+}

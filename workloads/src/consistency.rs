@@ -386,8 +386,7 @@ pub(crate) const ROWS: [Row; 29] = [
         aliases: &[],
         implies: &[],
         rule: Rule::Atomicity,
-        meaning: "reads return one of the last K writes (finds violations, does not prove that there \
-                  are none)",
+        meaning: "reads return one of the last K writes (may stay undecided if writes overlap)",
     },
 ];
 

@@ -1,13 +1,18 @@
 //! The way from a history file to its verdict: picks the checkers for what was read.
 //!
+//! If the file can be read in several ways ([`Ambiguity`]), it is judged under each of them. Their common
+//! verdict stands; if two differ, the result is undecided and names the flag that settles it.
+//!
 //! `splitbrain check` and the cases in `workloads/tests/cases/` both call [`file`], so a case tests what
 //! the program does.
 
 use crate::checker::consistency::{self, Standing};
 use crate::checker::frontier::{Budget, Decision};
 use crate::checker::without_panic;
-use crate::consistency::Level;
-use crate::history::{Format, HistoryError, Opened, Reading, Remark};
+use crate::consistency::{Level, implies};
+use crate::history::{
+    Ambiguity, Choice, EventOrder, Format, HistoryError, Opened, Reading, Remark, Sessions,
+};
 use crate::recording::{Explanation, Recording};
 use crate::verdict::{Judgement, Verdict};
 use crate::workload;
@@ -54,6 +59,23 @@ impl Finding {
         }
     }
 
+    /// Why the verdict is what it is, in a few words.
+    fn reason(&self) -> String {
+        match self {
+            Finding::Checkers { judgements, .. } => {
+                let decisive = judgements.iter().find(|one| one.verdict == self.verdict());
+                decisive.map_or_else(String::new, |judgement| match judgement.anomalies.first() {
+                    Some(first) => format!("{}: {}", first.kind, first.explanation.join(" ")),
+                    None => judgement.summary.clone(),
+                })
+            }
+            Finding::Summary { explanation: Some(explanation), .. } => {
+                explanation.sentences.join(" ")
+            }
+            Finding::Summary { sentence, .. } => sentence.clone(),
+        }
+    }
+
     fn undecided(sentence: String) -> Self {
         Finding::Summary { verdict: Verdict::Unknown, sentence, explanation: None }
     }
@@ -61,12 +83,111 @@ impl Finding {
 
 /// Judges a file that was read with `reading`, by `level` or else by the strongest level.
 ///
-/// A checker that panics gives the verdict `unknown`.
+/// `read_again` reads the same file in another way. A checker that panics gives the verdict `unknown`.
 ///
 /// # Errors
 ///
-/// [`HistoryError::Unfit`] if the level does not apply to this history.
+/// [`HistoryError::Unfit`] if the level does not apply to this history, and I/O errors of `read_again`.
 pub fn file(
+    opened: Opened,
+    reading: &Reading,
+    level: Option<Level>,
+    mut read_again: impl FnMut(&Reading) -> Result<Opened, HistoryError>,
+) -> Result<Judged, HistoryError> {
+    let mut shown = as_read(opened, reading, level)?;
+    let verdict = shown.finding.verdict();
+    // A caller who asks for a level about sessions has said that the processes are sessions.
+    let is_of_sessions = level.is_some_and(is_only_of_sessions);
+    let (mut pending, mut tried) = (Vec::new(), Vec::new());
+    let others = |judged: &Judged| {
+        let ambiguities = judged.opened.ambiguities.iter();
+        let matter = ambiguities.filter(|open| verdict != Verdict::Pass || !open.only_weakens);
+        let matter = matter.filter(|open| open.flag != Sessions::FLAG || !is_of_sessions);
+        matter.map(|open| (open.clone(), judged.finding.reason())).collect::<Vec<_>>()
+    };
+    pending.extend(others(&shown));
+    // Each reading differs in one answer from one that was judged before it.
+    while let Some((ambiguity, reason)) = pending.pop() {
+        let reading = &ambiguity.reading;
+        if tried.contains(reading) {
+            continue;
+        }
+        tried.push(reading.clone());
+        let mut other = match read_again(reading).and_then(|other| as_read(other, reading, level)) {
+            Ok(other) => other,
+            Err(error @ HistoryError::Io(_)) => return Err(error),
+            // The file makes no sense that way.
+            Err(_) => continue,
+        };
+        // The order of events cannot change whether such a level is kept, only whether a search finds out.
+        if verdict == Verdict::Unknown
+            && level.is_some_and(ignores_order)
+            && matches!(ambiguity.flag, EventOrder::FLAG | Sessions::FLAG)
+        {
+            if other.finding.verdict() != verdict && other.opened.ambiguities.is_empty() {
+                return Ok(other);
+            }
+            pending.extend(others(&other));
+            continue;
+        }
+        if other.finding.verdict() != verdict {
+            return Ok(disagreement(shown.opened, &ambiguity, (verdict, reason), &other.finding));
+        }
+        pending.extend(others(&other));
+        // The violation to show is one that does not depend on the stricter reading.
+        if ambiguity.only_weakens && verdict == Verdict::Fail {
+            let Ambiguity { taken, other: flag, .. } = &ambiguity;
+            other
+                .opened
+                .remarks
+                .push(Remark::Reading(format!("{flag}; it also fails with {taken}")));
+            shown = other;
+        }
+    }
+    Ok(shown)
+}
+
+/// Whether a level depends neither on real time nor on sessions.
+fn ignores_order(level: Level) -> bool {
+    implies(Level::named("serializable").row, level.row)
+}
+
+/// Whether a level depends on the order within sessions, and not on real time.
+fn is_only_of_sessions(level: Level) -> bool {
+    let implies_any =
+        |names: &[&str]| names.iter().any(|name| implies(level.row, Level::named(name).row));
+    implies_any(&["read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"])
+        && !implies_any(&["linearizable", "strong-snapshot-isolation"])
+}
+
+/// The result for a file whose verdict depends on an answer. `taken` is the verdict and its reason under the
+/// first answer.
+fn disagreement(
+    mut opened: Opened,
+    ambiguity: &Ambiguity,
+    taken: (Verdict, String),
+    other: &Finding,
+) -> Judged {
+    let Ambiguity { line, what, taken: one_flag, other: other_flag, .. } = ambiguity;
+    opened.remarks.clear();
+    for (flag, (verdict, reason)) in
+        [(one_flag, taken), (other_flag, (other.verdict(), other.reason()))]
+    {
+        opened.remarks.push(Remark::Reading(match verdict {
+            Verdict::Pass => format!("with {flag} it passes"),
+            Verdict::Fail => format!("with {flag} it fails: {reason}"),
+            Verdict::Unknown => format!("with {flag} it is undecided: {reason}"),
+        }));
+    }
+    let finding = Finding::undecided(format!(
+        "the verdict depends on how the file is read. In line {line} {what}; say what is meant with \
+         {one_flag} or {other_flag}"
+    ));
+    Judged { opened, finding }
+}
+
+/// Judges a file under the one reading that it was read with.
+fn as_read(
     mut opened: Opened,
     reading: &Reading,
     level: Option<Level>,
@@ -88,7 +209,15 @@ pub fn file(
         }
     }
     let finding = without_panic(|| find(&opened.recording, is_run, level));
-    Ok(Judged { finding: finding.unwrap_or_else(Finding::undecided), opened })
+    let finding = finding.unwrap_or_else(Finding::undecided);
+    let doubt = opened.remarks.iter().find_map(|remark| match (remark, finding.verdict()) {
+        (Remark::NoPass(why), Verdict::Pass) => Some(why.clone()),
+        (Remark::NoProof(why), Verdict::Fail) => {
+            Some(format!("{why}, so this is not proven: {}", finding.reason()))
+        }
+        _ => None,
+    });
+    Ok(Judged { finding: doubt.map_or(finding, Finding::undecided), opened })
 }
 
 fn expect_level_applies(opened: &Opened, level: Level) -> Result<(), HistoryError> {

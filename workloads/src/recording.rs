@@ -435,8 +435,8 @@ impl<M: Model> Calls<M> {
         let told = calls.iter().map(|index| ExplainedCall {
             client: self.calls[*index].client.to_string(),
             text: self.show(*index),
-            began: self.calls[*index].began,
-            ended: self.calls[*index].ended.filter(|ended| *ended <= until),
+            began: line(self.calls[*index].began),
+            ended: self.calls[*index].ended.filter(|ended| *ended <= until).map(line),
             is_refused: *index == refused,
         });
         told.collect()

@@ -5,6 +5,7 @@
 //! against the recorded one.
 
 mod beside;
+mod meanings;
 mod source;
 mod waiting;
 
@@ -25,6 +26,7 @@ use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_workloads::workload;
 
 use beside::Written;
+pub(super) use meanings::Meanings;
 use source::Source;
 
 use super::{CheckArgs, Ended, Failure, print, report, say, style};
@@ -85,7 +87,7 @@ fn one(source: &Source, args: &CheckArgs) -> Ended {
     let Judged { opened: Opened { recording, format, remarks, .. }, finding } = &*judged;
     let mut written = took.judging(|| beside::write(recording, args))?;
     took.tell(args, recording.operations());
-    written.lines.splice(0..0, remarks.iter().map(labelled));
+    written.lines.splice(0..0, remarks.iter().filter_map(labelled));
     let path = source.path();
     match (finding, recording) {
         (Finding::Checkers { judgements, levels }, Recording::Operations(history)) => {
@@ -114,22 +116,26 @@ fn one(source: &Source, args: &CheckArgs) -> Ended {
 }
 
 /// A remark as a row of the report.
-fn labelled(remark: &Remark) -> (&'static str, String) {
-    match remark.clone() {
+fn labelled(remark: &Remark) -> Option<(&'static str, String)> {
+    Some(match remark.clone() {
+        // The verdict says them where they matter.
+        Remark::NoPass(_) | Remark::NoProof(_) => return None,
+        Remark::Reading(reading) => ("reading", reading),
         Remark::Order(order) => ("order", order),
         Remark::Clients(clients) => ("clients", clients),
         Remark::Initial(initial) => ("initial", initial),
         Remark::CutOff(place) => ("cut off", place),
         Remark::Unchecked(what) => ("unchecked", what),
         Remark::NoTimes => ("times", "none in the file; line 12 is shown at 0.012 s".to_string()),
-    }
+    })
 }
 
 /// Reads and judges a file as the arguments say.
 fn judged(source: &Source, args: &CheckArgs, took: &mut Took) -> Result<Judged, Failure> {
     let reading = reading(args);
     let opened = took.reading(|| source.read(&reading))?;
-    let judged = took.judging(|| judge::file(opened, &reading, args.consistency));
+    let again = |reading: &Reading| source.read_again(reading);
+    let judged = took.judging(|| judge::file(opened, &reading, args.consistency, again));
     judged.map_err(|error| source.refused(&error))
 }
 
@@ -138,6 +144,12 @@ fn reading(args: &CheckArgs) -> Reading {
         format: Format::ALL.into_iter().find(|format| format.name() == args.format),
         model: args.model.parse().ok(),
         initial: args.initial.clone(),
+        nil_read: args.meanings.nil_read,
+        order: args.meanings.order,
+        sessions: args.meanings.sessions,
+        ok_false: args.meanings.ok_false,
+        written: args.meanings.written,
+        pairs: args.meanings.pairs,
     }
 }
 

@@ -464,8 +464,8 @@ struct CheckArgs {
     /// Kind of object that the history is about; `auto` recognizes it by the operations
     #[arg(long, default_value = "auto", value_parser = check::models(), help_heading = "History")]
     model: String,
-    /// Initial value, such as 0, nil, x=0,y=1 or held; by default that of the tool that wrote the
-    /// history
+    /// Initial value, such as 0, nil, x=0,y=1 or held, or the total of a bank; by default that of the
+    /// tool that wrote the history
     #[arg(long, value_name = "VALUE", help_heading = "History")]
     initial: Option<String>,
     /// Check this level of consistency instead of the strongest, such as snapshot-isolation;
@@ -475,6 +475,8 @@ struct CheckArgs {
     /// Time limit for each history that has to be searched; what is known by then is the result
     #[arg(long, value_name = "TIME", default_value = "1m")]
     budget: Time,
+    #[command(flatten)]
+    meanings: check::Meanings,
     /// If the history passes, write the proof to FILE: an order of the operations that explains
     /// every answer
     #[arg(long, value_name = "FILE", help_heading = "Output")]

@@ -1,11 +1,12 @@
-//! A bank: whoever reads all accounts at once sees the same sum, or none of them, and no account holds more
-//! or less than the transfers until then can have left there.
+//! A bank: every read of all accounts has the same sum, and no account holds more or less than the transfers
+//! until then can have left there.
 //!
-//! It asks nothing else: a read may be old, and need not fit to other reads. The sum is that of the
-//! transaction that opened the accounts. Accounts may be overdrawn, unless they are those of another
-//! tool's bank that does not allow it. Called through `workload` and by `recording`.
+//! A read may be old, and need not fit to other reads. So in our workload it may find no accounts, as before
+//! their opening, unless it is a final read; such a read is no evidence. The sum is that of the transaction
+//! that opened the accounts, which can succeed only once. Accounts may be overdrawn, unless they are those of
+//! another tool's bank that does not allow it. Called through `workload` and by `recording`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::explanation;
 use super::findings::{Candidate, Findings, Rank};
@@ -51,40 +52,60 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
     };
     let mut findings = Findings::new();
     let mut reads = 0;
+    let proof =
+        Proof { opening, total, sum: total, lowest: 0, absent: 0, unknown: 0, balance: None };
+    let mut report = |kind, culprit: OperationId, proof| {
+        let rank = Rank { operations: 2, span: u64::from(culprit.0) };
+        findings.push(Candidate { kind, culprit, rank, proof });
+    };
+    // The accounts of another tool's bank are there from the beginning.
+    let is_imported = history.operation(opening).client == ClientId::INITIAL;
+    // The first opening that succeeded, and when the accounts were first known to be there.
+    let (mut opened_by, mut there_since) = (None, SEQ_MAX);
     for operation in &history.operations {
-        let Some(read) = read(operation).filter(|read| read.accounts == accounts) else { continue };
-        reads += 1;
-        if read.absent == accounts {
+        let ended = operation.ended().unwrap_or(SEQ_MAX);
+        if opened(operation).is_some()
+            && matches!(operation.reply(), Some(Reply::Transacted { succeeded: true, .. }))
+        {
+            there_since = there_since.min(ended);
+            let opening = *opened_by.get_or_insert(operation.id);
+            if opening != operation.id {
+                report(AnomalyKind::LostUpdate, operation.id, Proof { opening, ..proof });
+            }
+        }
+        let Some(read) = read(operation).filter(|read| is_imported || read.accounts == accounts)
+        else {
+            continue;
+        };
+        let unknown = if is_imported { unknown(operation, history.operation(opening)) } else { 0 };
+        let is_empty = read.absent == read.accounts;
+        if !is_empty {
+            there_since = there_since.min(ended);
+        } else if !(is_imported || operation.is_final && there_since < operation.invoked.seq) {
             continue;
         }
-        let kind = if read.sum != total || is_solvent && read.absent > 0 {
-            Some(AnomalyKind::WrongTotal)
-        } else {
-            (is_solvent && read.lowest < 0).then_some(AnomalyKind::Overdraft)
-        };
-        if let Some(kind) = kind {
-            let Read { sum, lowest, absent, .. } = read;
-            let balance = None;
-            let proof = Proof { opening, total, sum, lowest, absent, balance };
-            let culprit = operation.id;
-            let rank = Rank { operations: 2, span: u64::from(operation.id.0) };
-            findings.push(Candidate { kind, culprit, rank, proof });
+        reads += 1;
+        let Read { sum, lowest, .. } = read;
+        let absent = (read.absent + accounts + unknown).saturating_sub(read.accounts);
+        let proof = Proof { sum, lowest, absent, unknown, ..proof };
+        if sum != total || is_empty || is_solvent && absent + unknown > 0 {
+            report(AnomalyKind::WrongTotal, operation.id, proof);
+        } else if is_solvent && lowest < 0 {
+            report(AnomalyKind::Overdraft, operation.id, proof);
         }
     }
-    // Of wrong totals nobody knows which account is wrong.
+    // A wrong total does not show which account is wrong.
     if findings.is_empty()
         && let Some((culprit, balance)) = unexplained(history, opening)
     {
-        let (sum, balance) = (total, Some(balance));
-        let proof = Proof { opening, total, sum, lowest: 0, absent: 0, balance };
+        let proof = Proof { balance: Some(balance), ..proof };
         let rank = Rank { operations: 2, span: 0 };
         findings.push(Candidate { kind: AnomalyKind::Phantom, culprit, rank, proof });
     }
     let (verdict, summary) = match reads {
-        0 => (
-            Verdict::Unknown,
-            "no read of all accounts was answered, so nothing can be checked".to_string(),
-        ),
+        0 => {
+            (Verdict::Unknown, "no read found the accounts, so nothing can be checked".to_string())
+        }
         _ => {
             let reads = counted(reads, "read");
             (
@@ -105,7 +126,9 @@ struct Proof {
     total: i128,
     sum: i128,
     lowest: i64,
+    /// Accounts without a balance, and accounts that the bank does not have.
     absent: usize,
+    unknown: usize,
     balance: Option<Balance>,
 }
 
@@ -223,6 +246,19 @@ fn opened(operation: &Operation) -> Option<(OperationId, i128, usize)> {
     Some((operation.id, amounts.clone().sum(), amounts.count()))
 }
 
+/// How many of the accounts of a read were not opened.
+fn unknown(read: &Operation, opening: &Operation) -> usize {
+    let (Op::Transaction(read), Op::Transaction(opening)) = (&read.op, &opening.op) else {
+        return 0;
+    };
+    let (read, opened) = (read.then.iter().map(Step::key), opening.then.iter().map(Step::key));
+    if read.clone().eq(opened.clone()) {
+        return 0;
+    }
+    let opened: BTreeSet<&Key> = opened.collect();
+    read.filter(|account| !opened.contains(account)).count()
+}
+
 struct Read {
     sum: i128,
     lowest: i64,
@@ -249,7 +285,7 @@ fn read(operation: &Operation) -> Option<Read> {
 }
 
 fn tell(history: &History, candidate: &Candidate<Proof>) -> Anomaly {
-    let Proof { opening, total, sum, lowest, absent, balance } = candidate.proof;
+    let Proof { opening, total, sum, lowest, absent, unknown, balance } = candidate.proof;
     let read = history.operation(candidate.culprit);
     let account = |place: usize| match &read.op {
         Op::Transaction(transaction) => transaction.then.get(place).map(Step::key),
@@ -269,6 +305,14 @@ fn tell(history: &History, candidate: &Candidate<Proof>) -> Anomaly {
                 "An account holds {lowest}, but in this bank no account may fall below zero: a \
                  transfer took more than there was."
             ),
+            (_, AnomalyKind::LostUpdate) => {
+                "It found no accounts and opened them again, although they \
+                had been opened before: all balances were lost."
+                    .to_string()
+            }
+            _ if sum == total && absent == 0 => {
+                format!("Accounts that the first read with this total did not have: {unknown}.")
+            }
             _ if sum == total => format!(
                 "Accounts without a balance: {absent}. No account is ever closed, so the total \
                  cannot be compared."

@@ -597,6 +597,49 @@ fn a_sum_of_all_accounts_that_is_another_is_a_wrong_total() {
 }
 
 #[test]
+fn a_final_read_that_finds_no_account_is_a_wrong_total() {
+    let text = told(
+        "bank",
+        "
+        c1 n1 10-20 txn if:a0= if:a1= w:a0=100 w:a1=100
+        c2 n2 30-40 txn r:a0= r:a1=
+        c3 n2 50-60 final txn r:a0= r:a1=
+        ",
+    );
+    insta::assert_snapshot!(text, @"
+    bank: wrong-total of a0, culprit 2, operations 0 2
+      c3 read a0=absent, read a1=absent at n2 from 0.050 s to 0.060 s.
+      The total is 0, but the accounts were opened with 200, and transfers cannot change the total.
+      not for the brute force: the total comes from all transfers, not from the order of a few operations
+    ");
+}
+
+#[test]
+fn an_old_read_that_finds_no_account_is_no_evidence() {
+    let lines = "c1 n1 10-20 txn if:a0= if:a1= w:a0=100 w:a1=100\nc2 n2 30-40 txn r:a0= r:a1=";
+    let judgement = super::bank::check(&super::testing::history("bank", lines));
+    assert_eq!(judgement.verdict, crate::verdict::Verdict::Unknown, "{judgement:?}");
+}
+
+#[test]
+fn accounts_that_are_opened_twice_are_a_lost_update() {
+    let text = told(
+        "bank",
+        "
+        c1 n1 10-20 txn if:a0= if:a1= w:a0=100 w:a1=100
+        c2 n2 30-40 txn if:a0= if:a1= w:a0=100 w:a1=100
+        c3 n2 50-60 txn r:a0=100 r:a1=100
+        ",
+    );
+    insta::assert_snapshot!(text, @"
+    bank: lost-update of a0, culprit 1, operations 0 1
+      c2 wrote a0=100, wrote a1=100 at n2, acknowledged at 0.040 s.
+      It found no accounts and opened them again, although they had been opened before: all balances were lost.
+      not for the brute force: the accounts were opened twice, which needs no order of operations
+    ");
+}
+
+#[test]
 fn money_that_moves_without_a_transfer_is_a_phantom() {
     let text = told(
         "bank",

@@ -12,8 +12,9 @@
 //! Something is in place when its write was acknowledged or a read of it ended. A store is k-atomic
 //! if each read returns one of the last k writes of some order (A. Aiyer, L. Alvisi and R. Bazzi, "On
 //! the availability of non-strict quorum systems", 2005). A read that missed k writes proves that it
-//! is not. The reverse is not said: which of concurrent writes came first may matter, and nobody knows
-//! how to find out fast for k above two. So this checker is sound and gives bounds only.
+//! is not. The reverse is not said: which of concurrent writes came first may matter, and no fast
+//! algorithm is known for k above two. So a history passes only if it is linearizable, or if one particular
+//! order works: each write as late and each read as early as possible. Otherwise it is undecided.
 //!
 //! Registers whose values are written once; compare-and-sets that swapped are writes, and refused
 //! ones that say what they saw are reads. O(n log n). Called by `promise`.
@@ -75,16 +76,20 @@ pub(super) fn check(history: &History, versions_allowed: u32) -> Judgement {
         None if measured.reads == 0 => {
             (Verdict::Unknown, "nothing was read, so nothing can be checked".to_string())
         }
-        None => {
-            let most = measured.writes;
-            (
-                Verdict::Pass,
-                format!(
-                    "no read is proven to have missed more than {most} writes (this does not prove \
-                     that there is none)"
-                ),
-            )
+        None if keys.iter().all(|versions| is_within(versions, versions_allowed))
+            || super::linearizable::check_registers(history).verdict == Verdict::Pass =>
+        {
+            let summary = format!("each read returned one of the last {versions_allowed} writes");
+            (Verdict::Pass, summary)
         }
+        None => (
+            Verdict::Unknown,
+            format!(
+                "no read is proven to have missed more than {} writes, but no order of the concurrent \
+                 writes was found in which each read returns one of the last {versions_allowed}",
+                measured.writes
+            ),
+        ),
     };
     let mut judgement = findings
         .judge(NAME, verdict, summary, |candidate| tell(&keys[candidate.proof.0], candidate));
@@ -98,6 +103,20 @@ pub(super) fn check(history: &History, versions_allowed: u32) -> Judgement {
         .map(|(name, count)| (name.to_string(), count)),
     );
     judgement
+}
+
+/// Whether every read returns one of the last `k` writes if each write takes effect when it is certainly in
+/// place, and each read when it begins or right after its write.
+fn is_within(versions: &Versions<'_>, k: u32) -> bool {
+    let mut places: Vec<Place> =
+        (0..versions.versions.len()).map(|version| in_place(versions, version)).collect();
+    places.sort_unstable();
+    let before = |place: Place| places.partition_point(|other| *other < place);
+    reads(versions).iter().all(|read| {
+        let written = in_place(versions, read.version);
+        let is_sent = read.version == ABSENT || versions.versions[read.version].begin < written;
+        is_sent && before(begin(versions.operation(read.id))) <= before(written) + k as usize
+    })
 }
 
 /// How old what each read returned was: since when there was a newer value that it missed. Empty for

@@ -1,9 +1,9 @@
-//! The clients that the processes of a history are. A process that goes on after an operation of unknown outcome
-//! does so as another client, and so does one that has several operations open at once.
+//! The clients that the processes of a history are. A client does one thing at a time, so an operation gets a
+//! client of its own if it is open, or may still take effect, while its process goes on.
 //!
-//! Called by [`super::events`] and by whoever keeps its operations.
+//! Called by [`super::events`] and by the code that keeps its operations.
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::events::Process;
 use crate::operation::ClientId;
@@ -14,11 +14,13 @@ pub(super) struct Late {
     top: u32,
     /// The number that the first of them gets.
     first: u32,
+    detached: FxHashMap<usize, ClientId>,
 }
 
 impl Late {
-    /// Corrects the client of an operation.
-    pub(super) fn correct(&self, client: &mut ClientId) {
+    /// Corrects the client of the operation with this number.
+    pub(super) fn correct(&self, number: usize, client: &mut ClientId) {
+        *client = self.detached.get(&number).copied().unwrap_or(*client);
         if client.0 >= self.top {
             client.0 = self.first + (u32::MAX - 1 - client.0);
         }
@@ -31,6 +33,8 @@ pub(super) struct Clients {
     taken: FxHashSet<ClientId>,
     /// Those of processes that have no number of a client, counted down from the largest.
     renamed: u32,
+    /// By their numbers, the operations that got a client of their own after they had ended.
+    detached: FxHashMap<usize, ClientId>,
 }
 
 impl Clients {
@@ -52,13 +56,19 @@ impl Clients {
         client
     }
 
-    /// While a file is read nobody knows which numbers are still to come, so who gets another name is
-    /// numbered from the top; a reader of the verdict wants `c7`, not `c4294967294`.
-    pub(super) fn late(&self) -> Late {
+    /// Gives an operation that has ended a client of its own.
+    pub(super) fn detach(&mut self, number: usize) {
+        let client = self.next(Process::Name(""));
+        self.detached.insert(number, client);
+    }
+
+    /// While a file is read it is not known which numbers are still to come, so new clients are numbered
+    /// from the top. A reader of the verdict wants `c7`, not `c4294967294`.
+    pub(super) fn late(self) -> Late {
         let top = u32::MAX - self.renamed;
         let named = self.taken.iter().filter(|client| client.0 < top);
         let first = named.max().map_or(0, |client| client.0 + 1);
         let top = if top - first < self.renamed { u32::MAX } else { top };
-        Late { top, first }
+        Late { top, first, detached: self.detached }
     }
 }

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use bumpalo::Bump;
 
-use super::edn::{Edn, Notation, Parser};
-use super::{Reading, open};
+use super::edn::{Edn, Parser};
+use super::{Reading, open, read};
 use crate::checker::frontier::{Budget, Decision};
-use crate::recording::Recording;
+use crate::judge::{self, Finding};
 use crate::verdict::Verdict;
 
 fn verdict(decision: &Decision) -> Verdict {
@@ -58,28 +58,24 @@ fn every_recorded_history_of_another_tool_is_judged_as_is_known() {
     let mut wrong = Vec::new();
     for (path, is_possible) in known {
         let bytes = fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        let (recording, _) = open(&mut &bytes[..], &Reading::default())
-            .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        let decision = recording.decide(Budget::default());
-        let agrees = match &decision {
-            Decision::Possible => is_possible,
-            Decision::Impossible(_) => !is_possible,
+        let again = |reading: &Reading| read(&mut &bytes[..], reading);
+        let reading = Reading::default();
+        let judged = again(&reading).and_then(|opened| judge::file(opened, &reading, None, again));
+        let finding = judged.unwrap_or_else(|error| panic!("{}: {error}", path.display())).finding;
+        let agrees = match (finding.verdict(), &finding) {
+            (Verdict::Pass, _) => is_possible,
+            (Verdict::Fail, Finding::Summary { explanation, .. }) => {
+                let mut calls = explanation.iter().flat_map(|explained| &explained.calls);
+                !is_possible && calls.any(|call| call.is_refused)
+            }
+            (Verdict::Fail, _) => !is_possible,
             // Other tools pass a history in which nothing was answered.
-            Decision::Undecided(overrun) => is_possible && overrun.why.contains("was answered"),
+            (Verdict::Unknown, _) => {
+                is_possible && !String::from_utf8_lossy(&bytes).contains(":ok")
+            }
         };
         if !agrees {
-            wrong.push(format!("{}: {decision:?}", path.display()));
-        }
-        match (&recording, &decision) {
-            (Recording::Operations(_), _) => {
-                let linearizable = &recording.judge()[0];
-                assert_eq!(linearizable.verdict, verdict(&decision), "{}", path.display());
-            }
-            (_, Decision::Impossible(refusal)) => {
-                let explained = recording.explain(refusal).unwrap();
-                assert!(explained.calls.iter().any(|call| call.is_refused), "{explained:#?}");
-            }
-            _ => {}
+            wrong.push(format!("{}: {finding:?}", path.display()));
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
@@ -163,7 +159,7 @@ fn every_small_history_gets_its_right_verdict() {
 /// The events of a file in EDN as lines of a log and as JSON, if those can hold them.
 fn in_other_formats(text: &str) -> Option<[String; 2]> {
     let arena = Bump::new();
-    let mut parser = Parser::new(text.as_bytes(), Notation::Edn, &arena);
+    let mut parser = Parser::new(text.as_bytes(), &arena);
     let mut events = Vec::new();
     while parser.skip_space().unwrap().is_some() {
         match parser.form().unwrap() {

@@ -1,10 +1,9 @@
 //! A reader of EDN, the notation in which Clojure's tools write data, for what [`super::forms`] has of a
-//! file at hand. JSON is read as well, as it is nearly a part of EDN: a colon is space there, as commas
-//! are in both, and `null` is nil.
+//! file at hand. [`super::json`] reads JSON into the same forms.
 //!
 //! It reads what histories of other tools are made of, and knows no operations; [`super::events`] makes
 //! operations of the forms. A tag is read and dropped, `#_` drops the form behind it, a number that is no
-//! 64-bit integer stays a symbol.
+//! 64-bit integer stays a symbol. Maps and sets are sorted, so that equal ones are equal forms.
 
 use std::fmt::{self, Write as _};
 
@@ -12,7 +11,7 @@ use bumpalo::Bump;
 use bumpalo::collections::Vec as BumpVec;
 
 /// Forms inside forms, at most. Events have three levels; a recursive reader must have some end.
-const DEPTH_MAX: usize = 64;
+pub(super) const DEPTH_MAX: usize = 64;
 
 /// For how many parts of a form there is room at first. Most lists have fewer, and the memory is used again for
 /// the next event.
@@ -20,7 +19,7 @@ const PARTS: usize = 16;
 
 /// One form. Its words and parts are in the text that it was read from, or in an arena, which costs a
 /// file of a hundred million numbers no allocation for each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Edn<'a> {
     Nil,
     Bool(bool),
@@ -48,6 +47,11 @@ impl<'a> Edn<'a> {
             Edn::Sequence(items) => items,
             _ => &[],
         }
+    }
+
+    /// Whether it is a collection.
+    pub(super) fn has_parts(&self) -> bool {
+        matches!(self, Edn::Sequence(_) | Edn::Map(_))
     }
 
     /// Whether a form is this one or somewhere in it.
@@ -164,7 +168,7 @@ const SPACE: u8 = 2;
 const REMARK: u8 = 4;
 
 /// What each byte is. A look at a table takes no longer for the one byte than for the other.
-const fn kinds(notation: Notation) -> [u8; 256] {
+const fn kinds() -> [u8; 256] {
     let mut kinds = [0; 256];
     let (spaces, marks) = (b" ,\n\t\r\x0c", b"[](){}\";");
     let mut index = 0;
@@ -177,23 +181,17 @@ const fn kinds(notation: Notation) -> [u8; 256] {
         kinds[spaces[index] as usize] = ENDS | SPACE;
         index += 1;
     }
-    if matches!(notation, Notation::Json) {
-        kinds[b':' as usize] = ENDS | SPACE;
-    }
     kinds[b';' as usize] |= REMARK;
     kinds[b'#' as usize] |= REMARK;
     kinds
 }
 
-static OF_EDN: [u8; 256] = kinds(Notation::Edn);
-static OF_JSON: [u8; 256] = kinds(Notation::Json);
+static KINDS: [u8; 256] = kinds();
 
 /// Reads the forms of a part of a file, one after the other.
 pub(super) struct Parser<'b> {
     bytes: &'b [u8],
     at: usize,
-    notation: Notation,
-    kinds: &'static [u8; 256],
     /// Where the parts of forms are.
     arena: &'b Bump,
     /// How many forms are being read, one inside the other.
@@ -203,9 +201,8 @@ pub(super) struct Parser<'b> {
 }
 
 impl<'b> Parser<'b> {
-    pub(super) fn new(bytes: &'b [u8], notation: Notation, arena: &'b Bump) -> Self {
-        let kinds = if notation == Notation::Json { &OF_JSON } else { &OF_EDN };
-        Parser { bytes, at: 0, notation, kinds, arena, depth: 0, is_out: false }
+    pub(super) fn new(bytes: &'b [u8], arena: &'b Bump) -> Self {
+        Parser { bytes, at: 0, arena, depth: 0, is_out: false }
     }
 
     /// Where the parts of its forms are.
@@ -242,7 +239,7 @@ impl<'b> Parser<'b> {
     #[inline]
     pub(super) fn skip_space(&mut self) -> Parsed<Option<u8>> {
         while let Some(byte) = self.bytes.get(self.at) {
-            let kind = self.kinds[usize::from(*byte)];
+            let kind = KINDS[usize::from(*byte)];
             if kind & SPACE != 0 {
                 self.at += 1;
             } else if kind & REMARK == 0 || !self.skip_remark()? {
@@ -299,14 +296,15 @@ impl<'b> Parser<'b> {
     fn form_with_parts(&mut self, next: Option<u8>) -> Parsed<Edn<'b>> {
         match next {
             None => wrong(self.at, "the file ends in the middle of a value"),
-            Some(b'[') => self.forms(b']'),
-            Some(b'(') => self.forms(b')'),
+            Some(b'[') => Ok(Edn::Sequence(self.forms(b']')?)),
+            Some(b'(') => Ok(Edn::Sequence(self.forms(b')')?)),
             Some(b'{') => {
                 let mut entries = BumpVec::with_capacity_in(PARTS, self.arena);
                 self.entries(Parser::form, |parser, key| {
                     entries.push((key, parser.form()?));
                     Ok(())
                 })?;
+                entries.sort_unstable();
                 Ok(Edn::Map(entries.into_bump_slice()))
             }
             Some(b'"') => self.text(),
@@ -393,7 +391,7 @@ impl<'b> Parser<'b> {
     }
 
     /// The forms up to a closing bracket; the opening one is next.
-    fn forms(&mut self, closing: u8) -> Parsed<Edn<'b>> {
+    fn forms(&mut self, closing: u8) -> Parsed<&'b mut [Edn<'b>]> {
         let opened = self.at;
         self.at += 1;
         let mut forms = BumpVec::with_capacity_in(PARTS, self.arena);
@@ -404,7 +402,7 @@ impl<'b> Parser<'b> {
                 None => forms.push(self.form()?),
             }
         }
-        Ok(Edn::Sequence(forms.into_bump_slice()))
+        Ok(forms.into_bump_slice_mut())
     }
 
     /// What follows a `#`: a set, or a tag and its form. `#_` is space and has been skipped.
@@ -412,11 +410,18 @@ impl<'b> Parser<'b> {
         let place = self.at;
         self.at += 1;
         match self.peek() {
-            Some(b'{') => self.forms(b'}'),
+            Some(b'{') => {
+                let elements = self.forms(b'}')?;
+                elements.sort_unstable();
+                Ok(Edn::Sequence(elements))
+            }
             // ##Inf, ##NaN.
             Some(b'#') => {
                 self.at += 1;
-                self.word()
+                match self.peek() {
+                    Some(b'A'..=b'Z' | b'-') => self.word(),
+                    _ => wrong(place, "expected ##Inf, ##-Inf or ##NaN"),
+                }
             }
             Some(b':' | b'a'..=b'z' | b'A'..=b'Z') => {
                 self.bytes_of_word();
@@ -470,19 +475,34 @@ impl<'b> Parser<'b> {
             b'f' => '\u{c}',
             b'\\' => '\\',
             b'"' => '"',
-            b'/' if self.notation == Notation::Json => '/',
             b'u' => {
-                let mut code = 0;
-                for _ in 0..4 {
-                    let digit = self.peek().and_then(|byte| char::from(byte).to_digit(16));
-                    code = code * 16 + digit.ok_or_else(expected)?;
-                    self.at += 1;
+                let first = self.code_unit().ok_or_else(expected)?;
+                let is_half = char::from_u32(first.into()).is_none();
+                let has_second = is_half && self.take(b'\\') && self.take(b'u');
+                let second = if has_second { self.code_unit() } else { None };
+                match char::decode_utf16([first].into_iter().chain(second)).next() {
+                    Some(Ok(character)) => character,
+                    _ => return wrong(at, "expected both halves of a UTF-16 surrogate pair"),
                 }
-                // Half of a pair has no meaning of its own.
-                char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER)
             }
             _ => return Err(expected()),
         })
+    }
+
+    /// Four hexadecimal digits.
+    fn code_unit(&mut self) -> Option<u16> {
+        (0..4).try_fold(0, |code, _| {
+            let digit = char::from(self.peek()?).to_digit(16)?;
+            self.at += 1;
+            Some(code * 16 + digit as u16)
+        })
+    }
+
+    /// Takes the next byte if it is this one.
+    fn take(&mut self, byte: u8) -> bool {
+        let is_next = self.peek() == Some(byte);
+        self.at += usize::from(is_next);
+        is_next
     }
 
     /// The next word, if it is a number of at most eighteen digits, as nearly all are.
@@ -499,7 +519,7 @@ impl<'b> Parser<'b> {
             end += 1;
         }
         let next = rest.get(end);
-        if end == sign || next.is_some_and(|it| self.kinds[usize::from(*it)] & ENDS == 0) {
+        if end == sign || next.is_some_and(|it| KINDS[usize::from(*it)] & ENDS == 0) {
             return None;
         }
         self.is_out |= next.is_none();
@@ -524,7 +544,6 @@ impl<'b> Parser<'b> {
         };
         Ok(match word {
             "nil" => Edn::Nil,
-            "null" if self.notation == Notation::Json => Edn::Nil,
             "true" => Edn::Bool(true),
             "false" => Edn::Bool(false),
             _ => match word.strip_suffix('N').unwrap_or(word).parse() {
@@ -542,7 +561,7 @@ impl<'b> Parser<'b> {
         if self.bytes[begin] == b'\\' {
             self.at = self.bytes.len().min(begin + 2);
         }
-        let is_word = |byte: &u8| self.kinds[usize::from(*byte)] & ENDS == 0;
+        let is_word = |byte: &u8| KINDS[usize::from(*byte)] & ENDS == 0;
         while self.bytes.get(self.at).is_some_and(is_word) {
             self.at += 1;
         }

@@ -14,9 +14,11 @@
 //! transactions. `:index`, where there is one, must grow from event to event: it says that nobody put
 //! them in another order.
 //!
-//! Histories are also written as completions alone, as in the tests of Elle and Maelstrom. Nothing is then
-//! known of when each began, so all count as open from the beginning on, except for reads that are marked
-//! as final.
+//! Histories are also written as completions alone, as in the tests of Elle and Maelstrom. An operation then
+//! counts as open from the last completion of its process on, or from the beginning of the file. Reads that
+//! are marked as final begin in their own line.
+
+mod told;
 
 use std::fmt;
 use std::io::BufRead;
@@ -24,116 +26,52 @@ use std::io::BufRead;
 use bumpalo::Bump;
 use rustc_hash::FxHashMap;
 
+use super::answers::{self, Answers};
 use super::clients::{Clients, Late};
 use super::edn::{Edn, Notation, Parser};
 use super::error::HistoryError;
 use super::forms::{self, Consumed, Event, Form, Place};
 use super::indices::{Disorder, Indices};
 use super::overlaps::Overlaps;
-use super::{Micros, Remark, jepsen_log};
+use super::reading::{Choices, EventOrder, Sessions};
+use super::timeline::{self, Clock, Timeline};
+use super::{Micros, Remark, jepsen_log, json};
 use crate::operation::ClientId;
 
+pub(super) use told::{End, Told};
+
 /// The functions that clients have in the models of [`super::foreign`].
-const FUNCTIONS: [&str; 23] = [
-    "read", "write", "cas", "get", "put", "append", "txn", "init", "acquire", "release", "add",
-    "remove", "transfer", "enqueue", "dequeue", "drain", "generate", "send", "poll", "assign",
-    "add-job", "run-job", "watch",
+const FUNCTIONS: [&str; 26] = [
+    "read",
+    "write",
+    "cas",
+    "get",
+    "put",
+    "append",
+    "txn",
+    "init",
+    "acquire",
+    "release",
+    "add",
+    "remove",
+    "transfer",
+    "enqueue",
+    "dequeue",
+    "drain",
+    "generate",
+    "send",
+    "poll",
+    "assign",
+    "add-job",
+    "run-job",
+    "watch",
+    "insert",
+    "delete",
+    "broadcast",
 ];
 
 /// More operations than this are refused: they are held in memory, and their numbers must fit.
 const OPERATIONS_MAX: usize = 100_000_000;
-
-/// An operation as its events tell it.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Told<'a> {
-    pub(super) client: ClientId,
-    /// Where it was invoked, for whoever finds fault with it.
-    pub(super) place: Place,
-    /// The function, without its colon.
-    pub(super) function: &'a str,
-    pub(super) key: Option<Edn<'a>>,
-    /// The value of the invocation.
-    pub(super) asked: Edn<'a>,
-    pub(super) end: End<'a>,
-    /// Where it was completed, if it was.
-    pub(super) end_place: Option<Place>,
-    /// The `:error` of the completion.
-    pub(super) error: Option<&'a str>,
-    /// The value of a completion that is no answer: of logs, what came before the failure.
-    pub(super) again: Edn<'a>,
-    /// What only operations on logs tell.
-    pub(super) consumed: Consumed<'a>,
-    /// Whether it is marked as one of the reads at the end, of what is left.
-    pub(super) is_final: bool,
-    /// How many operations were invoked before.
-    pub(super) number: usize,
-    /// Places in the order of events: line numbers, unless several events share a line.
-    pub(super) began: u64,
-    pub(super) ended: Option<u64>,
-    pub(super) invoked_at: Micros,
-    pub(super) completed_at: Micros,
-}
-
-impl<'a> Told<'a> {
-    /// What was done: what the completion says, as the client may have chosen the value only then, or
-    /// else what the invocation asked.
-    pub(super) fn done(&self) -> &Edn<'a> {
-        let has_parts = |edn: &Edn<'_>| matches!(edn, Edn::Sequence(_) | Edn::Map(_));
-        match &self.end {
-            End::Ok(Edn::Nil | Edn::Bool(true)) => &self.asked,
-            End::Ok(done)
-                if self.asked == Edn::Nil || has_parts(&self.asked) == has_parts(done) =>
-            {
-                done
-            }
-            _ => &self.asked,
-        }
-    }
-
-    /// That a value is none of the model, at the event that has it.
-    pub(super) fn wrong(&self, expected: &str, got: &Edn<'_>) -> HistoryError {
-        let place = match self.end_place {
-            Some(place) if !self.asked.holds(got) => place,
-            _ => self.place,
-        };
-        place.wrong(format!("expected {expected}, got :{} {}", self.function, shortened(got)))
-    }
-
-    /// A copy that lives as long as an arena.
-    pub(super) fn copied_to<'b>(&self, arena: &'b Bump) -> Told<'b> {
-        Told {
-            function: arena.alloc_str(self.function),
-            key: self.key.map(|key| key.copied_to(arena)),
-            asked: self.asked.copied_to(arena),
-            end: match self.end {
-                End::Ok(done) => End::Ok(done.copied_to(arena)),
-                End::Fail => End::Fail,
-                End::Info => End::Info,
-                End::Open => End::Open,
-            },
-            error: self.error.map(|error| &*arena.alloc_str(error)),
-            again: self.again.copied_to(arena),
-            consumed: Consumed {
-                rebalances: self.consumed.rebalances.map(|it| it.copied_to(arena)),
-                ..self.consumed
-            },
-            ..*self
-        }
-    }
-}
-
-/// How an operation ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End<'a> {
-    /// Done, with the value of the completion.
-    Ok(Edn<'a>),
-    /// Certainly not done.
-    Fail,
-    /// Unknown.
-    Info,
-    /// Not before the end of the file.
-    Open,
-}
 
 /// What is to be known of a file whose events were all read.
 pub(super) struct Events {
@@ -144,6 +82,7 @@ pub(super) struct Events {
     /// What is to be known of how they were read.
     pub(super) remarks: Vec<Remark>,
     pub(super) late: Late,
+    pub(super) answers: Answers,
 }
 
 /// Reads all events, of which none need be a client's, and gives away each operation once it has ended,
@@ -151,19 +90,29 @@ pub(super) struct Events {
 pub(super) fn read(
     input: impl BufRead,
     notation: Notation,
+    choices: &Choices<'_>,
     mut give: impl FnMut(&Told<'_>) -> Result<(), HistoryError>,
 ) -> Result<Events, HistoryError> {
-    let mut pairing = Pairing::new(notation);
+    let mut pairing = Pairing::new(notation, choices);
+    let arena = Bump::new();
+    let by_time = choices.get::<EventOrder>() == EventOrder::Time;
+    // Set by the first event of a client.
+    let mut timeline: Option<Option<Timeline<'_>>> = None;
     let mut is_empty = true;
     let mut take = |place: Place, event: &Event<'_>| {
         is_empty = false;
-        let error = match pairing.take(place, event) {
-            Ok(Some(told)) => return give(&told),
-            Ok(None) => return Ok(()),
-            Err(error) => error,
-        };
-        // Events that do not fit together are told by their indices, if those do not either.
-        Err(pairing.indices.disorder.take().map_or(error, Disorder::into_error))
+        if matches!(timeline, Some(None)) {
+            return pairing.pair(place, event, &mut give);
+        }
+        let (process, kind) = (Process::of(place, event.process())?, name(place, "type", event)?);
+        let is_open = timeline.iter().flatten().any(|timeline| !timeline.has_intervals);
+        if tells_of_fault(process, kind, event.function, is_open) {
+            return Ok(());
+        }
+        match timeline.get_or_insert_with(|| Timeline::of(event, by_time, &arena)) {
+            Some(timeline) => timeline.push(place, event),
+            None => pairing.pair(place, event, &mut give),
+        }
     };
     let (mut are_enclosed, mut cut_off) = (false, None);
     if notation == Notation::Log {
@@ -188,52 +137,76 @@ pub(super) fn read(
     if is_empty && !are_enclosed {
         return Err(HistoryError::NoEvent);
     }
+    let mut remarks = Vec::new();
+    if let Some(timeline) = timeline.flatten() {
+        pairing.counts_lines = false;
+        for (place, event) in timeline.sorted() {
+            pairing.pair(place, &event, &mut give)?;
+        }
+        let order = "that of their times; a \"line\" below is the number of an event in this order";
+        remarks.push(Remark::Order(order.to_string()));
+    }
     if let Some(lost) = pairing.lost() {
         return Err(pairing.indices.disorder.take().map_or(lost, Disorder::into_error));
     }
-    let order = std::mem::take(&mut pairing.indices).finish()?.map(Remark::Order);
-    let back = pairing.back_in_time.map(|line| {
-        Remark::Order(format!("that of the lines, although :time runs backwards in line {line}"))
-    });
-    let ends = pairing.uninvoked.is_some().then(|| {
-        Remark::Order("that in which operations ended, as nothing says when they began".to_string())
-    });
-    let overlapping = pairing.overlapping.take().map(|process| {
+    remarks.extend(std::mem::take(&mut pairing.indices).finish()?.map(Remark::Order));
+    if let Some(line) = pairing.clock.contradiction {
+        choices.ask::<EventOrder>(line);
+        let order = format!("that of the lines, although :time runs backwards in line {line}");
+        remarks.push(Remark::Order(order));
+    }
+    if pairing.uninvoked.is_some() {
+        let order = "that in which operations ended, as nothing says when they began";
+        remarks.push(Remark::Order(order.to_string()));
+        if let Some(line) = pairing.second_completion {
+            choices.ask::<Sessions>(line);
+        }
+    }
+    remarks.extend(pairing.overlapping.take().map(|process| {
         Remark::Clients(format!(
             "{process} had several operations open at once, so each of them counts as a client"
         ))
-    });
-    let remarks = order
-        .into_iter()
-        .chain(back)
-        .chain(ends)
-        .chain(overlapping)
-        .chain(pairing.lacks_times.then_some(Remark::NoTimes))
-        .collect();
-    let late = pairing.clients.late();
-    pairing.open().iter().try_for_each(give)?;
-    Ok(Events { are_enclosed, cut_off, remarks, late })
+    }));
+    remarks.extend(pairing.goes_on.take().map(|process| {
+        Remark::Clients(format!(
+            "{process} goes on after an operation of unknown outcome and stays one session; if it \
+             connected again, say so with --sessions until-info"
+        ))
+    }));
+    remarks.extend(pairing.lacks_times.then_some(Remark::NoTimes));
+    let mut answers = pairing.answers;
+    for mut told in pairing.open() {
+        answers.take(&mut told, choices, &pairing.arena)?;
+        give(&told)?;
+    }
+    Ok(Events { are_enclosed, cut_off, remarks, late: pairing.clients.late(), answers })
 }
 
 /// Completions find their invocations.
-struct Pairing {
+struct Pairing<'c> {
     notation: Notation,
+    choices: &'c Choices<'c>,
+    answers: Answers,
     processes: Processes,
     /// How many operations were invoked.
     count: usize,
     clients: Clients,
+    /// The place of the last event, and whether places are lines.
     last: u64,
+    counts_lines: bool,
     indices: Indices,
     /// That the first event completes what was never invoked: the history is one of completions alone, or
     /// else its beginning is missing.
     uninvoked: Option<HistoryError>,
+    /// In such a history, the first line that is not the first of its process.
+    second_completion: Option<u64>,
+    /// The first process that went on in its session after an unknown outcome.
+    goes_on: Option<String>,
     /// The first process that had several operations open at once.
     overlapping: Option<String>,
     /// Whether an event says no time.
     lacks_times: bool,
-    /// That of the last event, and the first line whose time is before that of the line before it.
-    time: i64,
-    back_in_time: Option<u64>,
+    clock: Clock,
     /// For what is told of the operation at hand.
     arena: Bump,
 }
@@ -270,9 +243,12 @@ impl Processes {
 /// What is known of a process.
 #[derive(Default)]
 struct Client {
-    /// Its number. None before its first operation, and after one that may still be open: if the process
-    /// goes on, it does so as another client.
+    /// Its number; `None` between sessions.
     id: Option<ClientId>,
+    /// The number of its last operation, if that may still take effect.
+    unknown: Option<usize>,
+    /// In a history of completions alone, the place and time of its last one.
+    last_end: Option<(u64, Micros)>,
     open: Option<Invoked>,
     /// What it asked.
     asked: Asked,
@@ -337,7 +313,10 @@ impl Asked {
 
 /// A form that was read before, of what an invocation asked.
 fn form<'a>(text: &'a [u8], notation: Notation, arena: &'a Bump) -> Option<Edn<'a>> {
-    let form = (!text.is_empty()).then(|| Parser::new(text, notation, arena).form());
+    let form = (!text.is_empty()).then(|| match notation {
+        Notation::Json => json::Parser::new(text, arena).value(),
+        Notation::Edn | Notation::Log => Parser::new(text, arena).form(),
+    });
     form.map(|form| form.expect("it was read before"))
 }
 
@@ -350,6 +329,7 @@ impl Invoked {
             function: &asked.function,
             key: form(&asked.key, notation, arena),
             asked: asked.value(notation, arena),
+            repeats_result: false,
             end: End::Open,
             end_place: None,
             error: None,
@@ -417,22 +397,42 @@ fn name<'a>(place: Place, field: &str, event: &Event<'a>) -> Result<&'a str, His
     }
 }
 
-impl Pairing {
-    fn new(notation: Notation) -> Self {
+impl<'c> Pairing<'c> {
+    fn new(notation: Notation, choices: &'c Choices<'c>) -> Self {
         Pairing {
             notation,
+            choices,
+            answers: Answers::default(),
             processes: Processes::default(),
             count: 0,
             clients: Clients::default(),
             last: 0,
+            counts_lines: true,
             indices: Indices::default(),
             uninvoked: None,
+            second_completion: None,
+            goes_on: None,
             overlapping: None,
             lacks_times: false,
-            time: i64::MIN,
-            back_in_time: None,
+            clock: Clock::default(),
             arena: Bump::new(),
         }
+    }
+
+    /// Takes an event, and gives away the operation that it ends.
+    fn pair(
+        &mut self,
+        place: Place,
+        event: &Event<'_>,
+        give: &mut impl FnMut(&Told<'_>) -> Result<(), HistoryError>,
+    ) -> Result<(), HistoryError> {
+        let error = match self.take(place, event) {
+            Ok(Some(told)) => return give(&told),
+            Ok(None) => return Ok(()),
+            Err(error) => error,
+        };
+        // Indices that are out of order explain best why events do not fit together.
+        Err(self.indices.disorder.take().map_or(error, Disorder::into_error))
     }
 
     /// Takes an event; gives the operation that it ends.
@@ -441,8 +441,9 @@ impl Pairing {
         place: Place,
         event: &Event<'a>,
     ) -> Result<Option<Told<'a>>, HistoryError> {
-        let process = Process::of(place, event.process)?;
-        let Client { id, open, asked, overlaps, index } = self.processes.client(process);
+        let process = Process::of(place, event.process())?;
+        let Client { id, unknown, last_end, open, asked, overlaps, index } =
+            self.processes.client(process);
         if let Some(Edn::Int(next)) = event.index {
             let before = index.replace(next).filter(|_| process != Process::Unnamed);
             self.indices.take(place, next, before);
@@ -458,20 +459,22 @@ impl Pairing {
             _ => name(place, "f", event)?,
         };
         // The order of lines is the order of events; two on one line need a place each.
-        self.last = place.line.max(self.last + 1);
+        self.last = (self.last + 1).max(if self.counts_lines { place.line } else { 0 });
+        if let Some(time) = event.time.and_then(timeline::time) {
+            self.clock.take(place, kind == "invoke", time);
+        }
         let at = match event.time {
-            Some(Edn::Int(nanoseconds)) => {
-                if nanoseconds < self.time {
-                    self.back_in_time.get_or_insert(place.line);
-                }
-                self.time = nanoseconds;
-                Micros(u64::try_from(nanoseconds).unwrap_or(0) / 1000)
-            }
+            Some(Edn::Int(nanoseconds)) => Micros(u64::try_from(nanoseconds).unwrap_or(0) / 1000),
             _ => {
                 self.lacks_times = true;
                 Micros(self.last * 1000)
             }
         };
+        let sessions = self.choices.get::<Sessions>();
+        if let Some(number) = unknown.take_if(|_| kind == "invoke" || self.uninvoked.is_some()) {
+            self.clients.detach(number);
+            self.goes_on.get_or_insert_with(|| process.to_string());
+        }
         let value = event.value.unwrap_or(Edn::Nil);
         // What was asked, where it is said again.
         let (end, again) = match kind {
@@ -513,42 +516,72 @@ impl Pairing {
         if !overlaps.is_empty() {
             overlaps.choose((place, kind, function, &value), open, asked, self.notation)?;
         }
-        let Some(invoked) = open.take() else {
-            let error = place.wrong(format!(
-                "{process} ends an operation that it has not begun; help: a line before this one may \
-                 be missing"
-            ));
-            if self.count > 0 && self.uninvoked.is_none() {
-                return Err(error);
-            }
-            self.uninvoked.get_or_insert(error);
-            let number = next(&mut self.count, place)?;
-            return Ok(Some(uninvoked(place, function, event, (end, self.last, at), number)));
-        };
-        if asked.function != function {
-            let what = format!(
-                ":{function} does not match the :{} that was invoked in line {}",
-                asked.function, invoked.place.line
-            );
-            return Err(place.wrong(what));
-        }
         self.arena.reset();
-        let mut told = invoked.told(asked, self.notation, &self.arena);
-        let end = said(function, &told.asked, end);
-        let ended = matches!(end, End::Ok(_) | End::Fail).then_some(self.last);
-        if end == End::Info && *id == Some(invoked.client) {
-            *id = None;
+        let mut told = match open.take() {
+            Some(invoked) if asked.function != function => {
+                return Err(place.wrong(format!(
+                    ":{function} does not match the :{} that was invoked in line {}",
+                    asked.function, invoked.place.line
+                )));
+            }
+            Some(invoked) => {
+                let told = invoked.told(asked, self.notation, &self.arena);
+                Told { end_place: Some(place), ..told }
+            }
+            None => {
+                if self.uninvoked.is_none() {
+                    let error = place.wrong(format!(
+                        "{process} ends an operation that it has not begun; help: a line before this one \
+                         may be missing"
+                    ));
+                    if self.count > 0 {
+                        return Err(error);
+                    }
+                    self.uninvoked = Some(error);
+                }
+                expect_no_other_times(place, event)?;
+                let number = next(&mut self.count, place)?;
+                if process == Process::Unnamed || sessions == Sessions::None {
+                    (*id, *last_end) = (Some(ClientId(number as u32)), None);
+                }
+                let client = *id.get_or_insert_with(|| self.clients.next(process));
+                let before = last_end.replace((self.last, at));
+                if before.is_some() {
+                    self.second_completion.get_or_insert(place.line);
+                }
+                uninvoked(place, function, event, (client, number), before, (self.last, at))
+            }
+        };
+        if let (Some(key), Some(other)) = (told.key, event.key)
+            && key != other
+        {
+            let line = told.place.line;
+            let what = format!("expected the :key {key} of line {line}, got {other}");
+            return Err(place.wrong(what));
         }
         // What may have been written is also said only then.
         if told.asked == Edn::Nil && !matches!(again, Edn::Keyword(_)) {
             told.asked = again;
         }
+        told.key = told.key.or(event.key);
         told.error = event.error.map(|error| reason(error, &self.arena));
-        told.again = again;
+        told.is_final |= event.is_final == Some(Edn::Bool(true));
         told.consumed.from_beginning |= event.consumed.from_beginning;
         told.consumed.rebalances = event.consumed.rebalances;
-        told.end_place = Some(place);
-        (told.end, told.ended, told.completed_at) = (end, ended, at);
+        (told.end, told.again, told.completed_at) = (end, again, at);
+        self.answers.take(&mut told, self.choices, &self.arena)?;
+        let ended = if self.uninvoked.is_some() { completion(self.last) } else { self.last };
+        told.ended = matches!(told.end, End::Ok(_) | End::Fail).then_some(ended);
+        if *id == Some(told.client) {
+            let is_unknown = told.end == End::Info;
+            let connects_again = sessions == Sessions::UntilInfo || answers::has_position(&told);
+            let is_own = self.uninvoked.is_some() && process == Process::Unnamed;
+            if sessions == Sessions::None || is_own || is_unknown && connects_again {
+                *id = None;
+            } else if is_unknown && !answers::only_reads(&told) {
+                *unknown = Some(told.number);
+            }
+        }
         Ok(Some(told))
     }
 
@@ -574,63 +607,66 @@ impl Pairing {
     }
 }
 
-/// From here on are the places of completions without invocations: two for each line.
+/// From here on are the places of completions without invocations. Each line has three: for the beginning of
+/// a final read, for the completion, and for the beginning of the next operation of its process.
 const BEHIND_ALL: u64 = OPERATIONS_MAX as u64;
+
+fn completion(line: u64) -> u64 {
+    BEHIND_ALL + 3 * line + 1
+}
 
 /// The line of a place in the order of events.
 pub(crate) fn line(place: u64) -> u64 {
-    if place > BEHIND_ALL { (place - BEHIND_ALL) / 2 } else { place }
+    if place > BEHIND_ALL { (place - BEHIND_ALL) / 3 } else { place }
 }
 
-/// What an answer says that is true or false, perhaps behind a key, where something else was asked for: not
-/// what was written, but whether.
-fn said<'a>(function: &str, asked: &Edn<'_>, end: End<'a>) -> End<'a> {
-    let done = match (&end, asked) {
-        (End::Ok(Edn::Bool(done)), asked) if !matches!(asked, Edn::Bool(_)) => *done,
-        (End::Ok(Edn::Sequence([key, Edn::Bool(done)])), Edn::Sequence([asked_key, asked]))
-            if key == asked_key && !matches!(asked, Edn::Bool(_)) =>
-        {
-            *done
-        }
-        _ => return end,
-    };
-    match function {
-        "read" | "get" | "dequeue" => end,
-        _ if done => End::Ok(Edn::Bool(true)),
-        "cas" | "acquire" => End::Fail,
-        // A set answers so if it has the element already, and others if they did nothing.
-        _ => End::Info,
-    }
-}
-
-/// An operation of which only the completion is there. All begin before any of them ends.
+/// The beginning of an operation of which only the completion is there. `before` is the line and time of the
+/// last completion of its process.
 fn uninvoked<'a>(
     place: Place,
     function: &'a str,
     event: &Event<'a>,
-    (end, last, at): (End<'a>, u64, Micros),
-    number: usize,
+    (client, number): (ClientId, usize),
+    before: Option<(u64, Micros)>,
+    (line, at): (u64, Micros),
 ) -> Told<'a> {
-    let is_final = event.is_final == Some(Edn::Bool(true));
-    let ended = BEHIND_ALL + 2 * last;
+    let (began, invoked_at) = match before {
+        _ if event.is_final == Some(Edn::Bool(true)) => (completion(line) - 1, at),
+        Some((line, at)) => (completion(line) + 1, at),
+        None => (number as u64, Micros(0)),
+    };
     Told {
-        client: ClientId(number as u32),
+        client,
         place,
         function,
         key: None,
         asked: event.value.unwrap_or(Edn::Nil),
-        end,
+        repeats_result: false,
+        end: End::Open,
         end_place: None,
         error: None,
         again: Edn::Nil,
-        consumed: event.consumed,
-        is_final,
+        consumed: Consumed::default(),
+        is_final: false,
         number,
-        began: if is_final { ended - 1 } else { number as u64 },
-        ended: matches!(end, End::Ok(_) | End::Fail).then_some(ended),
-        invoked_at: if is_final { at } else { Micros(0) },
+        began,
+        ended: None,
+        invoked_at,
         completed_at: at,
     }
+}
+
+/// Refuses a completion without an invocation that seems to say when its operation began. If that were
+/// ignored, all operations would overlap and nearly every history would pass.
+fn expect_no_other_times(place: Place, event: &Event<'_>) -> Result<(), HistoryError> {
+    let time = event.time.map(|_| &b"time"[..]);
+    let mut names = time.into_iter().chain(event.unknown_numbers.into_iter().flatten());
+    let (Some(one), Some(other)) = (names.next(), names.next()) else { return Ok(()) };
+    let [one, other] = [one, other].map(String::from_utf8_lossy);
+    Err(place.wrong(format!(
+        "this operation has no invocation, and it is not known whether :{one} and :{other} say when it \
+         ran; help: name the times of invocation and completion :start and :end, or remove the fields"
+    )))
 }
 
 /// The number of the next operation.

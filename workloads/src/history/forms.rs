@@ -11,6 +11,7 @@ use bumpalo::Bump;
 use super::edn::{self, Edn, Notation, Parsed, Parser};
 use super::error::HistoryError;
 use super::events::shortened;
+use super::json;
 
 /// The bytes of one form, at most, with the space before it. The longest events are transactions of some
 /// thousand steps; a form without end would fill the memory.
@@ -65,6 +66,13 @@ pub(super) struct Event<'a> {
     pub(super) time: Option<Edn<'a>>,
     pub(super) index: Option<Edn<'a>>,
     pub(super) is_final: Option<Edn<'a>>,
+    /// The two times of a line that stands for a whole operation.
+    pub(super) start: Option<Edn<'a>>,
+    pub(super) end: Option<Edn<'a>>,
+    /// Another name for the process.
+    pub(super) client: Option<Edn<'a>>,
+    /// The names of the first two unknown fields that have numbers or times.
+    pub(super) unknown_numbers: [Option<&'a [u8]>; 2],
     pub(super) consumed: Consumed<'a>,
     /// The texts of the value and of the key.
     pub(super) value_text: &'a [u8],
@@ -89,35 +97,9 @@ impl<'a> Form<'a> {
             parser.entries(Parser::name, |parser, name| {
                 let before = parser.at();
                 let form = parser.form()?;
-                let field = match name {
-                    b"process" => &mut event.process,
-                    b"type" => &mut event.kind,
-                    b"f" => &mut event.function,
-                    b"value" => {
-                        event.value_text = parser.text_since(before);
-                        &mut event.value
-                    }
-                    b"time" => &mut event.time,
-                    b"index" => &mut event.index,
-                    b"error" => &mut event.error,
-                    b"key" => {
-                        event.key_text = parser.text_since(before);
-                        &mut event.key
-                    }
-                    b"final?" => &mut event.is_final,
-                    b"rebalance-log" => &mut event.consumed.rebalances,
-                    b"seek-to-beginning?" => {
-                        event.consumed.from_beginning = form == Edn::Bool(true);
-                        return Ok(());
-                    }
-                    _ => return Ok(()),
-                };
-                match field.replace(form) {
-                    None => Ok(()),
-                    Some(_) => edn::wrong(before, "expected each key of an event only once"),
-                }
+                event.put(name, form, parser.text_since(before), before)
             })?;
-            if event.process.is_some() || event.kind.is_some() || event.function.is_some() {
+            if event.is_event() {
                 return Ok(Form::Event(event));
             }
         }
@@ -126,7 +108,115 @@ impl<'a> Form<'a> {
     }
 }
 
-impl Event<'_> {
+/// Names of the times of invocation and completion and of the client, in lower case and without `-` and `_`.
+const STARTS: [&str; 8] =
+    ["start", "starttime", "begin", "call", "calltime", "invoke", "invoked", "invoketime"];
+const ENDS: [&str; 8] =
+    ["end", "endtime", "finish", "return", "returntime", "complete", "completed", "completetime"];
+const CLIENTS: [&str; 2] = ["client", "clientid"];
+
+impl<'a> Event<'a> {
+    /// Takes a field, whose value has this text and stands `at` so many bytes.
+    #[inline]
+    pub(super) fn put(
+        &mut self,
+        name: &'a [u8],
+        form: Edn<'a>,
+        text: &'a [u8],
+        at: usize,
+    ) -> Parsed<()> {
+        let field = match name {
+            b"process" => &mut self.process,
+            b"type" => &mut self.kind,
+            b"f" => &mut self.function,
+            b"value" => {
+                self.value_text = text;
+                &mut self.value
+            }
+            b"time" => &mut self.time,
+            b"index" => &mut self.index,
+            b"error" => &mut self.error,
+            b"key" if form == Edn::Nil => return Ok(()),
+            b"key" => {
+                self.key_text = text;
+                &mut self.key
+            }
+            b"final?" | b"final" => &mut self.is_final,
+            b"rebalance-log" => &mut self.consumed.rebalances,
+            b"seek-to-beginning?" => {
+                self.consumed.from_beginning = form == Edn::Bool(true);
+                return Ok(());
+            }
+            _ => {
+                self.put_other(name, form);
+                return Ok(());
+            }
+        };
+        match field.replace(form) {
+            None => Ok(()),
+            Some(_) => edn::wrong(at, "expected each key of an event only once"),
+        }
+    }
+
+    /// Takes a field that Jepsen does not have.
+    fn put_other(&mut self, name: &'a [u8], form: Edn<'a>) {
+        if form == Edn::Nil || form.has_parts() {
+            return;
+        }
+        let letters = name.iter().filter(|byte| !b"-_".contains(byte)).map(u8::to_ascii_lowercase);
+        let is_one_of =
+            |names: &[&str]| names.iter().any(|known| known.bytes().eq(letters.clone()));
+        if is_one_of(&STARTS) {
+            self.start.get_or_insert(form);
+        } else if is_one_of(&ENDS) {
+            self.end.get_or_insert(form);
+        } else if is_one_of(&CLIENTS) {
+            self.client.get_or_insert(form);
+        } else if super::timeline::time(form).is_some()
+            && let Some(free) = self.unknown_numbers.iter_mut().find(|name| name.is_none())
+        {
+            *free = Some(name);
+        }
+    }
+
+    /// Whether the map had any of the fields that make an event.
+    pub(super) fn is_event(&self) -> bool {
+        self.process.is_some() || self.kind.is_some() || self.function.is_some()
+    }
+
+    pub(super) fn is_invocation(&self) -> bool {
+        self.kind.is_some_and(|kind| kind.is_named("invoke"))
+    }
+
+    /// Its process, unless it names none.
+    pub(super) fn process(&self) -> Option<Edn<'a>> {
+        self.process.filter(|process| *process != Edn::Nil).or(self.client)
+    }
+
+    /// A copy that lives as long as an arena.
+    pub(super) fn copied_to<'b>(&self, arena: &'b Bump) -> Event<'b> {
+        let copy = |form: Option<Edn<'_>>| form.map(|form| form.copied_to(arena));
+        let bytes = |text: &[u8]| &*arena.alloc_slice_copy(text);
+        Event {
+            process: copy(self.process),
+            kind: copy(self.kind),
+            function: copy(self.function),
+            value: copy(self.value),
+            key: copy(self.key),
+            error: copy(self.error),
+            time: copy(self.time),
+            index: copy(self.index),
+            is_final: copy(self.is_final),
+            start: copy(self.start),
+            end: copy(self.end),
+            client: copy(self.client),
+            unknown_numbers: self.unknown_numbers.map(|name| name.map(bytes)),
+            consumed: Consumed { rebalances: copy(self.consumed.rebalances), ..self.consumed },
+            value_text: bytes(self.value_text),
+            key_text: bytes(self.key_text),
+        }
+    }
+
     /// The event without what its readers do not know, for a message.
     pub(super) fn shown(&self) -> String {
         let fields = [
@@ -169,25 +259,61 @@ enum Next<'a> {
     Form(Form<'a>),
 }
 
-impl<'a> Next<'a> {
-    /// Reads what comes next, and says where it begins.
-    fn read(parser: &mut Parser<'a>, part: Part) -> Parsed<(usize, Self)> {
-        let byte = parser.skip_space()?;
-        let begin = parser.at();
-        let next = match (byte, part) {
-            (None, _) => Next::End,
-            (Some(_), Part::Over) => Next::Surplus,
-            (Some(bracket @ (b'[' | b'(')), Part::Beginning) => {
-                parser.skip_byte();
-                Next::Opening(bracket)
+/// What was read at the beginning of some bytes.
+struct Step<'a> {
+    /// Where it begins, and what it is.
+    next: Parsed<(usize, Next<'a>)>,
+    end: usize,
+    /// Whether more bytes could change it.
+    is_out: bool,
+}
+
+impl<'a> Step<'a> {
+    fn read(bytes: &'a [u8], notation: Notation, part: Part, arena: &'a Bump) -> Self {
+        if notation == Notation::Json {
+            let mut parser = json::Parser::new(bytes, arena);
+            let (byte, begin) = (parser.skip_space(), parser.at);
+            let next = match Next::without_form(byte, part) {
+                Some(next) => {
+                    parser.at += usize::from(next.is_bracket());
+                    Ok(next)
+                }
+                None => parser.event().map(Next::Form),
+            };
+            let next = next.map(|next| (begin, next));
+            return Step { next, end: parser.at, is_out: parser.is_out };
+        }
+        let mut parser = Parser::new(bytes, arena);
+        let next = parser.skip_space().and_then(|byte| {
+            let begin = parser.at();
+            match Next::without_form(byte, part) {
+                Some(next) => {
+                    if next.is_bracket() {
+                        parser.skip_byte();
+                    }
+                    Ok((begin, next))
+                }
+                None => Ok((begin, Next::Form(Form::read(&mut parser)?))),
             }
-            (Some(byte), Part::Enclosed { closing, .. }) if byte == closing => {
-                parser.skip_byte();
-                Next::Closing
-            }
-            (Some(_), _) => Next::Form(Form::read(parser)?),
-        };
-        Ok((begin, next))
+        });
+        Step { next, end: parser.at(), is_out: parser.is_out() }
+    }
+}
+
+impl Next<'_> {
+    /// What begins with a byte, unless that is a form.
+    fn without_form(byte: Option<u8>, part: Part) -> Option<Self> {
+        match (byte, part) {
+            (None, _) => Some(Next::End),
+            (Some(_), Part::Over) => Some(Next::Surplus),
+            (Some(bracket @ (b'[' | b'(')), Part::Beginning) => Some(Next::Opening(bracket)),
+            (Some(byte), Part::Enclosed { closing, .. }) if byte == closing => Some(Next::Closing),
+            (Some(_), _) => None,
+        }
+    }
+
+    fn is_bracket(&self) -> bool {
+        matches!(self, Next::Opening(_) | Next::Closing)
     }
 }
 
@@ -203,18 +329,23 @@ pub(super) struct Ended {
 pub(super) fn each(
     input: impl BufRead,
     notation: Notation,
+    give: impl FnMut(Place, Form<'_>) -> Result<(), HistoryError>,
+) -> Result<Ended, HistoryError> {
+    each_of(Text::new(input, BLOCK), notation, give)
+}
+
+fn each_of(
+    mut text: Text<impl BufRead>,
+    notation: Notation,
     mut give: impl FnMut(Place, Form<'_>) -> Result<(), HistoryError>,
 ) -> Result<Ended, HistoryError> {
-    let mut text = Text::new(input);
     let mut arena = Bump::new();
     let mut part = Part::Beginning;
     loop {
         arena.reset();
         let bytes = &text.bytes[text.begin..];
-        let mut parser = Parser::new(bytes, notation, &arena);
-        let next = Next::read(&mut parser, part);
-        let end = parser.at();
-        let is_cut = parser.is_out() && !text.is_last;
+        let Step { next, end, is_out } = Step::read(bytes, notation, part, &arena);
+        let is_cut = is_out && !text.is_last;
         if end > FORM_MAX || is_cut && bytes.len() > FORM_MAX {
             return Err(text.at.wrong(format!("one value is longer than {FORM_MAX} bytes")));
         }
@@ -223,7 +354,6 @@ pub(super) fn each(
             text.read_more()?;
             continue;
         }
-        let is_out = parser.is_out();
         let wrong = |it: Box<edn::Wrong>| text.at.behind(&bytes[..it.at]).wrong(it.what);
         let (begin, next) = match next.map_err(wrong) {
             Err(error) if is_out => {
@@ -278,19 +408,21 @@ struct Text<R> {
     at: Place,
     /// Whether that is all there is.
     is_last: bool,
+    /// How much is read at once, at least.
+    block: usize,
 }
 
 impl<R: BufRead> Text<R> {
-    fn new(input: R) -> Self {
+    fn new(input: R, block: usize) -> Self {
         let at = Place { line: 1, column: 1 };
-        Text { input, bytes: Vec::new(), begin: 0, at, is_last: false }
+        Text { input, bytes: Vec::new(), begin: 0, at, is_last: false, block }
     }
 
     /// Reads as much again as is at hand.
     fn read_more(&mut self) -> Result<(), HistoryError> {
         self.bytes.drain(..self.begin);
         self.begin = 0;
-        let wanted = self.bytes.len().clamp(BLOCK, FORM_MAX);
+        let wanted = self.bytes.len().clamp(self.block, FORM_MAX);
         let count = self.input.by_ref().take(wanted as u64).read_to_end(&mut self.bytes)?;
         self.is_last = count < wanted;
         Ok(())
@@ -324,12 +456,50 @@ mod tests {
         assert_eq!(read("").unwrap(), [""; 0]);
     }
 
+    /// Everything that is read of a text in blocks of a size, and how it ends.
+    fn in_blocks(text: &[u8], notation: Notation, block: usize) -> Vec<String> {
+        let mut all = Vec::new();
+        let ended = each_of(Text::new(text, block), notation, |place, form| {
+            all.push(match form {
+                Form::Event(event) => format!("{place:?} {event:?}"),
+                Form::Other(form) => format!("{place:?} {form}"),
+            });
+            Ok(())
+        });
+        all.push(format!("{:?}", ended.map(|ended| (ended.are_enclosed, ended.cut_off))));
+        all
+    }
+
+    #[test]
+    fn neither_the_size_of_blocks_nor_a_truncation_changes_what_is_read_before_it() {
+        let edn = r#"[#a/b{:f :r :value [##NaN ##-Inf -12 1.5 \a "\ud83d\ude00\n" #{2 1}]} ; c
+            #_ 1 {"type" #:a{:b nil} :time 12N} 345]"#;
+        let json = r#"[{"f": "r", "value": [-1.5e+2, "\ud83d\ude00é", {"b": null}], "time": 12},
+            {"a": true}, 345]"#;
+        for (text, notation) in [(edn, Notation::Edn), (json, Notation::Json)] {
+            let whole = in_blocks(text.as_bytes(), notation, BLOCK);
+            assert_eq!(whole[3..], ["Ok((true, None))"], "{whole:#?}");
+            for length in 1..=text.len() {
+                assert_eq!(
+                    in_blocks(text.as_bytes(), notation, length),
+                    whole,
+                    "blocks of {length}"
+                );
+                let part = &text.as_bytes()[..length];
+                let read = in_blocks(part, notation, BLOCK);
+                assert_eq!(in_blocks(part, notation, 1), read, "the first {length} bytes");
+                let is_cut_off = read.last().unwrap().starts_with("Ok((true, Some(");
+                assert_eq!(is_cut_off, length < text.len(), "the first {length} bytes: {read:?}");
+            }
+        }
+    }
+
     #[test]
     fn a_string_is_written_as_it_is_read() {
         let text = "a\"\\\n\t\r\u{1}\u{85}\u{e9}'";
         let written = Edn::Text(text).to_string();
         let arena = Bump::new();
-        let mut parser = Parser::new(written.as_bytes(), Notation::Edn, &arena);
+        let mut parser = Parser::new(written.as_bytes(), &arena);
         assert_eq!(parser.form().unwrap(), Edn::Text(text));
     }
 

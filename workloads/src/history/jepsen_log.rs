@@ -11,13 +11,14 @@
 //! and is passed over. The events mean what they mean in EDN, so [`super::events`] gets them as such.
 //!
 //! Where events are said to come from `jepsen.util`, lines without that name and without an event are of
-//! other parts of Jepsen, and are passed over, too.
+//! other parts of Jepsen, and are passed over, too. So are the further lines of an error, which Jepsen
+//! writes as they are.
 
 use std::io::{BufRead, Read};
 
 use bumpalo::Bump;
 
-use super::edn::{Edn, Notation, Parser};
+use super::edn::{Edn, Parser};
 use super::error::HistoryError;
 use super::forms::{Event, Place};
 
@@ -40,6 +41,17 @@ const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 /// Whether a line has an event.
 pub(super) fn is_line(line: &[u8]) -> bool {
     event_of(line).is_some()
+}
+
+fn begins_with_event(line: &[u8]) -> bool {
+    event_of(line.trim_ascii_start()) == Some(0)
+}
+
+/// Whether a line without an event is a number and perhaps a keyword, as the beginning of one is.
+fn is_damaged_event(line: &[u8]) -> bool {
+    let mut words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+    words.next().is_some_and(|process| process.iter().all(u8::is_ascii_digit))
+        && words.next().is_none_or(|kind| kind.starts_with(b":"))
 }
 
 /// Where the event of a line begins: with its process, which is the word before the type.
@@ -69,6 +81,8 @@ pub(super) fn each(
     let names_logger = |text: &[u8]| text.windows(LOGGER.len()).any(|it| it == LOGGER);
     // The first line that may be of another part of Jepsen, until an event says whether such are there.
     let (mut other, mut has_others) = (None, None);
+    // Whether the last event may have an error, and whether events begin their lines, as in a history.txt.
+    let (mut may_go_on, mut is_bare) = (false, false);
     for line in 1.. {
         bytes.clear();
         let mut limited = input.by_ref().take(LINE_MAX as u64 + 1);
@@ -81,6 +95,10 @@ pub(super) fn each(
         }
         let text = bytes.trim_ascii_end();
         if text.is_empty() {
+            continue;
+        }
+        let is_event = if is_bare { begins_with_event(text) } else { is_line(text) };
+        if may_go_on && !is_event && !names_logger(text) && !is_damaged_event(text) {
             continue;
         }
         arena.reset();
@@ -96,6 +114,8 @@ pub(super) fn each(
         {
             return Err(other);
         }
+        is_bare = begins_with_event(text);
+        may_go_on = event.kind.is_some_and(|kind| kind.is_named("info") || kind.is_named("fail"));
         give(place, &event)?;
     }
     match other {
@@ -121,7 +141,7 @@ fn event<'a>(
     let place = Place { line, column: at + 1 };
     let place_of = |at: usize| Place { column: place.column + at, ..place };
     let bytes = &text[at..];
-    let mut parser = Parser::new(bytes, Notation::Log, arena);
+    let mut parser = Parser::new(bytes, arena);
     let next = |parser: &mut Parser<'a>| match parser.skip_space()? {
         Some(_) => parser.form().map(Some),
         None => Ok(None),

@@ -18,6 +18,7 @@
 //!
 //! `waited` stands only where every client was busy when the operation was to be sent.
 
+mod answers;
 mod clients;
 mod edn;
 mod error;
@@ -27,10 +28,13 @@ mod forms;
 mod indices;
 pub mod jepsen_edn;
 pub mod jepsen_log;
+mod json;
 pub mod jsonl;
 mod operations;
 mod overlaps;
 mod plume;
+mod reading;
+mod timeline;
 
 use std::io::BufRead;
 
@@ -40,10 +44,13 @@ use edn::Notation;
 pub use error::HistoryError;
 pub use jepsen_log::MISMATCH;
 pub use operations::{Disorder, Operations, SEQ_MAX};
+pub(crate) use reading::Choice;
+use reading::Choices;
+pub use reading::{Ambiguity, EventOrder, NilRead, OkFalse, Pairs, Reading, Sessions, Written};
 
 use crate::consistency::Level;
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reply};
-use crate::recording::{ModelName, Recording};
+use crate::recording::Recording;
 
 /// The version of the file format that this build writes.
 pub const FORMAT_VERSION: u32 = 1;
@@ -259,17 +266,6 @@ impl Format {
     }
 }
 
-/// What is known of a file before it is read. Nothing, by default.
-#[derive(Clone, Debug, Default)]
-pub struct Reading {
-    /// Its format; else the first bytes say.
-    pub format: Option<Format>,
-    /// What it is a history of; else its operations say.
-    pub model: Option<ModelName>,
-    /// What the thing held at first; else what the format's own tool takes.
-    pub initial: Option<String>,
-}
-
 /// What is to be known of how a file of another tool was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Remark {
@@ -281,6 +277,12 @@ pub enum Remark {
     CutOff(String),
     /// What registers held at first, and why.
     Initial(String),
+    /// Why the file says too little for a pass.
+    NoPass(String),
+    /// Why the file says too little to prove a violation.
+    NoProof(String),
+    /// The verdict under one way to read an ambiguous file.
+    Reading(String),
     /// What was not checked, and why.
     Unchecked(String),
     /// Some events say no time. The one of line 12 stands at 12 milliseconds.
@@ -296,43 +298,40 @@ pub struct Opened {
     pub format: Format,
     /// How it was read, where that is not as usual.
     pub remarks: Vec<Remark>,
+    /// Where it could have been read in another way.
+    pub ambiguities: Vec<Ambiguity>,
 }
 
-/// Reads a history for [`crate::judge::file`].
-///
-/// # Errors
-///
-/// As [`open`].
-pub fn read(input: &mut dyn BufRead, as_said: &Reading) -> Result<Opened, HistoryError> {
-    let mut remarks = Vec::new();
-    let (recording, format) = open_with_remarks(input, as_said, &mut remarks)?;
-    Ok(Opened { recording, format, remarks })
-}
-
-/// Reads a history in any of the formats, with the rules and defaults of the tool that wrote it.
+/// Reads a history in any of the formats, for [`crate::judge::file`].
 ///
 /// # Errors
 ///
 /// [`HistoryError`], as the reader of the format gives it, that the format is not known, or that
 /// the file does not fit what was said of it.
+pub fn read(input: &mut dyn BufRead, as_said: &Reading) -> Result<Opened, HistoryError> {
+    let (choices, mut remarks) = (Choices::new(as_said), Vec::new());
+    let (recording, format) = by_format(input, &choices, &mut remarks)?;
+    Ok(Opened { recording, format, remarks, ambiguities: choices.into_ambiguities() })
+}
+
+/// The operations of [`read`] alone, for callers who know that the file is not ambiguous.
+///
+/// # Errors
+///
+/// As [`read`].
 pub fn open(
     input: &mut dyn BufRead,
     as_said: &Reading,
 ) -> Result<(Recording, Format), HistoryError> {
-    open_with_remarks(input, as_said, &mut Vec::new())
+    read(input, as_said).map(|opened| (opened.recording, opened.format))
 }
 
-/// The same, with what whoever believes the verdict should know of how the file was read.
-///
-/// # Errors
-///
-/// As [`open`].
-pub fn open_with_remarks(
+fn by_format(
     input: &mut dyn BufRead,
-    as_said: &Reading,
+    choices: &Choices<'_>,
     remarks: &mut Vec<Remark>,
 ) -> Result<(Recording, Format), HistoryError> {
-    let Reading { format, model, initial } = as_said;
+    let Reading { format, model, initial, .. } = choices.reading;
     if input.fill_buf()?.starts_with(BYTE_ORDER_MARK) {
         input.consume(BYTE_ORDER_MARK.len());
     }
@@ -364,17 +363,10 @@ pub fn open_with_remarks(
             remarks.extend([Remark::NoTimes, Remark::Order(order.to_string())]);
             Ok((as_told(plume::read(input, initial.as_deref())?)?, sniffed))
         }
-        Format::JepsenLog => {
-            let as_edn = Some(Format::JepsenEdn);
-            let initial = initial.as_deref();
-            let read = foreign::read(input, Notation::Log, as_edn, *model, initial, remarks);
-            read.map(|(recording, _)| (recording, sniffed))
-        }
-        Format::JepsenJson => {
-            foreign::read(input, Notation::Json, *format, *model, initial.as_deref(), remarks)
-        }
+        Format::JepsenLog => foreign::read(input, Notation::Log, choices, remarks),
+        Format::JepsenJson => foreign::read(input, Notation::Json, choices, remarks),
         Format::JepsenEdn | Format::Knossos | Format::PorcupineKv => {
-            foreign::read(input, Notation::Edn, *format, *model, initial.as_deref(), remarks)
+            foreign::read(input, Notation::Edn, choices, remarks)
         }
     }
 }
@@ -405,8 +397,7 @@ fn sniff(start: &[u8]) -> Result<Format, HistoryError> {
         Some(b'{') if is_object(text) => {
             // The header of ours is one line that names its version first.
             let is_event = [&b"\"process\""[..], b"\"type\""];
-            let line = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
-            let holds = |name: &&[u8]| line.windows(name.len()).any(|it| it == *name);
+            let holds = |name: &&[u8]| text.windows(name.len()).any(|it| it == *name);
             let value = inside.strip_prefix(b"\"history\"").map(<[u8]>::trim_ascii_start);
             let value = value.and_then(|it| it.strip_prefix(b":")).map(<[u8]>::trim_ascii_start);
             match value {

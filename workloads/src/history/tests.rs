@@ -6,6 +6,7 @@ use super::jsonl::Writer;
 use super::*;
 use crate::checker::frontier::{Budget, Decision};
 use crate::operation::{Consistency, Key, Reason, Value};
+use crate::recording::ModelName;
 use crate::verdict::Verdict;
 use crate::workload::judge;
 
@@ -229,7 +230,7 @@ fn a_jepsen_log_is_read_as_one_register() {
     insta::assert_snapshot!(seen.join("\n"), @r#"
     write register=3 Ok(Written)
     cas register 3->4 Fail(Reason("fail"))
-    read register Info(Reason("nil"))
+    read register Ok(Read(None))
     write register=5 Info(Reason("timed-out"))
     "#);
     let wrong = log.replace(":cas\t[3 4]", ":cas\t[3 4 5]");
@@ -353,13 +354,12 @@ fn files_of_other_tools_are_told_apart_and_judged_by_their_rules() {
         text
     });
     insta::assert_snapshot!(told.join("\n"), @r#"
-    knossos of a register, 5 operations: possible
-      init 0-Some(1) write register=0 Ok(Written)
-      c0 4-Some(7) write register=1 Ok(Written)
-      c1 5-Some(8) cas register 1->2 Fail(Reason("{:cause {:n 1}}"))
-      c0 9-Some(10) read register Ok(Read(Some(Value(1))))
-      c0 11-Some(12) read register Info(Reason("nil"))
-      c0 13-None write register=2 Info(Reason("info"))
+    knossos of a register, 5 operations: impossible
+      c0 2-Some(5) write register=1 Ok(Written)
+      c1 3-Some(6) cas register 1->2 Fail(Reason("{:cause {:n 1}}"))
+      c0 7-Some(8) read register Ok(Read(Some(Value(1))))
+      c0 9-Some(10) read register Ok(Read(None))
+      c0 11-None write register=2 Info(Reason("info"))
     jepsen-edn of a register, 3 operations: possible
       c0 1-Some(2) write 5=1 Ok(Written)
       c0 3-Some(4) cas 5 1->3 Ok(Compared { swapped: true, observed: Some(Value(1)) })
@@ -385,7 +385,8 @@ fn files_of_other_tools_are_told_apart_and_judged_by_their_rules() {
 fn what_is_said_of_a_file_holds_and_what_does_not_fit_is_refused() {
     let text = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 7}";
     let decide = |initial: Option<&str>, format, model| {
-        let reading = Reading { format, model, initial: initial.map(str::to_string) };
+        let reading =
+            Reading { format, model, initial: initial.map(str::to_string), ..Reading::default() };
         open(&mut text.as_bytes(), &reading)
             .map(|(recording, _)| recording.decide(Budget::default()) == Decision::Possible)
             .map_err(|error| error.to_string())
@@ -422,7 +423,6 @@ fn contradictions_of_events_are_told_with_line_and_column() {
         format!("{invoke} {invoke}"),
         format!("{invoke}{}", event(":type :ok, :f :read, :value 1")),
         format!("{invoke}{}", event(":type :maybe, :f :write")),
-        event(":type :invoke, :f :write, :value [1]"),
         event(":type :invoke, :f :cas, :value 3"),
         event(":type :invoke, :f :frobnicate, :value 3"),
         event(":type :invoke, :f :put, :value 3"),
@@ -440,9 +440,8 @@ fn contradictions_of_events_are_told_with_line_and_column() {
     line 2, column 2: process 0 still has an open operation from line 1
     line 2, column 1: :read does not match the :write that was invoked in line 1
     line 2, column 1: expected :invoke, :ok, :fail or :info as :type, got :maybe
-    line 1, column 1: expected a number, a word or nil as the value of a register, got :write [1]
     line 1, column 1: expected two values, [from to], got :cas 3
-    line 1, column 1: expected a function of a known model (read, write, cas; get, put, append; txn; init; insert; acquire, release; add, remove; transfer; inc; enqueue, dequeue, drain; generate; send, poll; add-job, run-job; watch), got :frobnicate
+    line 1, column 1: expected a function of a known model (read, write, cas, delete; get, put, append; txn; init; insert; acquire, release; add, broadcast, remove; transfer; inc; enqueue, dequeue, drain; generate; send, poll; add-job, run-job; watch), got :frobnicate
     line 1, column 1: expected an event with :key, got :put
     line 1, column 1: expected a number or a name as :process, got [1]
     the history is empty: expected at least one event

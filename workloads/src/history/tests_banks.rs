@@ -44,7 +44,11 @@ fn banks_keep_the_total_of_most_reads_or_of_the_caller() {
         (0, "read", "nil", "{0 10, 1 0}"),
         (0, "read", "nil", "{0 10, 2 0}"),
     ]);
-    insta::assert_snapshot!(told(&other), @"line 6, column 1: expected the balances of 0, 1 and no others, got :read {0 10, 2 0}");
+    insta::assert_snapshot!(told(&other), @"
+    jepsen-edn of a bank, 3 operations: impossible
+      wrong-total: c0 read 0=10, read 2=0 from 0.005 s to 0.006 s.
+        Accounts without a balance: 1. No account is ever closed, so the total cannot be compared.
+    ");
 }
 
 #[test]

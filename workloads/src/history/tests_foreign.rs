@@ -78,8 +78,8 @@ fn completions_alone_say_that_only_final_reads_came_later() {
     jepsen-edn of a counter, 3 operations: impossible
       The additions that c2's read must have seen make at least 5. It read 2.
     jepsen-edn of a unordered-queue, 1 operations: impossible
-      No order explains these operations: c0's "dequeue: 1" must take effect before line 1, and cannot.
-      In the state [], c0's "dequeue: 1" is impossible.
+      No order explains these operations: c1's "dequeue: 1" must take effect before line 1, and cannot.
+      In the state [], c1's "dequeue: 1" is impossible.
     line 1, column 1: process 1 ends an operation that it has not begun
       = help: a line before this one may be missing
     "#);
@@ -103,6 +103,7 @@ fn lines_of_other_parts_of_jepsen_are_passed_over_in_its_log() {
     insta::assert_snapshot!(all(&[stale, half, without_logger, nothing]), @r#"
     jepsen-log of a register, 3 operations: impossible
       phantom: c1 read register=2 from 0.010 s to 0.011 s, a value that nobody ever sent.
+      stale-read: c0 wrote register=1, acknowledged at 0.004 s; c1 found register absent from 0.008 s to 0.009 s, although register has had a value since 1 was written.
     line 2, column 1: expected an event such as "0 :invoke :write 1", got "INFO jepsen.util - 0 :o"
       = help: keep only the lines of jepsen.util
     line 2, column 1: expected an event such as "0 :invoke :write 1", got "Process 3 crashed"
@@ -160,7 +161,7 @@ fn transactions_on_lists_are_judged_as_lists_and_by_their_dependencies() {
     jepsen-edn of a list-append, 2 operations: possible
     "#);
     let wrong = [
-        "{:process 0, :type :invoke, :f :txn, :value [[:append :x [1]]]}",
+        "{:process 0, :type :invoke, :f :txn, :value [[:append :x nil]]}",
         "{:process 0, :type :invoke, :f :txn, :value [[:append :x 1] [:w :y 2]]}",
         "{:process 0, :type :invoke, :f :txn, :value [[:append :x 1]]}
          {:process 0, :type :ok, :f :txn, :value [[:append :x 1] [:r :y [2]]]}",
@@ -168,14 +169,14 @@ fn transactions_on_lists_are_judged_as_lists_and_by_their_dependencies() {
          {:process 0, :type :ok, :f :txn, :value [[:append :y 1]]}",
         "{:type :ok, :value [[:append :x 1]]}\n{:type :invoke, :value [[:append :x 2]]}",
     ];
-    insta::assert_snapshot!(all(&wrong), @r#"
-    line 1, column 1: expected a number or a word to append, got :txn [:append :x [1]]
+    insta::assert_snapshot!(all(&wrong), @"
+    line 1, column 1: expected a value to append, got :txn [:append :x nil]
     line 1, column 1: expected a step such as [:append :x 1] or [:r :y nil], got :txn [:w :y 2]
     line 2, column 10: expected an answer to each step of its transaction, got :txn [[:append :x 1] [:r :y [2]]]
-    line 2, column 10: expected answers to the steps that were asked, in their order, got :txn [:append :y 1]
+    line 2, column 10: expected the answer to [:append :x 1] of line 1, got [:append :y 1]
     line 1, column 1: the single process of events without :process ends an operation that it has not begun
       = help: a line before this one may be missing
-    "#);
+    ");
 }
 
 #[test]
@@ -191,7 +192,7 @@ fn what_was_only_read_is_taken_for_what_the_answers_look_like() {
     let set = one_by_one(&[(0, "read", "nil", "#{}"), (1, "read", "nil", "[4]")]);
     let sets = one_by_one(&[(0, "read", "[9 nil]", "[9 [1]]")]);
     let registers = one_by_one(&[(0, "read", "[9 nil]", "[9 nil]")]);
-    insta::assert_snapshot!(all(&[&lists, &unwritten, &nothing, &bank, &set, &sets, &registers]), @r#"
+    insta::assert_snapshot!(all(&[&lists, &unwritten, &nothing, &bank, &set, &sets, &registers]), @"
     jepsen-edn of a list-append, 1 operations: possible
     jepsen-edn of a list-append, 1 operations: impossible
       phantom: c3 read 4=[], read 5=[2] from 0.001 s to 0.002 s, which includes 2, but nobody ever appended it.
@@ -205,8 +206,8 @@ fn what_was_only_read_is_taken_for_what_the_answers_look_like() {
       phantom: c1 listed s from 0.003 s to 0.004 s: 1 element, with 4, which nobody ever added.
     jepsen-edn of a set, 1 operations: impossible
       phantom: c0 listed 9 from 0.001 s to 0.002 s: 1 element, with 1, which nobody ever added.
-    jepsen-edn of a register, 1 operations: undecided, with no operation was answered, so nothing can be checked
-    "#);
+    jepsen-edn of a register, 1 operations: possible
+    ");
 }
 
 #[test]
@@ -226,19 +227,15 @@ fn an_index_that_counts_no_events_leaves_the_order_to_the_lines_and_that_is_said
         .replace(":index 1, :process 0, :type :ok", ":index 3, :process 0, :type :ok")
         .replace(":index 2, :process 1, :type :ok", ":index 4, :process 1, :type :ok");
     let twice = format!("{run}\n{run}");
-    let read = |text: &str| {
-        let mut remarks = Vec::new();
-        let opened = open_with_remarks(&mut text.as_bytes(), &Reading::default(), &mut remarks);
-        match opened {
-            Ok((recording, _)) => {
-                format!(
-                    "{}: {:?}: {remarks:?}",
-                    recording.model().name(),
-                    recording.decide(Budget::default())
-                )
-            }
-            Err(error) => error.to_string(),
+    let read = |text: &str| match super::read(&mut text.as_bytes(), &Reading::default()) {
+        Ok(Opened { recording, remarks, .. }) => {
+            format!(
+                "{}: {:?}: {remarks:?}",
+                recording.model().name(),
+                recording.decide(Budget::default())
+            )
         }
+        Err(error) => error.to_string(),
     };
     let all = [operations, &each, &shuffled, &doubled, &twice].map(read).join("\n");
     insta::assert_snapshot!(all, @r#"
@@ -284,7 +281,7 @@ fn the_same_in_json_is_judged_the_same() {
 
 #[test]
 fn registers_of_transactions_begin_as_their_tool_lets_them_begin() {
-    // In the short names of Elle, nil is what was never written; in the long ones it says nothing.
+    // In the short names of Elle, nil is what was never written; in the long ones it may say nothing.
     let elle = one_by_one(&[
         (0, "txn", "[[:w :x 1]]", "[[:w :x 1]]"),
         (1, "txn", "[[:r :x nil] [:r :y nil]]", "[[:r :x 1] [:r :y nil]]"),
@@ -302,13 +299,20 @@ fn registers_of_transactions_begin_as_their_tool_lets_them_begin() {
         (1, "txn", "[[:r :x nil]]", "[[:r :x 1]]"),
         (1, "txn", "[[:r :x nil]]", "[[:r :x nil]]"),
     ]);
+    let unknown = Reading { nil_read: Some(NilRead::Unknown), ..Reading::default() };
+    let is_possible = |text: &str| told_as(text, &unknown).unwrap().ends_with(": possible");
+    assert!(is_possible(&knossos) && !is_possible(&elle));
     insta::assert_snapshot!(all(&[&elle, &knossos, fork, &repeated]), @"
     jepsen-edn of a multi-register, 3 operations: impossible
       g-single-realtime: T1: c1 read x=absent from 0.005 s to 0.006 s.
         T2: c0 wrote x=1, acknowledged at 0.002 s.
         T1 must come before T2, because T1 found x absent, and T2 wrote x=1.
         T2 must come before T1, because it ended at 0.002 s, before T1 began: a contradiction.
-    jepsen-edn of a multi-register, 3 operations: possible
+    jepsen-edn of a multi-register, 3 operations: impossible
+      g-single-realtime: T1: c1 read x=absent from 0.005 s to 0.006 s.
+        T2: c0 wrote x=1, acknowledged at 0.002 s.
+        T1 must come before T2, because T1 found x absent, and T2 wrote x=1.
+        T2 must come before T1, because it ended at 0.002 s, before T1 began: a contradiction.
     jepsen-edn of a multi-register, 2 operations: impossible
       g-single-realtime: T1: c0 read 1=absent, read 2=absent from 0.003 s to 0.004 s.
         T2: c0 wrote 1=1, acknowledged at 0.002 s.
@@ -351,7 +355,7 @@ fn sets_are_judged_by_what_was_read_of_them() {
       In the state {1}, c1's "read: {1 1}" is impossible.
     "#);
     assert!(
-        told(&one_by_one(&[(0, "add", "[1]", "[1]")])).contains("numbers or words as the elements")
+        told(&one_by_one(&[(0, "add", "nil", "nil")])).contains("other than nil as the elements")
     );
 }
 
@@ -450,7 +454,7 @@ fn what_clojure_prints_around_the_data_is_read() {
     insta::assert_snapshot!(all(&[record, &marked, tabbed]), @"
     jepsen-edn of a register, 1 operations: possible
     jepsen-edn of a register, 1 operations: possible
-    knossos of a register, 1 operations: undecided, with no operation was answered, so nothing can be checked
+    knossos of a register, 1 operations: possible
     ");
 }
 
@@ -566,7 +570,7 @@ fn logs_of_later_runs_and_of_other_things_than_one_register_are_read() {
 }
 
 #[test]
-fn a_process_that_goes_on_after_an_unknown_outcome_is_numbered_after_all_others() {
+fn a_process_that_goes_on_after_an_unknown_outcome_keeps_its_number() {
     insta::assert_snapshot!(told("\
         {:process 0, :type :invoke, :f :write, :value 1}
         {:process 0, :type :info, :f :write, :value 1}
@@ -574,9 +578,9 @@ fn a_process_that_goes_on_after_an_unknown_outcome_is_numbered_after_all_others(
         {:process 3, :type :invoke, :f :write, :value 5}
         {:process 3, :type :ok, :f :write, :value 5}
         {:process 0, :type :ok, :f :read, :value 7}
-    "), @r"
+    "), @"
     jepsen-edn of a register, 3 operations: impossible
-      phantom: c4 read register=7 from 0.003 s to 0.006 s, a value that nobody ever sent.
+      phantom: c0 read register=7 from 0.003 s to 0.006 s, a value that nobody ever sent.
     ");
 }
 

@@ -2,7 +2,7 @@
 //! or that end too early.
 
 use super::tests_foreign::{all, one_by_one, told};
-use super::{Reading, Remark, open, open_with_remarks};
+use super::{Reading, Remark, open, read};
 use crate::checker::consistency;
 use crate::consistency::Level;
 use crate::recording::Recording;
@@ -59,8 +59,8 @@ fn an_answer_ends_the_one_open_operation_of_its_process_that_it_fits() {
     line 2, column 1: process 4 still has an open operation from line 1
     jepsen-edn of a register, 2 operations: possible
     ");
-    let (mut remarks, text) = (Vec::new(), texts[1].as_bytes());
-    open_with_remarks(&mut &*text, &Reading::default(), &mut remarks).unwrap();
+    let text = texts[1].as_bytes();
+    let remarks = read(&mut &*text, &Reading::default()).unwrap().remarks;
     assert!(matches!(&remarks[0], Remark::Clients(why) if why.starts_with("process 3 had")));
     // Which of two equal writes failed decides how early the other one can have been.
     let write = |kind: &str| event("", kind, "write", "1");
@@ -99,41 +99,6 @@ fn a_file_that_ends_too_early_is_wrong_if_its_beginning_is_and_never_right() {
     porcupine-kv of a key-value, 1 operations: undecided, with no violation was found before the file ends too early
     line 3, column 1: this bracket is not closed: the file ends before its '}'
     line 1, column 1: this bracket is not closed: the file ends before its '}'
-    ");
-}
-
-#[test]
-fn a_register_that_was_zero_before_anybody_wrote_began_so() {
-    let first = (0, "read", "nil", "0");
-    let write = (0, "write", "1", "1");
-    let skew = |seen: &str| {
-        let asked = "[[:r :x nil] [:r :y nil]]";
-        one_by_one(&[(0, "txn", "[[:w :x 1]]", "[[:w :x 1]]"), (1, "txn", asked, seen)])
-    };
-    let texts = [
-        one_by_one(&[first, write]),
-        one_by_one(&[(0, "cas", "[0 1]", "[0 1]"), (0, "read", "nil", "1")]),
-        // It was replaced before.
-        one_by_one(&[write, first]),
-        one_by_one(&[(0, "read", "nil", "7"), write]),
-        skew("[[:r :x 1] [:r :y 0]]"),
-        // What was absent was not zero.
-        skew("[[:r :x nil] [:r :y 0]]"),
-    ];
-    insta::assert_snapshot!(all(&texts.iter().map(String::as_str).collect::<Vec<_>>()), @"
-    jepsen-edn of a register, 2 operations: possible
-    jepsen-edn of a register, 2 operations: possible
-    jepsen-edn of a register, 2 operations: impossible
-      stale-read: c0 wrote register=1, acknowledged at 0.002 s; c0 read register=0 from 0.003 s to 0.004 s, although 0 was there before 1 was sent, so 1 overwrote it.
-    jepsen-edn of a register, 2 operations: impossible
-      phantom: c0 read register=7 from 0.001 s to 0.002 s, a value that nobody ever sent.
-    jepsen-edn of a multi-register, 2 operations: possible
-    jepsen-edn of a multi-register, 2 operations: impossible
-      phantom: c1 read x=absent, read y=0 from 0.003 s to 0.004 s, but nobody ever wrote 0 to y.
-      g-single-realtime: T1: c1 read x=absent, read y=0 from 0.003 s to 0.004 s.
-        T2: c0 wrote x=1, acknowledged at 0.002 s.
-        T1 must come before T2, because T1 found x absent, and T2 wrote x=1.
-        T2 must come before T1, because it ended at 0.002 s, before T1 began: a contradiction.
     ");
 }
 
@@ -186,7 +151,8 @@ fn who_is_answered_with_false_did_not_do_what_it_asked() {
     let keyed = [(0, "cas", "[7 [0 1]]", "[7 false]"), (0, "write", "[7 2]", "[7 true]")];
     let flag = [(0, "write", "false", "false"), (0, "read", "nil", "false")];
     insta::assert_snapshot!(all(&[&one_by_one(&cas), &one_by_one(&write), &one_by_one(&keyed), &one_by_one(&flag)]), @"
-    jepsen-edn of a register, 3 operations: possible
+    jepsen-edn of a register, 3 operations: impossible
+      spurious-mismatch: No order explains these operations: c0 sent a compare-and-set of register from 1 to 2 at 0.003 s and was told that it failed (mismatch), but before that register can only have been 1.
     jepsen-edn of a register, 2 operations: possible
     jepsen-edn of a register, 2 operations: possible
     jepsen-edn of a register, 2 operations: possible

@@ -15,6 +15,8 @@ pub struct Mutex {
 pub enum Input {
     /// Takes it.
     Acquire,
+    /// Tries to take it, and finds it held.
+    RefusedAcquire,
     /// Gives it back.
     Release,
 }
@@ -31,12 +33,13 @@ impl Model for Mutex {
     fn step(&self, held: &bool, input: &Input, _: Option<&()>) -> Option<bool> {
         match input {
             Input::Acquire => (!*held).then_some(true),
+            Input::RefusedAcquire => held.then_some(true),
             Input::Release => held.then_some(false),
         }
     }
 
     fn leaves(&self, input: &Input, output: Option<&()>) -> Option<bool> {
-        output.map(|()| *input == Input::Acquire)
+        output.map(|()| *input != Input::Release)
     }
 
     fn show_state(&self, held: &bool) -> String {
@@ -46,6 +49,7 @@ impl Model for Mutex {
     fn show_call(&self, input: &Input, output: Option<&()>) -> String {
         let asked = match input {
             Input::Acquire => "acquire",
+            Input::RefusedAcquire => return "acquire: refused".to_string(),
             Input::Release => "release",
         };
         match output {

@@ -375,6 +375,9 @@ pub fn minimal(
             return Err("the balance comes from all transfers, not from the order of a few \
                         operations");
         }
+        (bank::NAME, AnomalyKind::LostUpdate) => {
+            return Err("the accounts were opened twice, which needs no order of operations");
+        }
         (sessions::NAME, kind) if kind != AnomalyKind::Divergence => {
             return Err("session guarantees need no single order of all operations");
         }

@@ -89,6 +89,12 @@ fn check(flags: &str, history: &[u8]) -> Result<Judged, history::HistoryError> {
             ["--consistency", name] => level = Some(name.parse().unwrap()),
             ["--initial", value] => reading.initial = Some(value.to_string()),
             ["--model", name] => reading.model = Some(name.parse().unwrap()),
+            ["--nil-read", word] => reading.nil_read = Some(word.parse().unwrap()),
+            ["--order", word] => reading.order = Some(word.parse().unwrap()),
+            ["--sessions", word] => reading.sessions = Some(word.parse().unwrap()),
+            ["--ok-false", word] => reading.ok_false = Some(word.parse().unwrap()),
+            ["--written", word] => reading.written = Some(word.parse().unwrap()),
+            ["--pairs", word] => reading.pairs = Some(word.parse().unwrap()),
             ["--format", name] => {
                 let mut formats = Format::ALL.into_iter();
                 reading.format = Some(formats.find(|format| format.name() == name).unwrap());
@@ -96,8 +102,8 @@ fn check(flags: &str, history: &[u8]) -> Result<Judged, history::HistoryError> {
             _ => panic!("unknown flag: {flag:?}"),
         }
     }
-    let opened = history::read(&mut &*history, &reading)?;
-    judge::file(opened, &reading, level)
+    let read = |reading: &Reading| history::read(&mut &*history, reading);
+    judge::file(read(&reading)?, &reading, level, read)
 }
 
 /// The verdict, and everything that a report would be made of.
@@ -150,4 +156,16 @@ fn every_case_gets_its_verdict() {
         }
     }
     assert!(wrong.is_empty(), "{} wrong:\n\n{}", wrong.len(), wrong.join("\n\n"));
+}
+
+#[test]
+fn no_truncated_case_panics() {
+    for Case { name, flags, history, .. } in cases() {
+        // Every byte of the last two lines; the lines before them are of the same kind.
+        let last = history.rmatch_indices('\n').nth(1).map_or(0, |(at, _)| at);
+        for length in (last..history.len()).filter(|_| history.len() < 1000) {
+            let (_, text) = result(&flags, &history.as_bytes()[..length]);
+            assert!(!text.contains("crashed:"), "{name}, the first {length} bytes: {text}");
+        }
+    }
 }

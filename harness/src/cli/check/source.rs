@@ -1,6 +1,7 @@
 //! Finds the history file that an argument of `splitbrain check` means, and reads it.
 
-use std::io;
+use std::io::{self, BufRead};
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use splitbrain_workloads::history::{self, HistoryError, Opened, Reading};
@@ -18,18 +19,28 @@ const JEPSEN_FILES: [&str; 3] = ["history.edn", "history.json", "history.txt"];
 /// A history file.
 pub(super) struct Source {
     path: PathBuf,
+    /// The content of a pipe, which can be read only once.
+    piped: Option<Vec<u8>>,
 }
 
 impl Source {
     /// The file itself, or the history in a directory.
     pub(super) fn open(path: &Path) -> Result<Source, Failure> {
         if !path.is_dir() {
-            return Ok(Source { path: path.to_path_buf() });
+            let mut source = Source { path: path.to_path_buf(), piped: None };
+            if path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo()) {
+                let mut content = Vec::new();
+                let read =
+                    compressed::open(path).and_then(|mut pipe| pipe.read_to_end(&mut content));
+                read.map_err(|error| source.unreadable(&error))?;
+                source.piped = Some(content);
+            }
+            return Ok(source);
         }
         let run = RunDirectory::open(path).map(|run| run.history());
         // Jepsen links `store/latest` and `store/NAME/latest` to the directory of the last test.
         let found = run.or_else(|| of_jepsen(path)).or_else(|| of_jepsen(&path.join("latest")));
-        found.map(|path| Source { path }).ok_or_else(|| {
+        found.map(|path| Source { path, piped: None }).ok_or_else(|| {
             Failure::usage(format!(
                 "{} has neither a summary.json nor a history.jsonl, history.edn or history.txt\n  = help: \
                  {HELP}",
@@ -43,8 +54,19 @@ impl Source {
     }
 
     pub(super) fn read(&self, reading: &Reading) -> Result<Opened, Failure> {
-        let mut input = compressed::open(&self.path).map_err(|error| self.unreadable(&error))?;
+        let mut input = self.input().map_err(|error| self.unreadable(&error))?;
         history::read(&mut *input, reading).map_err(|error| self.refused(&error))
+    }
+
+    pub(super) fn read_again(&self, reading: &Reading) -> Result<Opened, HistoryError> {
+        history::read(&mut *self.input()?, reading)
+    }
+
+    fn input(&self) -> io::Result<Box<dyn BufRead + '_>> {
+        match &self.piped {
+            Some(content) => Ok(Box::new(content.as_slice())),
+            None => compressed::open(&self.path),
+        }
     }
 
     /// The failure for a file that is no history, or that does not fit the arguments.

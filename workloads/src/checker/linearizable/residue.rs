@@ -9,7 +9,7 @@ use crate::checker::versions::Versions;
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::model::register::{self, Register};
 use crate::model::{CallOf, Model};
-use crate::operation::{Key, Outcome, Reason};
+use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Verdict};
 
 use super::{NAME, Sink, check_key, tell};
@@ -27,7 +27,17 @@ pub(super) fn search(history: &History, key: &Key, operations: &[OperationId]) -
         Decision::Impossible(refusal) => {
             let core = frontier::core(&Register, &calls, &refusal);
             let kept: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
-            let named = named(history, key, &kept, core.until);
+            let named = named(history, key, &kept, core.until).map(|anomaly| {
+                // The core leaves out writes that were sent too late to matter, but then it is no phantom.
+                let late = late_write(history, operations, &anomaly);
+                let with_late = late.map(|late| {
+                    let mut kept = [&kept[..], &[late]].concat();
+                    kept.sort_unstable();
+                    kept.dedup();
+                    kept
+                });
+                with_late.and_then(|kept| named(history, key, &kept, core.until)).unwrap_or(anomaly)
+            });
             Searched::Impossible(
                 named.unwrap_or_else(|| unnamed(history, key, &ids, &calls, &core)),
             )
@@ -59,11 +69,42 @@ pub(super) fn witness(
     }
 }
 
+/// The first write of the value of a phantom, if it was sent after the read had ended.
+fn late_write(
+    history: &History,
+    operations: &[OperationId],
+    phantom: &Anomaly,
+) -> Option<OperationId> {
+    let read = history.operation(phantom.culprit);
+    let seen = match read.reply().filter(|_| phantom.kind == AnomalyKind::Phantom)? {
+        Reply::Read(seen) | Reply::Compared { observed: seen, .. } => (*seen)?,
+        _ => return None,
+    };
+    let mut all = operations.iter().map(|id| history.operation(*id));
+    let write = all.find(|operation| {
+        matches!(operation.op, Op::Write { value, .. } | Op::CompareAndSet { value, .. } if value == seen)
+            && !matches!(operation.outcome, Outcome::Fail(_))
+    })?;
+    (Some(write.invoked.seq) > read.ended()).then_some(write.id)
+}
+
 /// The counterexample has few operations, whose values may well be unique; the exact algorithm then
 /// has a name for what is wrong with it. It proves as much, see `frontier::core`.
 fn named(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Option<Anomaly> {
+    let may_need_absence = kept.iter().map(|id| history.operation(*id)).any(|operation| {
+        matches!(operation.reply(), Some(Reply::Read(None)))
+            || matches!(operation.op, Op::CompareAndSet { .. })
+    });
     let operations = kept.iter().zip(0..).map(|(id, index)| {
         let mut operation: Operation = history.operation(*id).clone();
+        // A delete that no answer needs only overwrites, like a write of a value that is never read.
+        if !may_need_absence
+            && matches!(operation.op, Op::Delete { .. })
+            && operation.reply().is_some()
+        {
+            operation.op = Op::Write { key: key.clone(), value: Value::word("absent") };
+            operation.outcome = Outcome::Ok(Reply::Written);
+        }
         operation.id = OperationId(index);
         if operation.completed.is_some_and(|completed| completed.seq > until) {
             operation.outcome = Outcome::Info(Reason::new("open"));
@@ -107,6 +148,7 @@ fn unnamed(
          {states}.",
         explanation::operation(history.operation(culprit)),
     )];
+    let is_spurious = calls[refusal.refused].output == Some(register::Output::RefusedSilently);
     for last in refusal.last.iter().take(STATES_TOLD).filter(|last| last.refuses.len() > 1) {
         let refused = last.refuses.iter().map(|index| {
             let call = &calls[*index];
@@ -128,7 +170,10 @@ fn unnamed(
     let mut operations: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
     operations.sort_unstable();
     Anomaly {
-        kind: AnomalyKind::NonLinearizable,
+        kind: match is_spurious && refusal.states == 1 {
+            true => AnomalyKind::SpuriousMismatch,
+            false => AnomalyKind::NonLinearizable,
+        },
         key: key.clone(),
         culprit,
         operations,

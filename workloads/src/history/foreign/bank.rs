@@ -6,102 +6,51 @@
 //! {:process 1, :type :ok, :f :read,     :value {0 97, 1 3}}
 //! ```
 //!
-//! Nobody opens the accounts in these files. Their total is said by the caller, or it is that of most
+//! No operation opens the accounts in these files. Their total is said by the caller, or it is that of most
 //! reads, so that one wrong read does not accuse all others. No account may be overdrawn, unless the caller
 //! says so. What a transfer made of two balances is not told; the checker looks at the
 //! reads. Called by [`super`] alone.
 
 use std::cmp::Reverse;
 
-use bumpalo::Bump;
 use rustc_hash::FxHashMap;
 
 use super::{Keys, initial, no_answer};
 use crate::history::edn::Edn;
 use crate::history::events::{End, Told};
-use crate::history::{History, HistoryError, Operation, SEQ_MAX};
+use crate::history::{History, HistoryError, Operation, Remark, SEQ_MAX};
 use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
-
-/// The accounts of a bank, as a read that was answered lists them.
-#[derive(Default)]
-pub(super) struct Accounts<'f> {
-    /// As the file names them, in its order, each with its place among the keys.
-    named: Vec<(Edn<'f>, usize)>,
-    /// Sorted.
-    keys: Vec<Key>,
-}
-
-impl<'f> Accounts<'f> {
-    /// Those of a read; `None` if it lists none.
-    pub(super) fn of(told: &Told<'_>, keys: &mut Keys, arena: &'f Bump) -> Option<Self> {
-        let End::Ok(Edn::Map(balances)) = &told.end else { return None };
-        let of_each: Vec<Key> = balances.iter().map(|(account, _)| keys.of(account)).collect();
-        let mut sorted = of_each.clone();
-        sorted.sort();
-        sorted.dedup();
-        let place = |key: &Key| sorted.partition_point(|it| it < key);
-        let named = balances.iter().zip(&of_each);
-        let named =
-            named.map(|((account, _), key)| (account.copied_to(arena), place(key))).collect();
-        Some(Accounts { named, keys: sorted })
-    }
-
-    /// The place of an account that stands at a place of a map, which is nearly always the same one.
-    fn find(&self, account: &Edn<'_>, at: usize) -> Option<usize> {
-        let at_same = self.named.get(at).filter(|(name, _)| name == account);
-        at_same.or_else(|| self.named.iter().find(|(name, _)| name == account)).map(|it| it.1)
-    }
-
-    /// What a read of all accounts saw, in the order of their keys.
-    fn balances(&self, told: &Told<'_>, seen: &Edn<'_>) -> Result<Vec<StepReply>, HistoryError> {
-        let Edn::Map(entries) = seen else {
-            return Err(told.wrong("balances such as {0 97, 1 3} as what was read", seen));
-        };
-        // An account that is not there has no balance, which its checker does not let pass.
-        let mut balances = vec![StepReply::Read(None); self.keys.len()];
-        let mut is_other = false;
-        for (at, (account, balance)) in entries.iter().enumerate() {
-            let balance = match balance {
-                Edn::Int(amount) => Some(Value(*amount)),
-                Edn::Nil => None,
-                other => return Err(told.wrong("whole numbers as balances", other)),
-            };
-            match self.find(account, at) {
-                Some(place) => balances[place] = StepReply::Read(balance),
-                None => is_other = true,
-            }
-        }
-        if is_other {
-            let all: Vec<&str> = self.keys.iter().map(Key::as_str).collect();
-            let what = format!("the balances of {} and no others", all.join(", "));
-            return Err(told.wrong(&what, seen));
-        }
-        Ok(balances)
-    }
-}
+use crate::recording::SOLVENT_BANK;
 
 /// An operation of a bank and how it ended.
-pub(super) fn operation(
-    told: &Told<'_>,
-    accounts: &Accounts<'_>,
-    keys: &mut Keys,
-) -> Result<(Op, Outcome), HistoryError> {
+pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
     let transaction =
         |then| Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }));
     match told.function {
+        // A read has the accounts that it lists; the checker knows which ones are missing.
         "read" => {
-            let outcome = match &told.end {
-                End::Ok(Edn::Nil) => no_answer(told),
-                End::Ok(seen) => {
-                    let results = accounts.balances(told, seen)?;
-                    Outcome::Ok(Reply::Transacted { succeeded: true, results })
+            let balances = match told.end {
+                End::Ok(Edn::Map(balances)) => balances,
+                End::Ok(Edn::Nil) => &[],
+                End::Ok(other) => {
+                    return Err(told.wrong("balances such as {0 97, 1 3} as what was read", &other));
                 }
-                _ => no_answer(told),
+                _ => return Ok((transaction(Vec::new()), no_answer(told))),
             };
-            Ok((transaction(accounts.keys.iter().cloned().map(Step::Read).collect()), outcome))
+            let mut results = Vec::with_capacity(balances.len());
+            for (_, balance) in balances {
+                results.push(StepReply::Read(match balance {
+                    Edn::Int(amount) => Some(Value(*amount)),
+                    Edn::Nil => None,
+                    other => return Err(told.wrong("whole numbers as balances", other)),
+                }));
+            }
+            let steps =
+                balances.iter().map(|(account, _)| Step::Read(key(account, keys))).collect();
+            Ok((transaction(steps), Outcome::Ok(Reply::Transacted { succeeded: true, results })))
         }
         "transfer" => {
-            let part = |name: &str| told.done().get(name);
+            let part = |name: &str| told.asked.get(name);
             let (Some(from), Some(to), Some(Edn::Int(amount))) =
                 (part("from"), part("to"), part("amount"))
             else {
@@ -109,8 +58,8 @@ pub(super) fn operation(
                 return Err(told.wrong(what, &told.asked));
             };
             let steps = vec![
-                Step::Increment(keys.of(from), amount.wrapping_neg()),
-                Step::Increment(keys.of(to), *amount),
+                Step::Increment(key(from, keys), amount.wrapping_neg()),
+                Step::Increment(key(to, keys), *amount),
             ];
             let outcome = match &told.end {
                 End::Ok(_) => {
@@ -125,16 +74,34 @@ pub(super) fn operation(
     }
 }
 
+/// The key of an account. In JSON, a read names by a string what a transfer names by a number.
+fn key(account: &Edn<'_>, keys: &mut Keys) -> Key {
+    match account {
+        Edn::Text(name) => keys.of(&name.parse().map_or(*account, Edn::Int)),
+        _ => keys.of(account),
+    }
+}
+
 /// The history with the opening of its accounts before everything, with a total or else with what the
 /// first read saw that has the total of most.
-pub(super) fn opened(history: History, total: Option<&str>) -> Result<History, HistoryError> {
+pub(super) fn opened(
+    history: History,
+    total: Option<&str>,
+    remarks: &mut Vec<Remark>,
+) -> Result<History, HistoryError> {
     let total = total.map(|text| {
         text.parse::<i64>().map_err(|_| {
             initial::unfit_value("a whole number, the total of all accounts of a bank", text)
         })
     });
     let total = total.transpose()?;
-    let reads = history.operations.iter().filter(|it| it.op.is_read() && it.reply().is_some());
+    let reads =
+        history.operations.iter().filter(|read| read.op.is_read() && !seen(read).is_empty());
+    // A read without any balance shows no total, unless all reads are such.
+    let has_balance =
+        |read: &&Operation| seen(read).iter().any(|seen| *seen != StepReply::Read(None));
+    let any_has_balance = reads.clone().any(|read| has_balance(&read));
+    let reads = reads.filter(|read| !any_has_balance || has_balance(read));
     // Of each total, how many reads have it and which was the first.
     let mut totals: FxHashMap<i128, (usize, Reverse<u64>, &Operation)> = FxHashMap::default();
     for read in reads {
@@ -145,7 +112,20 @@ pub(super) fn opened(history: History, total: Option<&str>) -> Result<History, H
             (*first, *by) = (ended, read);
         }
     }
-    let most = totals.into_values().max_by_key(|(count, first, _)| (*count, *first));
+    let most =
+        totals.into_values().max_by_key(|(count, first, read)| (*count, seen(read).len(), *first));
+    if let (None, Some((count, _, read))) = (total, most) {
+        let help = "give it with --initial TOTAL";
+        remarks.push(match sum(read) {
+            _ if count == 1 => Remark::NoPass(format!(
+                "only one read shows the total of the bank, so there is nothing to compare it with; {help}"
+            )),
+            0 if history.header.workload == SOLVENT_BANK => Remark::NoPass(format!(
+                "the reads find no money, and the total with which the bank began is not known; {help}"
+            )),
+            sum => Remark::Initial(format!("a total of {sum}, as most reads have it")),
+        });
+    }
     let first = most.map(|(.., read)| read);
     let Some((Op::Transaction(read), Some(Reply::Transacted { results, .. }))) =
         first.map(|it| (&it.op, it.reply()))
@@ -173,10 +153,17 @@ pub(super) fn opened(history: History, total: Option<&str>) -> Result<History, H
     ))
 }
 
+/// The balances that a read saw.
+fn seen(read: &Operation) -> &[StepReply] {
+    match read.reply() {
+        Some(Reply::Transacted { results, .. }) => results,
+        _ => &[],
+    }
+}
+
 /// What all accounts together held.
 fn sum(read: &Operation) -> i128 {
-    let Some(Reply::Transacted { results, .. }) = read.reply() else { return 0 };
-    let held = results.iter().map(|seen| match seen {
+    let held = seen(read).iter().map(|seen| match seen {
         StepReply::Read(Some(value)) => i128::from(value.0),
         _ => 0,
     });

@@ -8,7 +8,6 @@
 
 use super::{no_answer, value_of};
 use crate::history::HistoryError;
-use crate::history::edn::Edn;
 use crate::history::events::{End, Told};
 use crate::operation::{Key, Op, Outcome, Reply};
 
@@ -17,13 +16,7 @@ pub(super) fn operation(told: &Told<'_>) -> Result<(Op, Outcome), HistoryError> 
     if told.function != "generate" {
         return Err(told.wrong("the function that gives out an id, generate", &told.asked));
     }
-    let outcome = match &told.end {
-        End::Ok(id) if *id != Edn::Nil => {
-            // One of several parts is as good as a word.
-            let id = value_of(id).or_else(|| value_of(&Edn::Text(&id.to_string())));
-            Outcome::Ok(Reply::Incremented(id.expect("a text is a value")))
-        }
-        _ => no_answer(told),
-    };
+    let id = if let End::Ok(id) = &told.end { value_of(id) } else { None };
+    let outcome = id.map_or_else(|| no_answer(told), |id| Outcome::Ok(Reply::Incremented(id)));
     Ok((Op::Increment { key: Key::new("ids"), by: 1 }, outcome))
 }

@@ -20,7 +20,7 @@
 use bumpalo::Bump;
 use rustc_hash::FxHashMap;
 
-use super::{KEY, history_of, no_answer, whole_value};
+use super::{KEY, history_of, no_answer, prefix, whole_value};
 use crate::checker::insertion_order::NAME;
 use crate::history::edn::Edn;
 use crate::history::events::{End, Told};
@@ -31,11 +31,15 @@ use crate::operation::{Consistency, Key, Op, Outcome, Reply};
 /// a register that was read wrongly.
 pub(super) fn is_told(told: &[Told<'_>]) -> bool {
     let is_known = |it: &Told<'_>| match (it.function, &it.end) {
-        ("write", _) => !matches!(unkeyed(it.done()).1, Edn::Nil | Edn::Sequence(_) | Edn::Map(_)),
+        ("write", _) => !matches!(unkeyed(&it.asked).1, Edn::Nil | Edn::Sequence(_) | Edn::Map(_)),
         ("read", End::Ok(seen)) => *seen == Edn::Nil || listed(it).is_some(),
         (function, _) => function == "read",
     };
+    // Where writes have keys and a read asks for none, its pair is a key and a value.
+    let is_keyed = |told: &Told<'_>| told.function == "write" && unkeyed(&told.asked).0.is_some();
+    let has_no_key = |told: &Told<'_>| told.asked == Edn::Nil && listed(told).is_some();
     told.iter().filter(|it| it.function == "write").count() > 1
+        && !(told.iter().any(is_keyed) && told.iter().any(has_no_key))
         && told.iter().any(|it| listed(it).is_some())
         && told.iter().all(is_known)
 }
@@ -122,12 +126,12 @@ fn one_by_one<'f>(told: &[Told<'f>], rows: usize, arena: &'f Bump) -> Vec<Told<'
 
 fn operation(told: &Told<'_>) -> Result<(Op, Outcome), HistoryError> {
     let name = |key: Option<&Edn<'_>>| match key {
-        Some(key) => format!("{}/", super::text(key)),
-        None => format!("{KEY}/"),
+        Some(key) => prefix(&super::text(key)),
+        None => prefix(KEY),
     };
     let (op, reply) = match told.function {
         "write" | "add" => {
-            let (key, value) = unkeyed(told.done());
+            let (key, value) = unkeyed(&told.asked);
             let value = match value {
                 Edn::Nil => return Err(told.wrong("an element to insert", value)),
                 value => whole_value(value),
@@ -138,7 +142,7 @@ fn operation(told: &Told<'_>) -> Result<(Op, Outcome), HistoryError> {
         "read" => {
             let key = unkeyed(&told.asked).0;
             let seen = match &told.end {
-                End::Ok(Edn::Nil) => None,
+                End::Ok(Edn::Nil) => Some(Vec::new()),
                 End::Ok(seen) => match listed(told) {
                     Some(elements) => Some(elements.iter().map(whole_value).collect()),
                     None => return Err(told.wrong("the elements that were read", seen)),

@@ -21,17 +21,20 @@ use crate::operation::Value;
 /// An operation on jobs; `None` for one that says nothing.
 pub(super) fn operation(told: &Told<'_>) -> Result<Option<Operation>, HistoryError> {
     let what = match told.function {
-        "add-job" | "submit" => Action::Add(job(told, told.done())?),
+        "add-job" | "submit" => Action::Add(job(told, &told.asked)?),
         // A worker may be told only in the answer which job is next.
-        "run-job" | "run" if *told.done() == Edn::Nil => return Ok(None),
-        "run-job" | "run" if told.asked == Edn::Nil => Action::Run(job(told, told.done())?),
-        "run-job" | "run" => Action::Run(job(told, &told.asked)?),
-        "read" if told.end == End::Ok(Edn::Nil) => return Ok(None),
+        "run-job" | "run" => match (told.asked, told.end) {
+            (Edn::Nil, End::Ok(Edn::Nil | Edn::Bool(true)) | End::Fail | End::Info | End::Open) => {
+                return Ok(None);
+            }
+            (Edn::Nil, End::Ok(run)) | (run, _) => Action::Run(job(told, &run)?),
+        },
         "read" => Action::Read(match &told.end {
             End::Ok(Edn::Sequence(runs)) => {
                 let is_over = |run: &&Edn<'_>| run.get("end") != Some(&Edn::Nil);
                 runs.iter().filter(is_over).map(|run| job(told, run)).collect::<Result<_, _>>()?
             }
+            End::Ok(Edn::Nil) => Vec::new(),
             End::Ok(other) => return Err(told.wrong("a list of runs, such as [1 2]", other)),
             _ => Vec::new(),
         }),

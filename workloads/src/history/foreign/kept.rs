@@ -7,12 +7,13 @@
 
 use bumpalo::Bump;
 
-use super::bank::{self, Accounts};
-use super::{Keys, has_step, list_append, model_of, register_operation, rw_register};
+use super::register::Registers;
+use super::{Keys, bank, has_step, list_append, model_of, rw_register};
 use crate::history::clients::Late;
-use crate::history::edn::{Edn, Notation};
+use crate::history::edn::Edn;
 use crate::history::events::{End, Told};
-use crate::history::{HistoryError, Operation};
+use crate::history::reading::Choices;
+use crate::history::{HistoryError, Operation, OperationId};
 use crate::recording::ModelName;
 
 /// What is kept.
@@ -26,8 +27,10 @@ pub(super) struct Kept<'f> {
     /// By their numbers.
     operations: Vec<Option<Operation>>,
     keys: Keys,
-    /// Of a bank.
-    accounts: Option<Accounts<'f>>,
+    choices: &'f Choices<'f>,
+    registers: Registers,
+    /// The first `:key` of a model that knows none.
+    object: Option<Edn<'f>>,
     /// Whether a value was written and one was read, which together only registers have.
     wrote: bool,
     read: bool,
@@ -42,19 +45,22 @@ pub(super) struct All<'f> {
     pub(super) told: Vec<Told<'f>>,
     /// Else as operations of ours.
     pub(super) operations: Vec<Operation>,
+    pub(super) keys: Keys,
     /// Whether there are transactions with the short names of Elle.
     pub(super) is_elle: bool,
 }
 
 impl<'f> Kept<'f> {
-    pub(super) fn new(model: Option<ModelName>, notation: Notation, arena: &'f Bump) -> Self {
+    pub(super) fn new(choices: &'f Choices<'f>, arena: &'f Bump) -> Self {
         Kept {
             arena,
-            model,
+            model: choices.reading.model,
             told: Vec::new(),
             operations: Vec::new(),
-            keys: Keys::new(notation),
-            accounts: None,
+            keys: Keys::new(),
+            choices,
+            registers: Registers::default(),
+            object: None,
             wrote: false,
             read: false,
             is_elle: false,
@@ -67,9 +73,6 @@ impl<'f> Kept<'f> {
             self.model = self.model_by(told);
         }
         self.is_elle = self.is_elle || told.function == "insert" || has_step(told, &["r", "w"]);
-        if self.accounts.is_none() && told.function == "read" {
-            self.accounts = Accounts::of(told, &mut self.keys, self.arena);
-        }
         if !self.is_single() {
             self.told.push(told.copied_to(self.arena));
             return Ok(());
@@ -88,24 +91,31 @@ impl<'f> Kept<'f> {
             None => model_of(&self.told)?,
         };
         self.model = Some(model);
-        // Of a bank in which nothing was read.
-        self.accounts.get_or_insert_default();
         if self.is_single() {
             for told in std::mem::take(&mut self.told) {
                 self.encode(&told)?;
             }
         }
         for told in &mut self.told {
-            late.correct(&mut told.client);
+            late.correct(told.number, &mut told.client);
         }
+        self.registers.finish(self.choices)?;
         // In the memory where they are.
         let operations = self.operations.into_iter();
         let operations = operations.map(|it| it.expect("every number was given to one operation"));
         let mut operations: Vec<Operation> = operations.collect();
-        for it in &mut operations {
-            late.correct(&mut it.client);
+        for (number, operation) in operations.iter_mut().enumerate() {
+            late.correct(number, &mut operation.client);
         }
-        Ok(All { model, told: self.told, operations, is_elle: self.is_elle })
+        // Without invocations, operations are numbered by their ends.
+        self.told.sort_by_key(|told| told.began);
+        if !operations.is_sorted_by_key(|operation| operation.invoked.seq) {
+            operations.sort_by_key(|operation| operation.invoked.seq);
+            for (operation, id) in operations.iter_mut().zip(0..) {
+                operation.id = OperationId(id);
+            }
+        }
+        Ok(All { model, told: self.told, operations, keys: self.keys, is_elle: self.is_elle })
     }
 
     /// The model that an operation leaves no doubt of, whatever else the file has.
@@ -130,22 +140,27 @@ impl<'f> Kept<'f> {
 
     /// Whether the operations are understood one by one.
     fn is_single(&self) -> bool {
-        match self.model {
-            Some(ModelName::Register | ModelName::ListAppend | ModelName::MultiRegister) => true,
-            Some(ModelName::Bank | ModelName::BankWithDebts) => self.accounts.is_some(),
-            _ => false,
-        }
+        use ModelName::{Bank, BankWithDebts, ListAppend, MultiRegister, Register};
+        matches!(self.model, Some(Register | ListAppend | MultiRegister | Bank | BankWithDebts))
     }
 
     fn encode(&mut self, told: &Told<'_>) -> Result<(), HistoryError> {
-        let keys = &mut self.keys;
-        let encoded = match (self.model, &self.accounts) {
-            (Some(ModelName::ListAppend), _) => list_append::operation(told, keys)?,
-            (Some(ModelName::MultiRegister), _) => rw_register::operation(told, keys)?,
-            (Some(ModelName::Bank | ModelName::BankWithDebts), Some(accounts)) => {
-                bank::operation(told, accounts, keys)?
+        if let (Some(key), Some(model)) = (told.key, self.model)
+            && model != ModelName::Register
+        {
+            let first = self.object.get_or_insert_with(|| key.copied_to(self.arena));
+            if *first != key {
+                return Err(super::objects::several(told, model, first, &key));
             }
-            _ => register_operation(told, keys)?,
+        }
+        let keys = &mut self.keys;
+        let encoded = match self.model {
+            Some(ModelName::ListAppend) => list_append::operation(told, keys)?,
+            Some(ModelName::MultiRegister) => {
+                rw_register::operation(told, keys, self.choices.get())?
+            }
+            Some(ModelName::Bank | ModelName::BankWithDebts) => bank::operation(told, keys)?,
+            _ => self.registers.operation(told, keys, self.choices.get())?,
         };
         if self.operations.len() <= told.number {
             self.operations.resize_with(told.number + 1, || None);

@@ -35,8 +35,8 @@ pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome
     let outcome = match &told.end {
         End::Ok(_) => {
             let mut results = Vec::with_capacity(done.len());
-            for (step, (asked, answer)) in then.iter().zip(asked.iter().zip(*done)) {
-                results.push(reply(told, step, asked, answer)?);
+            for (step, answer) in then.iter().zip(*done) {
+                results.push(reply(told, step, answer)?);
             }
             Outcome::Ok(Reply::Transacted { succeeded: true, results })
         }
@@ -54,27 +54,14 @@ fn step(told: &Told<'_>, step: &Edn<'_>, keys: &mut Keys) -> Result<Step, Histor
         }
         [what, key, value] if what.is_named("append") => match value_of(value) {
             Some(value) => Ok(Step::Append(keys.of(key), value)),
-            None => Err(told.wrong("a number or a word to append", step)),
+            None => Err(told.wrong("a value to append", step)),
         },
         _ => Err(told.wrong("a step such as [:append :x 1] or [:r :y nil]", step)),
     }
 }
 
-/// The function and the list of a step.
-fn what<'t>(step: &Edn<'t>) -> Option<&'t [Edn<'t>]> {
-    if let Edn::Sequence(words) = step { words.get(..2) } else { None }
-}
-
-/// What a step was answered; it must be the step that was asked.
-fn reply(
-    told: &Told<'_>,
-    step: &Step,
-    asked: &Edn<'_>,
-    answer: &Edn<'_>,
-) -> Result<StepReply, HistoryError> {
-    if what(asked) != what(answer) {
-        return Err(told.wrong("answers to the steps that were asked, in their order", answer));
-    }
+/// What a step was answered.
+fn reply(told: &Told<'_>, step: &Step, answer: &Edn<'_>) -> Result<StepReply, HistoryError> {
     let Step::ReadList(_) = step else { return Ok(StepReply::Done) };
     let seen = match answer {
         Edn::Sequence(words) => words.get(2).unwrap_or(&Edn::Nil),
@@ -86,7 +73,7 @@ fn reply(
             // With room for all at once: the elements of lists are most of a file.
             let mut listed = Vec::with_capacity(elements.len());
             for element in *elements {
-                let expected = "numbers or words as the elements of a list";
+                let expected = "values other than nil as the elements of a list";
                 listed.push(value_of(element).ok_or_else(|| told.wrong(expected, element))?);
             }
             Ok(StepReply::Listed(listed))

@@ -136,6 +136,17 @@ impl Reader {
                     }
                     message => (None, whole_value(message)),
                 };
+                let sent =
+                    asked.and_then(|asked| asked.items().get(2)).filter(|sent| **sent != Edn::Nil);
+                if let Some(sent) = sent.filter(|sent| !message.holds(sent)) {
+                    let expected = format!("the message {sent} that was sent, behind its offset");
+                    return Err(told.wrong(&expected, answered));
+                }
+                if let Some(key) = asked.and_then(|asked| asked.items().get(1))
+                    && key != log
+                {
+                    return Err(told.wrong(&format!("an answer for the log {key}"), answered));
+                }
                 Ok(Step::Send { log: self.log(log), value, offset })
             }
             [] if *answered == Edn::Nil => Ok(Step::Poll(Vec::new())),

@@ -3,15 +3,15 @@
 //!
 //! | format | file | a register holds at first |
 //! |---|---|---|
-//! | `knossos` | one EDN vector or list of events | 0 |
+//! | `knossos` | one EDN vector or list of events | 0, unless one is found absent |
 //! | `jepsen-edn` | EDN events, one after the other | nothing |
 //! | `jepsen-json` | the same in JSON, in an array or one after the other | nothing |
 //! | `porcupine-kv` | EDN events with `:key`; get, put, append of strings | the empty string |
 //!
 //! In all of them `:fail` certainly did not happen, a compare-and-set included, so that nothing is
 //! known of what it saw; `:info` and what is still open at the end may have happened. A value of an
-//! invocation is what is asked, and of a read it is not looked at; what was done is what the completion
-//! says. The model is found out from the functions; what each means stands in the file of the model. The
+//! invocation is what is asked, and of a read it is not looked at; [`super::answers`] holds the completion
+//! against it. The model is found out from the functions; what each means stands in the file of the model. The
 //! text logs of [`super::jepsen_log`] are read as `jepsen-edn`.
 
 mod bank;
@@ -28,6 +28,7 @@ mod mutex;
 mod objects;
 mod predicates;
 mod queue;
+mod register;
 mod rw_register;
 mod set;
 mod watches;
@@ -36,9 +37,11 @@ use std::io::BufRead;
 use std::sync::Arc;
 
 use self::kept::{All, Kept};
+use super::answers::{are_steps, is_step};
 use super::edn::{Edn, Notation};
 use super::error::HistoryError;
 use super::events::{self, End, Events, Told};
+use super::reading::{Choices, NilRead};
 use super::{
     Format, Header, History, MISMATCH, Micros, Operation, OperationId, Operations, Remark, Stamp,
 };
@@ -47,7 +50,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::model::key_value::{self, KeyValue};
 use crate::model::{Call, CallOf, Model};
-use crate::operation::{Consistency, Key, Op, Outcome, Reason, Reply, Value};
+use crate::operation::{Key, Op, Outcome, Reason, Value};
 use crate::recording::{Calls, ModelName, Observed, Recording, SOLVENT_BANK};
 
 /// The name that the one register of a history without keys gets.
@@ -58,19 +61,19 @@ const KEY: &str = "register";
 pub(super) fn read(
     input: impl BufRead,
     notation: Notation,
-    format: Option<Format>,
-    model: Option<ModelName>,
-    initial: Option<&str>,
+    choices: &Choices<'_>,
     remarks: &mut Vec<Remark>,
 ) -> Result<(Recording, Format), HistoryError> {
+    let initial = choices.reading.initial.as_deref();
     let arena = Bump::new();
-    let mut kept = Kept::new(model, notation, &arena);
-    let events = events::read(input, notation, |told| kept.take(told))?;
-    let Events { are_enclosed, cut_off, remarks: found, late } = events;
+    let mut kept = Kept::new(choices, &arena);
+    let events = events::read(input, notation, choices, |told| kept.take(told))?;
+    let Events { are_enclosed, cut_off, remarks: found, late, answers } = events;
     remarks.extend(found);
-    let All { model, mut told, operations, is_elle } = kept.finish(&late)?;
-    let format = format.unwrap_or(match (notation, model, are_enclosed) {
+    let All { model, mut told, operations, mut keys, is_elle } = kept.finish(&late)?;
+    let format = choices.reading.format.unwrap_or(match (notation, model, are_enclosed) {
         (Notation::Json, ..) => Format::JepsenJson,
+        (Notation::Log, ..) => Format::JepsenLog,
         (_, ModelName::KeyValue, _) => Format::PorcupineKv,
         (_, _, true) => Format::Knossos,
         (_, _, false) => Format::JepsenEdn,
@@ -98,27 +101,47 @@ pub(super) fn read(
     if model != ModelName::KeyValue {
         objects::expect_one(model, &told)?;
     }
-    let zero = (format == Format::Knossos).then_some("0");
-    let mut shown = |operations: &[Operation]| {
-        initial::is_zero(operations).then(|| {
-            let why = "0, as registers were read as 0 to which nobody had written that";
-            remarks.push(Remark::Initial(why.to_string()));
-            "0"
-        })
+    // In the short names of Elle, what was never written is read as nil.
+    let is_knossos = format == Format::Knossos && !is_elle;
+    let of_registers =
+        || initial::of_registers(&operations, is_knossos, answers.nil_read.is_some(), choices);
+    let initial = match model {
+        ModelName::Register | ModelName::MultiRegister => initial.or_else(of_registers),
+        _ => initial,
     };
+    let nil_read = match model {
+        // Where keys are deleted, nil is how a read shows it.
+        _ if answers.has_deletes => None,
+        ModelName::Register
+            if answers.has_values && !is_knossos && initial::value(initial).is_none() =>
+        {
+            answers.nil_read.and_then(|_| initial::late_nil_read(&operations))
+        }
+        _ => answers.nil_read,
+    };
+    if let Some(line) = nil_read {
+        // If all reads are nil, a pass rests on what that means.
+        choices.ask_with::<NilRead>(line, answers.has_values);
+    }
+    if answers.show_nothing() {
+        let why = "clients asked what is there and no answer showed it, so nothing can be checked";
+        remarks.push(Remark::NoPass(why.to_string()));
+    }
+    if let Some(line) = answers.unknown_effect() {
+        remarks.push(Remark::NoProof(format!(
+            "the operation of line {line} has an unknown outcome and does not say what it wrote"
+        )));
+    }
     let recording = match model {
         ModelName::Register => {
-            let initial = initial.or(zero).or_else(|| shown(&operations));
             let history = history("register", operations);
             Recording::Operations(initial::with(history, initial::value(initial)))
         }
         ModelName::KeyValue => {
             let model = KeyValue { initial: Arc::from(initial.unwrap_or_default()) };
-            Recording::KeyValue(calls(model, &told, key_value_call)?)
+            Recording::KeyValue(calls(model, &told, |told| key_value_call(told, &mut keys))?)
         }
         ModelName::MultiRegister => {
-            // In the short names of Elle, what was never written is read as nil.
-            let initial = initial.or(zero.filter(|_| !is_elle)).or_else(|| shown(&operations));
             let history = history(rw_register::NAME, operations);
             Recording::Operations(rw_register::with_initial(history, initial)?)
         }
@@ -135,23 +158,29 @@ pub(super) fn read(
         }
         ModelName::ListAppend => Recording::Operations(history("append", operations)),
         ModelName::Set => {
-            for told in told.iter_mut().filter(|it| it.function == "write") {
-                told.function = "add";
+            for told in &mut told {
+                told.function = match told.function {
+                    "write" => "add",
+                    "delete" => "remove",
+                    other => other,
+                };
             }
-            set::recording(&told)?
+            set::recording(&told, &mut keys)?
         }
         ModelName::UniqueIds => {
             let operations = told.iter().map(ids::operation).collect::<Result<Vec<_>, _>>()?;
             Recording::Operations(history_of("unique-ids", &told, operations))
         }
-        ModelName::Bank => {
-            Recording::Operations(bank::opened(history(SOLVENT_BANK, operations), initial)?)
-        }
+        ModelName::Bank => Recording::Operations(bank::opened(
+            history(SOLVENT_BANK, operations),
+            initial,
+            remarks,
+        )?),
         ModelName::BankWithDebts => {
-            Recording::Operations(bank::opened(history("bank", operations), initial)?)
+            Recording::Operations(bank::opened(history("bank", operations), initial, remarks)?)
         }
         ModelName::Monotonic => Recording::Operations(monotonic::history(&told, remarks)?),
-        ModelName::Counter => Recording::Counter(counter::history(&told, initial)?),
+        ModelName::Counter => Recording::Counter(counter::history(&told, initial, &mut keys)?),
         ModelName::FifoQueue => Recording::Operations(queue::in_order(&told)?),
         ModelName::UnorderedQueue => Recording::UnorderedQueue(queue::in_any_order(&told)?),
         ModelName::InsertionOrder => {
@@ -186,7 +215,7 @@ fn model_of(told: &[Told<'_>]) -> Result<ModelName, HistoryError> {
     if told.iter().any(|it| it.function == "init" || has_step(it, &["rp"])) {
         return Ok(ModelName::Predicate);
     }
-    let mut named = told.iter().filter(|it| it.function != "read");
+    let mut named = told.iter().filter(|told| !matches!(told.function, "read" | "delete"));
     let Some(first) = named.next() else {
         return Ok(if told.iter().any(is_of_steps) {
             ModelName::MultiRegister
@@ -220,28 +249,16 @@ fn model_of(told: &[Told<'_>]) -> Result<ModelName, HistoryError> {
             ModelName::Log
         }
         "add-job" | "submit" | "run-job" | "run" => ModelName::Jobs,
-        "add" if told.iter().any(reads_number) => ModelName::Counter,
+        "add" if counter::is_told(told) => ModelName::Counter,
         "add" => ModelName::Set,
         other => {
             return Err(first.place.wrong(format!(
-                "expected a function of a known model (read, write, cas; get, put, append; txn; init; insert; \
-                 acquire, release; add, remove; transfer; inc; enqueue, dequeue, drain; generate; send, \
+                "expected a function of a known model (read, write, cas, delete; get, put, append; txn; init; insert; \
+                 acquire, release; add, broadcast, remove; transfer; inc; enqueue, dequeue, drain; generate; send, \
                  poll; add-job, run-job; watch), got :{other}"
             )));
         }
     })
-}
-
-/// Whether it reads one number, as of a counter, perhaps behind a key.
-fn reads_number(told: &Told<'_>) -> bool {
-    let End::Ok(seen) = &told.end else { return false };
-    let asks_with_key = matches!(&told.asked, Edn::Sequence(items) if items.len() == 2);
-    told.function == "read"
-        && match seen {
-            Edn::Int(_) => true,
-            Edn::Sequence(items) => asks_with_key && matches!(items, [_, Edn::Int(_)]),
-            _ => false,
-        }
 }
 
 /// Whether it read many values at once, as of a set, perhaps behind a key.
@@ -273,16 +290,12 @@ fn reads_list(told: &Told<'_>) -> bool {
 
 /// Whether what was asked are the steps of a transaction.
 fn is_of_steps(told: &Told<'_>) -> bool {
-    has_step(told, &["r", "w", "read", "write", "append"])
+    are_steps(&told.asked)
 }
 
 /// Whether what was asked are the steps of a transaction, one of them of these.
 fn has_step(told: &Told<'_>, names: &[&str]) -> bool {
-    let Edn::Sequence(steps) = &told.asked else { return false };
-    steps.iter().any(|step| {
-        let Edn::Sequence(words) = step else { return false };
-        words.first().is_some_and(|what| names.iter().any(|name| what.is_named(name)))
-    })
+    told.asked.items().iter().any(|step| is_step(step, names))
 }
 
 /// A history of ours, of operations by order of invocation.
@@ -333,87 +346,25 @@ fn unfit(what: String) -> HistoryError {
     HistoryError::Unfit { what }
 }
 
-/// Any value: what has parts, or is nil, is a word like others.
+/// Any value; nil is a word like others.
 fn whole_value(edn: &Edn<'_>) -> Value {
-    value_of(edn).unwrap_or_else(|| Value::word(&edn.to_string()))
+    value_of(edn).unwrap_or_else(|| Value::word("nil"))
 }
 
-/// A value: a number or a word. `None` for nil and for what has parts.
+/// A value; `None` for nil. Whatever is no integer is compared by its text.
 #[inline]
 fn value_of(edn: &Edn<'_>) -> Option<Value> {
     match edn {
         Edn::Int(number) => Some(Value::number(*number)),
-        Edn::Nil | Edn::Sequence(_) | Edn::Map(_) => None,
-        word => Some(Value::word(&word.to_string())),
+        Edn::Nil => None,
+        other => Some(Value::word(&other.to_string())),
     }
 }
 
-fn register_operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
-    let (key, asked) = register_key(told, keys);
-    let value = |edn: &Edn<'_>| match value_of(edn) {
-        None if *edn != Edn::Nil => {
-            Err(told.wrong("a number, a word or nil as the value of a register", edn))
-        }
-        value => Ok(value),
-    };
-    let consistency = Consistency::Linearizable;
-    let (op, reply) = match told.function {
-        "read" => {
-            let reply = match &told.end {
-                End::Ok(seen) => value(second(told.asked != *asked, seen))?,
-                _ => None,
-            };
-            (Op::Read { key, consistency }, reply.map(|value| Reply::Read(Some(value))))
-        }
-        "write" => match value(asked)? {
-            Some(value) => (Op::Write { key, value }, Some(Reply::Written)),
-            None => (Op::Delete { key }, Some(Reply::Deleted)),
-        },
-        "cas" => {
-            let (expect, new) = match asked {
-                Edn::Sequence(items) if items.len() == 2 => (value(&items[0])?, value(&items[1])?),
-                _ => return Err(told.wrong("two values, [from to]", asked)),
-            };
-            let value = new.ok_or_else(|| told.wrong("a value to set", asked))?;
-            let reply = Reply::Compared { swapped: true, observed: expect };
-            (Op::CompareAndSet { key, expect, value }, Some(reply))
-        }
-        _ => return Err(told.wrong("a function of a register: read, write or cas", asked)),
-    };
-    let outcome = match (&told.end, reply) {
-        (End::Ok(_), Some(reply)) => Outcome::Ok(reply),
-        _ => no_answer(told),
-    };
-    Ok((op, outcome))
-}
-
-/// The register that is meant, and the value without it: many registers are written `[key value]`,
-/// as Jepsen's `independent` does.
-fn register_key<'t>(told: &'t Told<'t>, keys: &mut Keys) -> (Key, &'t Edn<'t>) {
-    let is_unkeyed_read = told.function == "read" && told.asked == Edn::Nil;
-    let asked = if is_unkeyed_read { &told.asked } else { told.done() };
-    if let Some(key) = &told.key {
-        return (keys.of(key), asked);
-    }
-    match (asked, told.function) {
-        (Edn::Sequence(items), "read" | "write") if items.len() == 2 => {
-            (keys.of(&items[0]), &items[1])
-        }
-        (Edn::Sequence(items), "cas")
-            if items.len() == 2 && matches!(items[1], Edn::Sequence(_)) =>
-        {
-            (keys.of(&items[0]), &items[1])
-        }
-        _ => (keys.only.clone(), asked),
-    }
-}
-
-/// The value behind a key, if there is one.
-fn second<'t>(has_key: bool, value: &'t Edn<'t>) -> &'t Edn<'t> {
-    match value {
-        Edn::Sequence(items) if has_key && items.len() == 2 => &items[1],
-        other => other,
-    }
+/// The prefix of the keys of a set's elements. A name with a slash is quoted, so that no prefix begins
+/// with another one.
+fn prefix(set: &str) -> String {
+    if set.contains(['/', '"']) { format!("{}/", Edn::Text(set)) } else { format!("{set}/") }
 }
 
 /// The keys of a file, each once: a million operations share ten of them.
@@ -422,21 +373,20 @@ struct Keys {
     texts: FxHashMap<Arc<str>, Key>,
     keywords: FxHashMap<Arc<str>, Key>,
     others: FxHashMap<String, Key>,
-    /// The names that are taken; `None` if the notation has numbers as texts where they are keys.
-    taken: Option<FxHashSet<Arc<str>>>,
+    /// The names that are taken.
+    taken: FxHashSet<Arc<str>>,
     /// The one register of a history without keys.
     only: Key,
 }
 
 impl Keys {
-    fn new(notation: Notation) -> Self {
-        let taken = (notation != Notation::Json).then(FxHashSet::default);
+    fn new() -> Self {
         Keys {
             numbers: FxHashMap::default(),
             texts: FxHashMap::default(),
             keywords: FxHashMap::default(),
             others: FxHashMap::default(),
-            taken,
+            taken: FxHashSet::default(),
             only: Key::new(KEY),
         }
     }
@@ -452,16 +402,22 @@ impl Keys {
         known.cloned().unwrap_or_else(|| self.new_key(key))
     }
 
+    /// The key of an operation, which need not have one.
+    fn or_only(&mut self, key: Option<Edn<'_>>) -> Key {
+        match key {
+            Some(key) => self.of(&key),
+            None => self.only.clone(),
+        }
+    }
+
     /// Names a key. `"x"` and `:x` are different ones, and only the first of them is called x.
     fn new_key(&mut self, key: &Edn<'_>) -> Key {
         let mut name = text(key);
-        if let Some(taken) = &mut self.taken {
-            if taken.contains(&name) {
-                name = Arc::from(key.to_string());
-            }
-            while !taken.insert(name.clone()) {
-                name = Arc::from(format!("{name}'"));
-            }
+        if self.taken.contains(&name) {
+            name = Arc::from(key.to_string());
+        }
+        while !self.taken.insert(name.clone()) {
+            name = Arc::from(format!("{name}'"));
         }
         let named = Key(name);
         match key {
@@ -492,7 +448,7 @@ type Encoded<M> = Option<(<M as Model>::Input, Option<<M as Model>::Output>)>;
 fn calls<M: Model>(
     model: M,
     told: &[Told<'_>],
-    encode: impl Fn(&Told<'_>) -> Result<Encoded<M>, HistoryError>,
+    mut encode: impl FnMut(&Told<'_>) -> Result<Encoded<M>, HistoryError>,
 ) -> Result<Calls<M>, HistoryError> {
     let mut calls: Vec<CallOf<M>> = Vec::with_capacity(told.len());
     for told in told {
@@ -505,20 +461,22 @@ fn calls<M: Model>(
     Ok(Calls { model, calls, operations: told.len(), doubt: None })
 }
 
-fn key_value_call(told: &Told<'_>) -> Result<Encoded<KeyValue>, HistoryError> {
+fn key_value_call(told: &Told<'_>, keys: &mut Keys) -> Result<Encoded<KeyValue>, HistoryError> {
     let wrong = |what: &str| told.place.wrong(format!("expected {what}, got :{}", told.function));
     let key = told.key.as_ref().ok_or_else(|| wrong("an event with :key"))?;
+    // An absent key holds the empty string.
+    let string = |edn: &Edn<'_>| if *edn == Edn::Nil { Arc::from("") } else { text(edn) };
     let action = match (told.function, &told.asked) {
         ("get", _) => key_value::Action::Get,
-        ("put", value) => key_value::Action::Put(text(value)),
-        ("append", value) => key_value::Action::Append(text(value)),
-        _ => return Err(wrong("a function of a map of strings: get, put or append")),
+        ("put", value) => key_value::Action::Put(string(value)),
+        ("append", value) => key_value::Action::Append(string(value)),
+        ("delete", _) => key_value::Action::Put(string(&Edn::Nil)),
+        _ => return Err(wrong("a function of a map of strings: get, put, append or delete")),
     };
     let output = match (&action, &told.end) {
-        (key_value::Action::Get, End::Ok(Edn::Nil)) => None,
-        (key_value::Action::Get, End::Ok(seen)) => Some(key_value::Output::Got(text(seen))),
+        (key_value::Action::Get, End::Ok(seen)) => Some(key_value::Output::Got(string(seen))),
         (_, End::Ok(_)) => Some(key_value::Output::Done),
         _ => None,
     };
-    Ok(Some((key_value::Input { key: text_key(key), action }, output)))
+    Ok(Some((key_value::Input { key: keys.of(key), action }, output)))
 }

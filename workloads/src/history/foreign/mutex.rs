@@ -24,6 +24,7 @@ pub(super) fn history(told: &[Told<'_>], held: bool) -> Result<Calls<Mutex>, His
 
 fn call(told: &Told<'_>) -> Result<Encoded<Mutex>, HistoryError> {
     let input = match told.function {
+        "acquire" if told.end == End::Ok(Edn::Bool(false)) => Input::RefusedAcquire,
         "acquire" => Input::Acquire,
         "release" => Input::Release,
         other => {

@@ -28,10 +28,20 @@ pub(super) fn expect_one<'t>(model: ModelName, told: &[Told<'t>]) -> Result<(), 
     let Some((_, first)) = named.next() else { return Ok(()) };
     match named.find(|(_, object)| *object != first) {
         None => Ok(()),
-        Some((it, other)) => Err(it.place.wrong(format!(
-            "expected operations on one object, as the model {} knows only one, got {first} and \
-             {other}; help: put the operations of each into a file of its own",
-            model.name()
-        ))),
+        Some((told, other)) => Err(several(told, model, &first, &other)),
     }
+}
+
+/// The error for an operation on a second object.
+pub(super) fn several(
+    told: &Told<'_>,
+    model: ModelName,
+    first: &Edn<'_>,
+    other: &Edn<'_>,
+) -> HistoryError {
+    told.place.wrong(format!(
+        "expected operations on one object, as the model {} knows only one, got {first} and {other}; \
+         help: put the operations of each into a file of its own",
+        model.name()
+    ))
 }

@@ -45,8 +45,8 @@ pub(super) fn history(told: &[Told<'_>]) -> Result<History, HistoryError> {
     let (opening, rest): (Vec<&Told<'_>>, Vec<&Told<'_>>) =
         told.iter().partition(|it| it.function == "init");
     for it in &opening {
-        let Edn::Map(all) = it.done() else {
-            return Err(it.wrong("rows such as {:x 0}", it.done()));
+        let Edn::Map(all) = &it.asked else {
+            return Err(it.wrong("rows such as {:x 0}", &it.asked));
         };
         for (key, value) in *all {
             rows.entry(text_key(key)).or_default().first = Some(*value);
@@ -90,7 +90,7 @@ pub(super) fn history(told: &[Told<'_>]) -> Result<History, HistoryError> {
 }
 
 fn steps<'t>(told: &Told<'t>) -> Result<&'t [Edn<'t>], HistoryError> {
-    match told.done() {
+    match &told.asked {
         Edn::Sequence(steps) => Ok(steps),
         other => Err(told.wrong(STEPS, other)),
     }

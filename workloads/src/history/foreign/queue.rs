@@ -12,7 +12,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{calls, no_answer, text_key, unfit, whole_value};
+use super::{calls, no_answer, unfit, whole_value};
 use crate::history::edn::Edn;
 use crate::history::events::{End, Told};
 use crate::history::{History, HistoryError};
@@ -35,6 +35,11 @@ pub(super) fn in_order(told: &[Told<'_>]) -> Result<History, HistoryError> {
     Ok(super::history_of("queue", &told, operations))
 }
 
+/// An element of a queue in any order. `1` and `"1"` are different ones.
+fn element_of(edn: &Edn<'_>) -> Key {
+    Key::new(edn.to_string())
+}
+
 /// How many elements a dequeue or a drain is known to have taken.
 fn took(told: &Told<'_>) -> usize {
     match (told.function, &told.end) {
@@ -55,7 +60,7 @@ fn operation(told: &Told<'_>) -> Result<(Op, Outcome), HistoryError> {
     let (queue, at) = (Key::new("queue"), 0);
     let (op, reply) = match (told.function, &told.end) {
         ("enqueue", _) => {
-            (Op::Enqueue { queue, value: whole_value(told.done()), at }, Reply::Enqueued)
+            (Op::Enqueue { queue, value: whole_value(&told.asked), at }, Reply::Enqueued)
         }
         ("dequeue", End::Ok(taken)) => {
             let taken = (*taken != Edn::Nil).then(|| whole_value(taken));
@@ -120,7 +125,7 @@ fn missing(
     let is_added = |it: &&Told<'_>| it.function == "enqueue" && matches!(it.end, End::Ok(_));
     for it in told.iter().filter(is_added) {
         let Some(found) = it.ended.and_then(|ended| empty.next_after(ended)) else { continue };
-        let element = text_key(it.done());
+        let element = element_of(&it.asked);
         let (times, taken) = added[&element];
         if taken < times {
             if times > 1 && !open.is_empty() {
@@ -197,7 +202,7 @@ fn drained<'f>(told: &[Told<'f>], spread: u64, each: u64) -> Result<Vec<Told<'f>
     let mut place = 0;
     let mut added: FxHashMap<Key, u64> = FxHashMap::default();
     for it in told.iter().filter(|it| it.function == "enqueue") {
-        let began = added.entry(text_key(it.done())).or_insert(it.began);
+        let began = added.entry(element_of(&it.asked)).or_insert(it.began);
         *began = it.began.min(*began);
     }
     let untaken = untaken(told);
@@ -216,7 +221,7 @@ fn drained<'f>(told: &[Told<'f>], spread: u64, each: u64) -> Result<Vec<Told<'f>
                 let is_alone = told.ended == Some(told.began + spread);
                 let (mut since_all, all_ended) = (told.began, told.ended.unwrap_or(told.began));
                 for (taken, at) in took.iter().chain([&Edn::Nil]).zip(0..) {
-                    let since = added.get(&text_key(taken)).map_or(0, |began| began * spread);
+                    let since = added.get(&element_of(taken)).map_or(0, |began| began * spread);
                     since_all = since_all.max(since).min(all_ended);
                     let (mut began, mut ended) = (since_all, all_ended);
                     if each > 0 {
@@ -254,12 +259,12 @@ fn call(told: &Told<'_>, order: Order) -> Result<Option<(Input, Option<Output>)>
     let is_ok = matches!(told.end, End::Ok(_));
     Ok(match (told.function, &told.end) {
         ("enqueue", _) => {
-            Some((Input::Enqueue(text_key(told.done())), is_ok.then_some(Output::Done)))
+            Some((Input::Enqueue(element_of(&told.asked)), is_ok.then_some(Output::Done)))
         }
         // Said of each element that was there before.
         ("dequeue", End::Ok(Edn::Nil)) if order == Order::AnyNeverEmpty => None,
         ("dequeue", End::Ok(taken)) => {
-            let taken: Option<Key> = (*taken != Edn::Nil).then(|| text_key(taken));
+            let taken: Option<Key> = (*taken != Edn::Nil).then(|| element_of(taken));
             Some((Input::Dequeue(taken.clone()), Some(Output::Took(taken))))
         }
         // What it took explains nothing, see the model.

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! In the short names of Elle `nil` is what a register holds that was never written. In the long ones of
-//! Knossos it says nothing, so a step that was answered so is left out.
+//! Knossos it may also be an unknown result (`--nil-read`), and the step is then left out.
 //!
 //! Jepsen's test of write skew by a condition (`jepsen.tests.adya`) inserts a row into one of two tables, if
 //! neither has a row with this key. That is a transaction that finds both absent and writes one:
@@ -21,11 +21,11 @@
 
 use rustc_hash::FxHashSet;
 
-use super::{Keys, initial, no_answer};
+use super::{Keys, initial, no_answer, value_of as value};
 pub(super) use crate::checker::rw_register::NAME;
 use crate::history::edn::Edn;
 use crate::history::events::{End, Told};
-use crate::history::{History, HistoryError};
+use crate::history::{History, HistoryError, NilRead};
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
 
 const EXPECTED: &str = "a :txn of steps such as [[:read :x nil] [:write :y 1]]";
@@ -71,8 +71,8 @@ pub(super) fn with_initial(
 
 /// An insert under the condition that there is no row with its key.
 fn insert(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
-    let wrong = || told.wrong("a key and a row of one of two tables, [7 [1 nil]]", told.done());
-    let Edn::Sequence([key, Edn::Sequence([first, second])]) = told.done() else {
+    let wrong = || told.wrong("a key and a row of one of two tables, [7 [1 nil]]", &told.asked);
+    let Edn::Sequence([key, Edn::Sequence([first, second])]) = &told.asked else {
         return Err(wrong());
     };
     let [a, b] = ["a", "b"].map(|table| {
@@ -94,7 +94,11 @@ fn insert(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryErro
 }
 
 /// A transaction and how it ended.
-pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
+pub(super) fn operation(
+    told: &Told<'_>,
+    keys: &mut Keys,
+    nil_read: NilRead,
+) -> Result<(Op, Outcome), HistoryError> {
     if told.function == "insert" {
         return insert(told, keys);
     }
@@ -111,7 +115,8 @@ pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome
         let (step, result) = match words {
             [what, key] | [what, key, _] if what.is_named("r") || what.is_named("read") => {
                 let seen = value(words.get(2).unwrap_or(&Edn::Nil));
-                if is_ok && seen.is_none() && what.is_named("read") {
+                if is_ok && seen.is_none() && what.is_named("read") && nil_read == NilRead::Unknown
+                {
                     continue;
                 }
                 (Step::Read(keys.of(key)), StepReply::Read(seen))
@@ -124,6 +129,9 @@ pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome
                 };
                 (step, StepReply::Done)
             }
+            [what, key] | [what, key, Edn::Nil] if what.is_named("delete") => {
+                (Step::Delete(keys.of(key)), StepReply::Done)
+            }
             _ => return Err(told.wrong(EXPECTED, step)),
         };
         then.push(step);
@@ -135,13 +143,4 @@ pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome
     };
     let transaction = Transaction { then, ..Transaction::default() };
     Ok((Op::Transaction(Box::new(transaction)), outcome))
-}
-
-/// What a register holds: whatever was written is one value.
-fn value(edn: &Edn<'_>) -> Option<Value> {
-    match edn {
-        Edn::Nil => None,
-        Edn::Int(number) => Some(Value::number(*number)),
-        other => Some(Value::word(&other.to_string())),
-    }
 }

@@ -10,7 +10,7 @@
 
 use rustc_hash::FxHashSet;
 
-use super::{KEY, calls, no_answer, text_key, value_of};
+use super::{Keys, calls, no_answer, prefix, value_of};
 use crate::history::HistoryError;
 use crate::history::edn::Edn;
 use crate::history::events::{End, Told};
@@ -22,68 +22,73 @@ use crate::recording::Recording;
 const SET: &str = "s";
 
 /// A history of sets.
-pub(super) fn recording(told: &[Told<'_>]) -> Result<Recording, HistoryError> {
+pub(super) fn recording(told: &[Told<'_>], keys: &mut Keys) -> Result<Recording, HistoryError> {
     let are_keyed = are_keyed(told);
     let mut added = FxHashSet::default();
     let mut is_simple = |it: &Told<'_>| match it.function {
         // Who reads one of many sets says which.
         "read" => !are_keyed || key(it, true).is_some(),
-        "add" => added.insert(it.done().to_string()),
+        "add" => added.insert(it.asked.to_string()),
         _ => false,
     };
     if told.iter().all(&mut is_simple) {
-        let operations = told.iter().map(|told| operation(told, are_keyed));
+        let operations = told.iter().map(|told| operation(told, are_keyed, keys));
         let operations = operations.collect::<Result<Vec<_>, _>>()?;
         return Ok(Recording::Operations(super::history_of("set", told, operations)));
     }
-    Ok(Recording::Set(calls(Set, told, |told| call(told, are_keyed))?))
+    Ok(Recording::Set(calls(Set, told, |told| call(told, are_keyed, keys))?))
 }
 
-/// The set that is meant, if there are many.
-fn key(told: &Told<'_>, are_keyed: bool) -> Option<Key> {
-    let first = |edn: &Edn<'_>| split(edn, are_keyed).0;
-    let asked = if told.function == "read" { &told.asked } else { told.done() };
-    // A read of one of many sets may name it only in the answer.
-    first(asked).or_else(|| if let End::Ok(answer) = &told.end { first(answer) } else { None })
+/// The set that is meant, if there are many. A read may name it only in the answer.
+fn key<'t>(told: &Told<'t>, are_keyed: bool) -> Option<Edn<'t>> {
+    let answer = if let End::Ok(answer) = &told.end { split(answer, are_keyed).0 } else { None };
+    split(&told.asked, are_keyed).0.or(answer)
 }
 
 /// A value and the set that it is of.
-fn split<'t>(edn: &Edn<'t>, are_keyed: bool) -> (Option<Key>, Edn<'t>) {
+fn split<'t>(edn: &Edn<'t>, are_keyed: bool) -> (Option<Edn<'t>>, Edn<'t>) {
     match edn {
-        Edn::Sequence(items) if are_keyed && items.len() == 2 => {
-            (Some(text_key(&items[0])), items[1])
-        }
+        Edn::Sequence([key, value]) if are_keyed => (Some(*key), *value),
         other => (None, *other),
     }
 }
 
-/// Whether every value that was asked is a pair, of which the first is the key.
+/// Whether values are pairs of a set and an element. Pairs are elements if a read of no set lists them.
 fn are_keyed(told: &[Told<'_>]) -> bool {
-    let is_pair = |edn: &Edn<'_>| matches!(edn, Edn::Sequence(items) if items.len() == 2);
-    let mut adds = told.iter().filter(|it| it.function != "read");
-    match adds.clone().next() {
-        Some(_) => adds.all(|it| is_pair(it.done())),
-        // Nobody added: what was read is all there is to go by.
-        None => !told.is_empty() && told.iter().all(|it| is_pair(&it.asked)),
+    let is_pair = |told: &Told<'_>| matches!(told.asked, Edn::Sequence([_, _]));
+    let lists_elements = |read: &Told<'_>| match read.end {
+        End::Ok(Edn::Sequence([key, Edn::Sequence(_) | Edn::Nil])) => key.has_parts(),
+        End::Ok(seen) => seen.has_parts(),
+        _ => false,
+    };
+    let (reads, adds): (Vec<_>, Vec<_>) = told.iter().partition(|told| told.function == "read");
+    if adds.is_empty() {
+        return !told.is_empty() && told.iter().all(is_pair);
     }
+    adds.into_iter().all(is_pair)
+        && !reads.iter().any(|read| !is_pair(read) && lists_elements(read))
 }
 
-fn operation(told: &Told<'_>, are_keyed: bool) -> Result<(Op, Outcome), HistoryError> {
+fn operation(
+    told: &Told<'_>,
+    are_keyed: bool,
+    keys: &mut Keys,
+) -> Result<(Op, Outcome), HistoryError> {
     let consistency = Consistency::Linearizable;
-    let set = key(told, are_keyed).unwrap_or_else(|| Key::new(SET));
+    let set = key(told, are_keyed).map(|key| keys.of(&key));
+    let prefix = prefix(set.as_ref().map_or(SET, Key::as_str));
     let (op, reply) = match told.function {
         "add" => {
-            let value = element(told, &split(told.done(), are_keyed).1)?;
-            let key = Key::new(format!("{set}/{value}"));
+            let value = element(told, &split(&told.asked, are_keyed).1)?;
+            let key = Key::new(format!("{prefix}{value}"));
             (Op::Write { key, value }, Some(Reply::Written))
         }
         _ => {
             let seen = match &told.end {
-                End::Ok(seen) => elements(told, &split(seen, are_keyed).1)?,
+                End::Ok(seen) => Some(elements(told, &split(seen, are_keyed).1)?),
                 _ => None,
             };
-            let prefix = Key::new(format!("{set}/"));
-            (Op::List { prefix, consistency }, seen.map(Reply::Listed))
+            (Op::List { prefix: Key::new(prefix), consistency }, seen.map(Reply::Listed))
         }
     };
     let outcome = match (&told.end, reply) {
@@ -96,6 +101,7 @@ fn operation(told: &Told<'_>, are_keyed: bool) -> Result<(Op, Outcome), HistoryE
 fn call<'t>(
     told: &Told<'t>,
     are_keyed: bool,
+    keys: &mut Keys,
 ) -> Result<Option<(Input, Option<Output>)>, HistoryError> {
     let answer = match &told.end {
         End::Ok(answer) => Some(split(answer, are_keyed).1),
@@ -103,37 +109,40 @@ fn call<'t>(
     };
     let (action, output) = match told.function {
         "add" | "remove" => {
-            let element = element(told, &split(told.done(), are_keyed).1)?;
+            let element = element(told, &split(&told.asked, are_keyed).1)?;
             let is_add = told.function == "add";
             let action = if is_add { Action::Add(element) } else { Action::Remove(element) };
             (action, answer.map(|_| Output::Done))
         }
         "read" => {
-            let held = answer.map(|answer| elements(told, &answer)).transpose()?.flatten();
+            let held = answer.map(|answer| elements(told, &answer)).transpose()?;
             (Action::Read, held.map(Output::Held))
         }
         _ => return Err(told.wrong("a function of a set: add, remove or read", &told.asked)),
     };
     let key = match key(told, are_keyed) {
-        // A read that was never answered and says not even of what.
+        None if are_keyed && answer.is_some_and(|answer| answer != Edn::Nil) => {
+            return Err(told.wrong("a set behind its key, such as [7 #{1 2}]", &told.asked));
+        }
+        // A read that says neither of which set it is nor what it saw.
         None if are_keyed => return Ok(None),
-        key => key.unwrap_or_else(|| Key::new(KEY)),
+        key => keys.or_only(key),
     };
     Ok(Some((Input { key, action }, output)))
 }
 
 fn element(told: &Told<'_>, edn: &Edn<'_>) -> Result<Value, HistoryError> {
-    value_of(edn).ok_or_else(|| told.wrong("numbers or words as the elements of a set", edn))
+    value_of(edn).ok_or_else(|| told.wrong("values other than nil as the elements of a set", edn))
 }
 
-/// What a read saw; `None` if it does not say.
-fn elements(told: &Told<'_>, edn: &Edn<'_>) -> Result<Option<Vec<Value>>, HistoryError> {
+/// What a read saw. A set that is absent is empty.
+fn elements(told: &Told<'_>, edn: &Edn<'_>) -> Result<Vec<Value>, HistoryError> {
     match edn {
-        Edn::Nil => Ok(None),
+        Edn::Nil => Ok(Vec::new()),
         Edn::Sequence(items) => {
-            // Who asks for one element after the other writes nil for one that is not there.
+            // A client that asks for one element after the other writes nil for a missing one.
             let there = items.iter().filter(|item| **item != Edn::Nil);
-            there.map(|item| element(told, item)).collect::<Result<_, _>>().map(Some)
+            there.map(|item| element(told, item)).collect()
         }
         other => Err(told.wrong("a set, vector or list as what was read", other)),
     }

@@ -21,7 +21,7 @@ const BACKWARDS: &str = "nonmonotonic-watch";
 /// A write or a watch.
 pub(super) fn operation(told: &Told<'_>) -> Result<Operation, HistoryError> {
     let what = match told.function {
-        "write" => Action::Write(whole_value(told.done())),
+        "write" => Action::Write(whole_value(&told.asked)),
         "watch" | "final-watch" => {
             let answer = match &told.end {
                 End::Ok(answer) => answer,
