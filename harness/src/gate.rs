@@ -32,8 +32,10 @@ pub fn evaluate(
     let (from, to) = traces.load.unwrap_or_default();
     let starvation = Starvation::of(&traces.events, from);
     // The first one that is broken is the headline, and this one says why a node ended.
-    let mut records = Vec::from_iter(came_back(&traces.faults));
-    records.extend([crashes(traces), settled(traces, &starvation)]);
+    let starved = most_of(micros(SETTLE_BOUND), &starvation);
+    let came_back = came_back(&traces.faults);
+    let mut records = Vec::from_iter(came_back.map(|record| unless_starved(record, starved)));
+    records.extend([crashes(traces), unless_starved(settled(traces), starved)]);
     records.extend(gates.iter().map(|gate| {
         let sample = sample(gate.metric, judgements, measures);
         let (observed, outcome) = match traces.stopped() {
@@ -169,7 +171,7 @@ fn came_back(faults: &[FaultRecord]) -> Option<GateRecord> {
 }
 
 /// Liveness of replication: in a healed cluster every node catches up, within a bound.
-fn settled(traces: &Traces, starvation: &Starvation) -> GateRecord {
+fn settled(traces: &Traces) -> GateRecord {
     let bound = micros(SETTLE_BOUND);
     let rule = format!(
         "every node applies all committed entries <= {} after the heal",
@@ -181,7 +183,7 @@ fn settled(traces: &Traces, starvation: &Starvation) -> GateRecord {
         Some(Settling::NoPositions) => (NO_POSITIONS.to_string(), GateOutcome::NotMeasured),
         None => (ENDED_BEFORE.to_string(), GateOutcome::NotMeasured),
     };
-    unless_starved(implicit("settled", rule, observed, outcome), most_of(bound, starvation))
+    implicit("settled", rule, observed, outcome)
 }
 
 const NO_POSITIONS: &str = "the target reports no `applied` and `committed`, and no `lag`";

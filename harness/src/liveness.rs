@@ -88,6 +88,7 @@ fn observed(
         if progress.stalls.len() > STALLS_MAX {
             stalls.push(format!("{} more", progress.stalls.len() - STALLS_MAX));
         }
+        stalls.extend((!is_asked).then(|| "`liveness` sets another bound".to_string()));
         return (format!("no write succeeded: {}", stalls.join("; ")), GateOutcome::Broken);
     }
     if final_write.outcome == GateOutcome::Broken {

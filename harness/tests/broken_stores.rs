@@ -43,6 +43,7 @@ pub(crate) struct Toy {
     target: Vec<String>,
     run: Vec<String>,
     workload: String,
+    http: String,
     command: String,
 }
 
@@ -56,6 +57,7 @@ impl Toy {
             target: Vec::new(),
             run: Vec::new(),
             workload,
+            http: HTTP.to_string(),
             command: COMMAND.to_string(),
         }
     }
@@ -95,6 +97,12 @@ impl Toy {
         self.target("driver: python3 toy_driver.py").target("can: [atomic-list, increment]")
     }
 
+    /// Replaces a part of the description of the operations.
+    pub(crate) fn instead_of(self, old: &str, new: &str) -> Toy {
+        assert!(self.http.contains(old), "no {old:?} in the description");
+        Toy { http: self.http.replace(old, new), ..self }
+    }
+
     /// Adds one line of YAML to the run, such as `duration: 4s` or `faults: [...]`.
     pub(crate) fn run(mut self, line: &str) -> Toy {
         self.run.push(format!("\n  {line}"));
@@ -113,9 +121,9 @@ impl Toy {
         fs::write(folder.path().join("toy_store.py"), script).unwrap();
         fs::write(folder.path().join("toy_driver.py"), include_str!("toy_driver.py")).unwrap();
         let (target, run) = (self.target.concat(), self.run.concat());
-        let Toy { nodes, workload, command, .. } = self;
+        let Toy { nodes, workload, http, command, .. } = self;
         let suite = format!(
-            "suite: toy\ntarget:\n  nodes: {nodes}\n  run: {command}{HTTP}{target}\n\
+            "suite: toy\ntarget:\n  nodes: {nodes}\n  run: {command}{http}{target}\n\
              defaults: {{ clients: 3, rate: 80, duration: 2s, timeout: 1s }}\n\
              runs:\n- name: only\n  workload: {workload}{run}\n"
         );
@@ -196,6 +204,19 @@ fn bytes_that_are_not_http_are_a_malformed_answer_and_a_cut_connection_is_not() 
 #[test]
 fn integers_that_come_back_as_doubles_pass() {
     Toy::new().flaw("doubles").ends(PASS, &["not measured: settled"]);
+}
+
+#[test]
+fn empty_bodies_pass_where_nothing_is_read_from_them() {
+    let toy = Toy::new().workload("{ register: { keys: 2 } }").flaw("terse");
+    toy.instead_of("      done: { /swapped: true }\n", "").ends(PASS, &[]);
+}
+
+#[test]
+fn a_pointer_that_never_finds_its_field_is_not_charged_to_the_store() {
+    let toy = Toy::new().workload("counter");
+    toy.instead_of(r#""{by}" }, value: /value"#, r#""{by}" }, value: /sum"#)
+        .ends(UNDECIDED, &["no answer to `increment` was understood"]);
 }
 
 #[test]

@@ -354,7 +354,7 @@ fn settings_with_which_no_failover_comes_leave_its_test_undecided() {
     let (code, stdout, stderr) = ended(splitbrain(folder.path()).args(arguments));
     assert_eq!(code, 3, "{stdout}{stderr}");
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("got none within 1s of fault 1"), "{stdout}");
+    assert!(words.contains("got no new leader within 1s of fault 1"), "{stdout}");
     assert!(stdout.contains("splitbrain replay 'my runs/"), "{stdout}");
 }
 

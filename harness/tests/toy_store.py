@@ -111,6 +111,11 @@ def serve(kind, request):
     # absent=TEXT: answers a read of an absent key with 200 and TEXT.
     if "absent" in FLAWS and status == 404:
         return 200, FLAWS["absent"]
+    # terse: answers with an empty body where the status says enough, and with 409 to a mismatch.
+    if "terse" in FLAWS and kind == "compare-and-set":
+        return (200, "") if body["swapped"] else (409, body)
+    if "terse" in FLAWS and (status == 404 or not body):
+        return 200, ""
     # doubles: returns 7.0 for 7.
     if "doubles" in FLAWS and kind == "read" and status == 200:
         return 200, {"value": float(body["value"])}

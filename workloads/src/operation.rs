@@ -622,6 +622,8 @@ impl Outcome {
                 Reply::Compared { swapped: false, .. }
                     | Reply::Transacted { succeeded: false, .. }
                     | Reply::Denied { .. }
+                    | Reply::Missed { .. }
+                    | Reply::Dequeued(None)
                     | Reply::StaleToken
                     | Reply::WasHeld(false)
             ),

@@ -282,6 +282,13 @@ impl Series {
         let has_failed = |records: &BTreeMap<usize, RunRecord>| {
             records.values().any(|record| record.result == RunResult::Fail)
         };
+        let write = |summary: &SuiteRecord| match self.write(summary) {
+            Err(error) if summary.result == RunResult::Fail => {
+                tracing::error!("{error:#}");
+                Ok(())
+            }
+            written => written,
+        };
         let mut waiting = self.runs.iter().enumerate();
         let mut free = lanes.to_vec();
         let mut at_work = JoinSet::new();
@@ -316,12 +323,11 @@ impl Series {
             free.push(lane);
             progress.run_ends(&record, took);
             records.insert(index, record);
-            match self.write(&self.summary(records.values().cloned().collect(), began)) {
-                Err(error) if has_failed(&records) => tracing::error!("{error:#}"),
-                written => written?,
-            }
+            write(&self.summary(records.values().cloned().collect(), began))?;
         }
-        Ok(self.summary(records.into_values().collect(), began))
+        let summary = self.summary(records.into_values().collect(), began);
+        write(&summary)?;
+        Ok(summary)
     }
 
     fn summary(&self, runs: Vec<RunRecord>, began: Instant) -> SuiteRecord {

@@ -426,7 +426,7 @@ pub(super) fn strip(json: &mut Json) {
     map.retain(|key, value| match value {
         Json::Null => false,
         // These say something even if they are empty.
-        _ if ["body", "create", "ready"].contains(&key.as_str()) => true,
+        _ if ["body", "create", "ready", "final-write"].contains(&key.as_str()) => true,
         Json::Bool(false) => false,
         Json::Array(items) => !items.is_empty(),
         Json::Object(map) => !map.is_empty(),

@@ -464,15 +464,17 @@ fn unparsable(request: &Request, ok: &Check, op: &Op, answer: &Answered) -> Opti
     }
     let is_empty = answer.text.trim().is_empty();
     let Request { value, values, token, results, done, .. } = request;
-    let pointers = [value, values, token, results].into_iter().flatten();
-    let has_pointer = pointers.into_iter().any(|pointer| pointer.starts_with(['/', '{']));
+    // A compare-and-set has to say what the key held only if it did not match.
+    let is_swapped = op.kind() == OpKind::CompareAndSet && done.holds(answer);
+    let mut pointers = [value, values, token, results].into_iter().flatten();
+    let has_pointer = !is_swapped && pointers.any(|pointer| pointer.starts_with(['/', '{']));
     let needs_json = has_pointer || ok.needs_json() || done.needs_json();
     if is_empty && answer.is_close_delimited && needs_json {
         // The node may have been killed between the header and the body.
         return Some(Outcome::Info(Reason::new("connection-lost")));
     }
-    // "204 No Content" is a way to say that a key is absent.
-    let is_absent = is_empty && answer.status == 204 && op.is_read();
+    // An empty body is one way to say that a key is absent. The checkers notice if it is not.
+    let is_absent = is_empty && op.is_read() && !ok.needs_json();
     ((needs_json && !is_absent) || answer.is_broken_json()).then(|| malformed(&answer.text))
 }
 

@@ -81,7 +81,9 @@ A read returned a value that no client ever sent in this run.
 
 Cause     damaged data that was not detected; data of another cluster or of an
           earlier run; or a counter that shows a sum which no set of increments
-          can give."
+          can give. If the value is an error message that the store sends with
+          status 200, list it under `fails` in the target description, or
+          exclude it with `ok`."
             }
             AnomalyKind::MalformedAnswer => {
                 "\
