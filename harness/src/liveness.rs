@@ -73,6 +73,10 @@ fn final_write(bound: Micros, traces: &Traces, starvation: &Starvation) -> GateR
             let starved = gate::most_of(*tried_for, starvation);
             gate::unless_starved(record(observed, GateOutcome::Broken), starved)
         }
+        // The store or its description is wrong, and the history says which if it has such answers too.
+        Some(FinalWrite::NotUnderstood(answer)) => {
+            GateRecord { is_implicit: false, ..record(answer.clone(), GateOutcome::NotMeasured) }
+        }
         Some(FinalWrite::Skipped(why)) => record(why.clone(), GateOutcome::NotMeasured),
         None => record(gate::ENDED_BEFORE.to_string(), GateOutcome::NotMeasured),
     }

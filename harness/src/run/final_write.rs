@@ -50,6 +50,9 @@ impl Run<'_> {
             let mut client = self.target.client(&wiring, address, &BTreeMap::new(), timeout);
             let outcome = client.call(&op).await;
             generator().completed(id, &op, &outcome);
+            if let Some((_, text)) = outcome.as_invalid() {
+                return FinalWrite::NotUnderstood(format!("{node} answered `{op}` with {text}"));
+            }
             let is_write = !op.is_read() && !outcome.is_unmet_condition();
             match &outcome {
                 Outcome::Ok(_) if is_write => {

@@ -140,6 +140,8 @@ pub enum FinalWrite {
         /// The last attempt and its outcome, in words.
         last: String,
     },
+    /// A node reported success with this invalid answer.
+    NotUnderstood(String),
     /// No write was tried, for this reason.
     Skipped(String),
 }
