@@ -106,6 +106,7 @@ fn a_name_without_a_meaning_is_refused_in_every_key() {
         ("set: { a: '{data}' }", "in the value of a setting"),
         ("set: { a: 1 }, when: { a: { 2: { first: '{tpyo}' } } }", "`{tpyo}` means nothing"),
         ("when: { a: { 2: { first: x } } }", "`a` is no setting"),
+        ("first: '{all.node}={others.dial}'", "lists of different nodes"),
         ("first: '{Data}'", "write `{data}`"),
         ("first: '{node:hex}'", "write `{node}`"),
         ("files: { '{node}.conf': x }", "cannot have a name in braces"),

@@ -1,6 +1,6 @@
 //! What a description lacks, and what in it has no meaning. Nothing here starts a process.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use splitbrain_workloads::operation::{NodeId, OpKind};
@@ -59,6 +59,7 @@ pub(crate) struct Known<'a> {
     pub(crate) switches: &'a [String],
 }
 
+const LISTS: [&str; 3] = ["all", "others", "spares"];
 const ADDRESSES: [&str; 4] = ["client", "peer", "dial", "advertised"];
 const OF_A_PROCESS: [&str; 5] = ["node", "id", "folder", "data", "log"];
 const BEFORE_CLUSTER: [&str; 4] = ["nodes", "set", "splitbrain", "user"];
@@ -199,6 +200,14 @@ impl Known<'_> {
             };
             messages.push(format!("`{{{name}}}` means nothing {place}; {advice}"));
         }
+        for word in text.split_whitespace() {
+            let groups =
+                template::names(word).into_iter().filter_map(|name| name.split('.').next());
+            let groups: BTreeSet<&str> = groups.filter(|group| LISTS.contains(group)).collect();
+            if groups.len() > 1 {
+                messages.push(format!("`{word}` has lists of different nodes; use only one of `all`, `others` and `spares`"));
+            }
+        }
         for (written, name) in template::near_misses(text) {
             if name == "env" {
                 messages.push(format!("`{{{written}}}` means nothing; write `{{env.NAME}}`"));
@@ -274,7 +283,8 @@ impl Known<'_> {
         let members = self.spec.nodes + self.spec.spares();
         let processes = usize::from(members) + self.description.beside(members).len();
         let is_node = |word: &str| {
-            ["all", "others", "spares", "seed"].contains(&word)
+            LISTS.contains(&word)
+                || word == "seed"
                 || (word == "member" && has_member)
                 || word.parse::<NodeId>().is_ok_and(|node| usize::from(node.0) <= processes)
         };

@@ -139,6 +139,8 @@ struct HereDocument {
     delimiter: String,
     /// Nothing is expanded in it.
     is_quoted: bool,
+    /// Another shell reads it.
+    is_code: bool,
 }
 
 impl Scanner<'_> {
@@ -172,25 +174,43 @@ impl Scanner<'_> {
     fn commands(&mut self, end: Option<char>) -> Result<(), String> {
         const QUOTES: (&str, &str) = ("\"", "\"");
         let mut pending = Vec::new();
+        // Where the current simple command begins, and whether its current word is read as code again.
+        let (mut start, mut is_code) = (self.out.len(), false);
         loop {
-            let starts_word = self.out.is_empty() || self.out.ends_with(ends_word);
-            match self.next(QUOTES) {
+            let starts_word = self.out.len() == start || self.out.ends_with(ends_word);
+            if starts_word {
+                is_code = evaluates(&self.words_from(start), self.rest);
+            }
+            let unused = self.variables.len();
+            let c = self.next(QUOTES);
+            match c {
                 None => return Ok(()),
                 c if c == end => return Ok(()),
                 Some('\\') => drop(self.next(QUOTES)),
                 Some('#') if starts_word => {
                     while !self.rest.starts_with('\n') && self.next(QUOTES).is_some() {}
+                    continue;
                 }
                 Some('\'') => while self.next(("'\"", "\"'")).is_some_and(|c| c != '\'') {},
                 Some('"') => self.expanding('"')?,
                 Some('`') => self.commands(Some('`'))?,
                 Some('(') => self.parentheses()?,
                 Some('<') if self.skip("<<") => {}
-                Some('<') if self.skip("<") => pending.push(self.delimiter()),
+                Some('<') if self.skip("<") => pending.push(self.delimiter(start)),
                 Some('\n') => pending.drain(..).try_for_each(|next| self.here_document(&next))?,
                 Some(_) => {}
             }
+            if c.is_some_and(|c| ";&|)\n".contains(c)) {
+                start = self.out.len();
+            } else if is_code && self.variables.len() < unused {
+                return Err(misplaced("code for `eval`, `trap`, `ssh` or another shell"));
+            }
         }
+    }
+
+    /// The words that were copied since an offset.
+    fn words_from(&self, start: usize) -> Vec<String> {
+        shlex::split(&self.out[start..]).unwrap_or_default()
     }
 
     /// What follows an opening parenthesis: commands, or arithmetic after a second one.
@@ -225,12 +245,16 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// Looks at the word after `<<`.
-    fn delimiter(&self) -> HereDocument {
+    /// Looks at the word after `<<`, in the command that begins at `start`.
+    fn delimiter(&self, start: usize) -> HereDocument {
         let word = self.rest.strip_prefix('-').unwrap_or(self.rest).trim_start_matches([' ', '\t']);
         let word = word.split(ends_word).next().unwrap_or_default();
         let delimiter = word.replace(['\'', '"', '\\'], "");
-        HereDocument { is_quoted: delimiter != word, delimiter }
+        let command = self.words_from(start);
+        let reader = command.iter().rfind(|word| !word.starts_with(['-', '<']));
+        let is_code =
+            reader.is_some_and(|word| is_one_of(word, &SHELLS)) || evaluates(&command, "");
+        HereDocument { is_quoted: delimiter != word, delimiter, is_code }
     }
 
     fn here_document(&mut self, document: &HereDocument) -> Result<(), String> {
@@ -238,6 +262,8 @@ impl Scanner<'_> {
             if line.trim_matches(['\t', '\n']) == document.delimiter {
                 self.skip(line);
                 break;
+            } else if document.is_code && line.contains(MARK) {
+                return Err(misplaced("a here-document for another shell"));
             } else if !document.is_quoted {
                 self.expanding('\n')?;
             } else if line.contains(MARK) {
@@ -250,12 +276,24 @@ impl Scanner<'_> {
     }
 }
 
+/// Whether a shell reads the next argument of a command as code again.
+fn evaluates(command: &[String], next: &str) -> bool {
+    const BEFORE_A_COMMAND: [&str; 11] =
+        ["!", "{", "if", "then", "else", "elif", "while", "until", "do", "exec", "sudo"];
+    let program = command.iter().find(|word| !BEFORE_A_COMMAND.contains(&word.as_str()));
+    program.is_some_and(|word| is_one_of(word, &["eval", "trap", "ssh"]))
+        || is_script_after(command, next)
+}
+
 fn ends_word(c: char) -> bool {
     c.is_whitespace() || ";&|()<>".contains(c)
 }
 
 fn misplaced(place: &str) -> String {
-    format!("a secret, or a value with spaces or special characters, cannot stand in {place}")
+    format!(
+        "a secret, or a value with spaces or special characters, cannot stand in {place}; assign it to a \
+         variable first, and quote that yourself"
+    )
 }
 
 #[cfg(test)]
@@ -283,6 +321,7 @@ mod tests {
             "printf %s \"$(printf %s \"@\")\"",
             "x=`printf %s '@'`; printf %s \"$x\"",
             ": $((1 << (2))) \\' \"'\" $#; printf %s @",
+            "trap : EXIT; sh -c 'printf %s \"$1\"' - @",
             "cat <<END | head -c -1\n@\nEND",
             ": <<-'END'\n\tit's\n\tEND\ncase a in a) printf %s @ ;; esac",
         ];
@@ -303,6 +342,16 @@ mod tests {
         assert_eq!(filled("echo $((@ + 1))", "2").unwrap(), "echo $((2 + 1))");
         assert!(filled("echo \"$((@ + 1))\"", "a[$(touch x)]").is_err());
         assert!(filled("cat <<'END'\n@\nEND", "a\nEND\ntouch x").is_err());
+        let nested = [
+            "eval echo @",
+            "if :; then trap 'rm @' EXIT; fi",
+            "x=$(sh -c \"echo @\")",
+            "bash <<END\necho @\nEND",
+        ];
+        for template in nested {
+            assert!(filled(template, "$(touch x)").is_err(), "{template}");
+            assert!(filled(template, "plain").is_ok(), "{template}");
+        }
     }
 
     #[test]
