@@ -300,7 +300,7 @@ pub(super) struct DriverClient {
 #[async_trait]
 impl Client for DriverClient {
     async fn call(&mut self, op: &Op) -> Outcome {
-        self.driver.ask(self.address, op, false, self.limit).await
+        self.ask(op, false).await
     }
 
     async fn call_finally(&mut self, op: &Op) -> Outcome {
