@@ -95,8 +95,12 @@ impl Slowing {
             {
                 return Err(format!("{} bytes passed on {link}, above the limit", since.passed));
             }
-            let Slowed { chunks, ends, .. } = since.slowed;
-            if (if self.shape.close.is_zero() { chunks } else { ends }) > 0 {
+            let was_hit = match self.shape.close.is_zero() {
+                true => since.slowed.chunks > 0,
+                // Clients keep their connections for a whole run, so there may be no end to delay.
+                false => since.slowed.ends > 0 || !link.is_between_nodes() && since.passed > 0,
+            };
+            if was_hit {
                 self.hit.push(link);
             }
             all.add(since.slowed);
