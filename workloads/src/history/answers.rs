@@ -79,6 +79,18 @@ impl Answers {
             ("read" | "get", End::Ok(seen)) => self.read(told, seen, choices, arena)?,
             ("dequeue" | "drain", End::Ok(seen)) => expect_same_key(told, seen)?,
             ("cas", End::Ok(Edn::Bool(false))) => {}
+            // A count of rows and the old value look alike, and do not show whether it swapped.
+            ("cas", End::Ok(answer))
+                if !answer.has_parts()
+                    && !is_acknowledgement(&answer)
+                    && new_value(&told.asked) != Some(answer) =>
+            {
+                let what = format!(
+                    "expected true, false or [from to] as the answer to a :cas, got {}",
+                    shortened(&answer)
+                );
+                return Err(told.end_place.unwrap_or(told.place).wrong(what));
+            }
             ("delete", end) => {
                 self.has_deletes |= end != End::Fail;
                 if let (Edn::Nil, End::Ok(keyed @ Edn::Sequence([_, _]))) = (told.asked, end) {
@@ -244,6 +256,23 @@ fn yes_or_no(told: &mut Told<'_>, choices: &Choices<'_>) {
     };
 }
 
+/// Whether an answer says no more than that the operation was done.
+fn is_acknowledgement(answer: &Edn<'_>) -> bool {
+    match answer {
+        Edn::Nil | Edn::Bool(true) => true,
+        Edn::Text(word) | Edn::Keyword(word) | Edn::Symbol(word) => {
+            ACKNOWLEDGEMENTS.iter().any(|known| known.eq_ignore_ascii_case(word))
+        }
+        _ => false,
+    }
+}
+
+/// The value that a compare-and-set sets, with or without a key.
+fn new_value<'a>(asked: &Edn<'a>) -> Option<Edn<'a>> {
+    let last = asked.items().last()?;
+    Some(*last.items().last().unwrap_or(last))
+}
+
 /// The value that was written: what the invocation left open is taken from the completion.
 fn written<'a>(
     told: &Told<'a>,
@@ -252,16 +281,12 @@ fn written<'a>(
     choices: &Choices<'_>,
     arena: &'a Bump,
 ) -> Edn<'a> {
-    let is_acknowledgement =
-        |word: &str| ACKNOWLEDGEMENTS.iter().any(|known| known.eq_ignore_ascii_case(word));
+    let of = |event| match event {
+        Written::Invocation => asked,
+        Written::Completion => answer,
+    };
     match (asked, answer) {
-        _ if asked == answer => asked,
-        (_, Edn::Nil | Edn::Bool(true)) => asked,
-        (_, Edn::Text(word) | Edn::Keyword(word) | Edn::Symbol(word))
-            if is_acknowledgement(word) =>
-        {
-            asked
-        }
+        _ if asked == answer || is_acknowledgement(&answer) => asked,
         (Edn::Nil, _) => answer,
         (Edn::Sequence(asked), Edn::Sequence(answer)) if asked.len() == answer.len() => {
             let parts = asked.iter().zip(answer);
@@ -269,10 +294,14 @@ fn written<'a>(
             Edn::Sequence(arena.alloc_slice_copy(&parts.collect::<Vec<_>>()))
         }
         _ if discriminant(&asked) != discriminant(&answer) => asked,
-        _ => match choices.ask(told.end_line()) {
-            Written::Invocation => asked,
-            Written::Completion => answer,
-        },
+        // One row was written, or a status such as `{:ok 1}` has nothing in common with the document.
+        (_, Edn::Int(1)) => of(choices.get()),
+        (Edn::Map(sent), Edn::Map(status))
+            if !sent.iter().any(|(key, _)| status.iter().any(|(other, _)| key == other)) =>
+        {
+            of(choices.get())
+        }
+        _ => of(choices.ask(told.end_line())),
     }
 }
 

@@ -40,9 +40,15 @@ pub(super) fn history(
     let mut made: FxHashSet<(Key, i64)> = FxHashSet::default();
     let mut operations = Vec::with_capacity(told.len());
     let mut doubt = None;
-    for it in told {
+    let all = told.iter().map(seen).collect::<Result<Vec<_>, _>>()?;
+    let absent: BTreeMap<Key, Option<i64>> =
+        all.iter().flatten().map(|(key, _)| (key.clone(), None)).collect();
+    for (it, mut seen) in told.iter().zip(all) {
+        if it.function == "read" && it.end == End::Ok(Edn::Nil) {
+            seen.extend(absent.clone());
+        }
         let mut steps = Vec::new();
-        for (key, value) in seen(it)? {
+        for (key, value) in seen {
             let values = counters.entry(key.clone()).or_default();
             if it.function == "read" {
                 values.entry(value).or_insert(false);

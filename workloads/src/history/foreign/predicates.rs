@@ -89,10 +89,15 @@ pub(super) fn history(told: &[Told<'_>]) -> Result<History, HistoryError> {
     Ok(initial::behind([(opening, reply)].into_iter(), history))
 }
 
+/// The steps with their results, or as they were asked if there is no answer.
 fn steps<'t>(told: &Told<'t>) -> Result<&'t [Edn<'t>], HistoryError> {
-    match &told.asked {
-        Edn::Sequence(steps) => Ok(steps),
-        other => Err(told.wrong(STEPS, other)),
+    match (told.asked, told.end) {
+        (Edn::Sequence(asked), End::Ok(Edn::Sequence(done))) if asked.len() == done.len() => {
+            Ok(done)
+        }
+        (_, End::Ok(other)) => Err(told.wrong("an answer to each step of its transaction", &other)),
+        (Edn::Sequence(asked), _) => Ok(asked),
+        (other, _) => Err(told.wrong(STEPS, &other)),
     }
 }
 
