@@ -81,12 +81,12 @@ batches() {
 
 simulate() { # SETTINGS FIRST COUNT [members] [wipes] [failing-syncs]
   SPLITBRAIN_SETTINGS=$1 SPLITBRAIN_SEEDS=$2..$(($2 + $3)) SPLITBRAIN_SHAPE="${*:4}" cargo test --release -q \
-    -p splitbrain-node --lib protocol::simulation::a_soak_of_given_seeds -- --ignored --nocapture --exact |
+    -p splitbrain-node --lib single_leader::tests::simulation::a_soak_of_given_seeds -- --ignored --nocapture --exact |
     grep -a 'schedules'
 }
 model() { # NODES prompt|slow KIND=COUNT...
   SPLITBRAIN_MODEL="$*" cargo test --release -q -p splitbrain-node --lib \
-    protocol::model_check::checks::a_check_of_a_given_cluster -- --ignored --nocapture --exact |
+    single_leader::tests::model_check::checks::a_check_of_a_given_cluster -- --ignored --nocapture --exact |
     grep -a 'states of the cluster'
 }
 fuzz() { # MODEL SEED COUNT

@@ -15,6 +15,7 @@ pub mod cli;
 pub mod cluster;
 pub mod evidence;
 pub mod explore;
+pub mod faults;
 pub mod gate;
 pub mod liveness;
 mod manual;

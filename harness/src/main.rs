@@ -6,7 +6,8 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use splitbrain_node::{DiskArgs, NodeArgs};
+use splitbrain::faults::disk::{self, DiskArgs};
+use splitbrain_node::NodeArgs;
 
 /// One node of the built-in store.
 #[derive(Parser)]
@@ -16,7 +17,7 @@ struct Node {
     arguments: NodeArgs,
 }
 
-/// A program that sees one folder through the file layer of the built-in store.
+/// A program that sees one directory through a file system that can be made to fail.
 #[derive(Parser)]
 #[command(name = "splitbrain disk", bin_name = "splitbrain disk", version)]
 struct Disk {
@@ -32,7 +33,7 @@ fn main() -> ExitCode {
     let own = std::env::args_os().skip(1);
     match std::env::args().nth(1).as_deref() {
         Some("node") => splitbrain_node::run(Node::parse_from(own).arguments),
-        Some("disk") => splitbrain_node::run_program(Disk::parse_from(own).arguments),
+        Some("disk") => disk::run(Disk::parse_from(own).arguments),
         _ => splitbrain::cli::main(),
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 /// A file longer than this is more than one idea.
 const LINES_MAX: usize = 800;
 
-const MEMBERS: [&str; 4] = ["harness", "node", "reports", "workloads"];
+const MEMBERS: [&str; 5] = ["harness", "node", "node/disk", "reports", "workloads"];
 
 struct Source {
     /// Relative to the workspace's root, with slashes.
@@ -68,10 +68,14 @@ fn dependencies_run_one_way() {
         ours.retain(|name| name.starts_with("splitbrain"));
         ours
     };
-    assert_eq!(ours("node"), Vec::<String>::new());
+    assert_eq!(ours("node"), ["splitbrain-disk"]);
+    assert_eq!(ours("node/disk"), Vec::<String>::new());
     assert_eq!(ours("workloads"), Vec::<String>::new());
     assert_eq!(ours("reports"), ["splitbrain-workloads"]);
-    assert_eq!(ours("harness"), ["splitbrain-node", "splitbrain-reports", "splitbrain-workloads"]);
+    assert_eq!(
+        ours("harness"),
+        ["splitbrain-disk", "splitbrain-node", "splitbrain-reports", "splitbrain-workloads"]
+    );
 }
 
 #[test]

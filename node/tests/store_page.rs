@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use splitbrain_node::config::{PROFILES, SWITCHES};
+use splitbrain_node::settings::{PROFILES, SWITCHES};
 
 const PAGE: &str = include_str!("../../docs/store.md");
 
@@ -99,11 +99,7 @@ fn places(cell: &str) -> Vec<Place> {
 /// Where the value of a switch is looked at.
 fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<Place> {
     let field = format!("settings.{}", switch.replace('-', "_"));
-    let is_test = |file: &str| {
-        ["scenarios", "simulation", "model_check", "differential", "config"]
-            .iter()
-            .any(|folder| file.contains(folder))
-    };
+    let is_test = |file: &str| ["tests/", "settings/"].iter().any(|folder| file.contains(folder));
     let mut places = BTreeSet::new();
     for (file, code) in sources.iter().filter(|(file, _)| !is_test(file)) {
         for (at, _) in code.match_indices(&field) {

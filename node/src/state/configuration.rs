@@ -1,12 +1,12 @@
 //! Which nodes are the cluster, as the log says it: every member with its seat. Pure data; what a
-//! configuration decides, and from when on, is the core's business (`protocol/configuration.rs`).
+//! configuration decides, and from when on, is the core's business (`single_leader/configuration.rs`).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::NodeId;
+use crate::single_leader::NodeId;
 
 /// Most members of a cluster. Real clusters have 3 to 7.
 pub const MEMBERS_MAX: usize = 31;

@@ -4,7 +4,7 @@
 //! Time is not: a replica that let a lock run out by its own clock would disagree with the others.
 //! So a lock ends in the log alone, with a release or with [`LockCommand::Expire`], which the
 //! leader proposes when its own clock says that the time to live has passed since it applied the
-//! last grant or renewal (`protocol/lease_timers.rs`). An expiry names the grant or renewal that it
+//! last grant or renewal (`single_leader/lease_timers.rs`). An expiry names the grant or renewal that it
 //! ends; if a later renewal stands before it in the log, it does nothing. A new leader does not
 //! know how much time the old one had counted, and gives every lock a full time to live anew, as
 //! etcd does with its leases: a lock may live longer than asked for, never shorter.

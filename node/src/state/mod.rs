@@ -5,7 +5,7 @@
 //! It is deterministic and pure: every node that applies the same entries holds the same map. The
 //! one exception is on purpose, a statement that was logged as such (`statement.rs`), which looks
 //! at the [`Surroundings`] that come with it. The reply to a command is computed where it is applied.
-//! A snapshot holds all of it (`protocol/snapshot.rs`) and is a clone, which shares what neither has
+//! A snapshot holds all of it (`single_leader/snapshot.rs`) and is a clone, which shares what neither has
 //! changed since (`pages.rs`).
 
 mod command;

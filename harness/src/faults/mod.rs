@@ -1,0 +1,3 @@
+//! Faults that need a program of their own around the store under test.
+
+pub mod disk;

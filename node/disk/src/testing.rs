@@ -1,0 +1,61 @@
+//! A fixture for the tests of this crate and of its users. Its methods panic on I/O errors.
+
+use std::fs;
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::Disk;
+
+/// A data directory and its orders. A kill of the process is a disk that is dropped.
+pub struct Machine {
+    folder: TempDir,
+    power_cuts: u64,
+}
+
+impl Machine {
+    /// Creates both directories in a temporary one.
+    #[expect(clippy::new_without_default, reason = "it creates files")]
+    pub fn new() -> Machine {
+        let folder = tempfile::tempdir().expect("a folder");
+        fs::create_dir(folder.path().join("orders")).expect("a folder");
+        fs::create_dir(folder.path().join("data")).expect("a folder");
+        Machine { folder, power_cuts: 0 }
+    }
+
+    /// The data directory.
+    pub fn data(&self) -> PathBuf {
+        self.folder.path().join("data")
+    }
+
+    pub(crate) fn folder_of_orders(&self) -> PathBuf {
+        self.folder.path().join("orders")
+    }
+
+    /// A process starts.
+    pub fn start(&self) -> Disk {
+        Disk::faulty(&self.folder_of_orders(), &self.data()).expect("a disk")
+    }
+
+    /// Gives orders, in place of those before.
+    pub fn order(&self, mut orders: Value) {
+        orders["version"] = json!(1);
+        let unfinished = self.folder.path().join("orders.tmp");
+        fs::write(&unfinished, orders.to_string()).expect("orders");
+        fs::rename(unfinished, self.folder_of_orders().join("orders")).expect("orders");
+    }
+
+    /// The power is cut; the next start undoes what was not synced.
+    pub fn cut_power(&mut self, torn: Option<u64>) {
+        self.power_cuts += 1;
+        self.order(json!({ "power-cut": { "number": self.power_cuts, "torn": torn } }));
+    }
+
+    /// A counter of the report.
+    pub fn report(&self, counter: &str) -> u64 {
+        let text = fs::read(self.folder_of_orders().join("report")).unwrap_or_default();
+        let report: Value = serde_json::from_slice(&text).unwrap_or_default();
+        report[counter].as_u64().unwrap_or(0)
+    }
+}

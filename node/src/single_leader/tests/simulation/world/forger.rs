@@ -1,0 +1,245 @@
+//! An attacker on the peer port. It sends frames in the name of members and of unknown nodes:
+//! plausible messages with hostile fields, damaged messages, and random bytes.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand_xoshiro::Xoshiro256PlusPlus;
+
+use super::super::referee::Violation;
+use super::{Event, LOAD, World};
+use crate::codec;
+use crate::single_leader::*;
+use crate::state::{Answer, Change, Command, Configuration, LockCommand, Query, Seat};
+
+impl World {
+    /// Adds the attacker. Forged messages can destroy data, so only panics count as violations.
+    pub(in super::super) fn with_forger(mut self) -> Self {
+        self.forged = Some(Default::default());
+        let start = self.random.random_range(0..1500);
+        self.at(Duration::from_millis(start), Event::Forge);
+        self
+    }
+
+    pub(super) fn forge(&mut self) -> Result<(), Violation> {
+        if self.now >= LOAD {
+            return Ok(());
+        }
+        // The long pauses let the cluster elect a leader again.
+        let pause = [1, 1, 1, 1, 1, 1, 5, 5, 20, 150][self.random.random_range(0..10)];
+        self.at(self.now + Duration::from_millis(pause), Event::Forge);
+        let to = self.any_node();
+        let Some(core) = &self.nodes[&to].core else { return Ok(()) };
+        let mut forger = Forger { random: &mut self.random, core };
+        let (from, message) = forger.message();
+        let payload = forger.damage(codec::encode(&message));
+        if let (Some(forged), Some(tag)) = (&mut self.forged, payload.first()) {
+            forged.insert((core.role_name().name(), *tag));
+        }
+        self.note(|| format!("FORGED {from}->{to} {:.400?}", codec::decode::<Message>(&payload)));
+        self.step(to, Input::Frame { from, payload })
+    }
+}
+
+/// Draws values near the state of the receiver, so that they get past its first checks.
+struct Forger<'a> {
+    random: &'a mut Xoshiro256PlusPlus,
+    core: &'a Core,
+}
+
+impl Forger<'_> {
+    fn one_in(&mut self, count: u32) -> bool {
+        self.random.random_range(0..count) == 0
+    }
+
+    fn near(&mut self, value: u64) -> u64 {
+        let extremes = [0, 1, 1 << 24, 1 << 32, 1 << 62, u64::MAX - 1, u64::MAX];
+        match self.random.random_range(0..16) {
+            0 => extremes[self.random.random_range(0..extremes.len())],
+            1 => self.random.random_range(0..=value),
+            2 | 3 => value.saturating_sub(self.random.random_range(1..4)),
+            4..7 => value.saturating_add(self.random.random_range(1..4)),
+            _ => value,
+        }
+    }
+
+    fn node(&mut self) -> NodeId {
+        NodeId([0, 1, 1, 2, 2, 3, 3, 4, 5, 99, u16::MAX][self.random.random_range(0..11)])
+    }
+
+    fn claim(&mut self) -> Claim {
+        match self.one_in(3) {
+            true => Claim { epoch: self.near(self.core.hard.epoch()), leader: self.node() },
+            false => self.core.hard.claim(),
+        }
+    }
+
+    fn id(&mut self) -> EntryId {
+        let entries = &self.core.entries;
+        let around = [entries.base().index, self.core.committed, entries.last_index()];
+        let around = around[self.random.random_range(0..3)];
+        let index = self.near(around);
+        let held = entries.id_at(index).filter(|_| !self.one_in(4));
+        held.unwrap_or_else(|| EntryId { claim: self.claim(), index })
+    }
+
+    fn change(&mut self) -> Change {
+        let name: Arc<str> = "a".into();
+        let command = match self.random.random_range(0..8) {
+            0 => Command::Noop,
+            1 => {
+                let mut members = Configuration::default();
+                for _ in 0..self.random.random_range(0..6) {
+                    let seat = Seat { voter: !self.one_in(3), address: None };
+                    members = members.with(self.node(), seat);
+                }
+                Command::Configuration(members)
+            }
+            2 => Command::Lock(LockCommand::Expire { name, renewed: self.id().index }),
+            3 => {
+                let (holder, ttl_ms) = (name.clone(), self.near(200) as u32);
+                Command::Lock(LockCommand::Acquire { name, holder, ttl_ms })
+            }
+            4 => Command::Increment { key: name, by: self.near(1) as i64 },
+            _ => Command::Put { key: name, value: "forged".into() },
+        };
+        Change { command, key: self.one_in(4).then(|| "key".into()) }
+    }
+
+    fn entries(&mut self, claim: Claim, prev: EntryId) -> Vec<Entry> {
+        let count = self.random.random_range(0..4);
+        let entry = |offset| {
+            let index = prev.index.wrapping_add(offset);
+            let id = if self.one_in(8) { self.id() } else { EntryId { claim, index } };
+            let written = WallTime(self.near(self.core.wall.0));
+            Entry { id, written, change: Encoded::new(&self.change()) }
+        };
+        (1..=count).map(entry).collect()
+    }
+
+    /// The image of a snapshot with a correct checksum, and sometimes with damaged contents.
+    fn image(&mut self, claim: Claim) -> (EntryId, Vec<u8>) {
+        let mut state = self.core.state.clone();
+        for _ in 0..self.random.random_range(0..12) {
+            state.apply(state.applied() + 1, self.change());
+        }
+        let last = EntryId { claim, index: state.applied() };
+        let mut lineage = self.core.entries.lineage().upto(last.index.saturating_sub(1));
+        lineage.push(if self.one_in(8) { self.id() } else { last });
+        let mut image = Snapshot { last, written: self.core.wall, lineage, state }.encode();
+        let body = self.damage(image.split_off(5));
+        image[1..].copy_from_slice(&crc32c::crc32c(&body).to_le_bytes());
+        (last, [image, body].concat())
+    }
+
+    fn request(&mut self) -> Request {
+        let query = Query::List { prefix: "".into() };
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        match self.random.random_range(0..9) {
+            0 => Request::Read(query),
+            1 => Request::ReadLocal(query),
+            2 => Request::ReadBounded { query, max_staleness_ms: self.near(100) },
+            3 => Request::ReadAfter { query, after: self.id() },
+            4 => Request::Promote,
+            5 => Request::Configure(ConfigurationChange::Add { node: self.node(), address }),
+            6 => Request::Configure(ConfigurationChange::Remove { node: self.node() }),
+            _ => Request::Write(self.change()),
+        }
+    }
+
+    fn message(&mut self) -> (NodeId, Message) {
+        let (claim, last, other) = (self.claim(), self.id(), self.id());
+        let as_leader = claim.leader != self.core.me && !self.one_in(4);
+        let from = if as_leader { claim.leader } else { self.node() };
+        let (epoch, node, flag) = (self.near(self.core.hard.epoch()), self.node(), self.one_in(2));
+        let promised = self.core.hard.acceptor(epoch).promised;
+        let proposer = if flag { promised.proposer } else { from };
+        let ballot = Ballot { number: self.near(promised.number), proposer };
+        let (round, ask) = match &self.core.role {
+            Role::Leader(leader) => (leader.round, 0),
+            Role::Follower { round, .. } => (*round, 0),
+            Role::Candidate(Candidate::Asking { ask, .. }) => (0, *ask),
+            Role::Candidate(_) => (0, 0),
+        };
+        let (round, life, number) = (self.near(round), self.near(self.core.life), self.near(1));
+        let (committed, alive) = (self.id().index, self.one_in(4).then_some(claim));
+        let message = match self.random.random_range(0..42) {
+            0 => Message::PreVote { epoch, last },
+            1 => Message::PreVoteReply { asked: epoch.wrapping_add(1), epoch, granted: flag },
+            2 => Message::Vote { epoch, last },
+            3 => Message::VoteReply { epoch, granted: flag },
+            4 => Message::Ask { ask, last },
+            5 => Message::Position { ask, epoch, last, served: number, alive },
+            6 => {
+                Message::Round { origin: node, ask, seen: vec![(self.node(), last)], epoch, alive }
+            }
+            7 => Message::RoundTaken { origin: node, ask },
+            8 => Message::Nominate { epoch },
+            9 => Message::Alive { claim, round, life },
+            10 | 11 => Message::Matched { claim, round, life, upto: last },
+            12 => Message::Received { claim, upto: last },
+            13 => Message::Applied { claim, upto: last },
+            14 | 15 => Message::Mismatch { claim, round, prev: other.index, hint: last },
+            16 => Message::SnapshotGot { claim, round, last, upto: number },
+            17 => Message::Refused { epoch, claim },
+            18 | 19 => Message::Forward { id: life, request: self.request(), patience_ms: number },
+            20 => {
+                let source = self.core.source(last.index);
+                let outcome = Outcome::Done { answer: Answer::Written, source };
+                Message::Forwarded { id: life, outcome }
+            }
+            21 => Message::Prepare { epoch, ballot, configuration: last },
+            22 => {
+                Message::Promise { epoch, ballot, last, accepted: flag.then_some((ballot, node)) }
+            }
+            23 => Message::Accept { epoch, ballot, leader: node },
+            24 => Message::Accepted { epoch, ballot },
+            25 => Message::Outbid { epoch, ballot },
+            26 => Message::Chosen { claim },
+            27 => {
+                Message::Founding { incarnation: number, heard: vec![(node, number)], asks: flag }
+            }
+            28 => {
+                let answer = Encoded::of(&self.message().1);
+                Message::As { incarnation: number, votes: flag, answer }
+            }
+            29 => Message::Admitted { claim, incarnation: number },
+            30 => Message::Succeed { claim },
+            31 => Message::Removed { index: committed },
+            32 => Message::Placed { claim, upstream: from, downstream: Some((node, last)) },
+            33 | 34 => Message::Relayed {
+                claim,
+                prev: last,
+                entries: self.entries(claim, last),
+                committed,
+            },
+            35..38 => {
+                let (last, image) = self.image(claim);
+                let (size, replaces) = (self.near(image.len() as u64), flag.then_some(other));
+                let (offset, chunk) = (self.near(0), Encoded(image.into()));
+                Message::Snapshot { claim, round, last, replaces, size, offset, chunk }
+            }
+            _ => {
+                let (entries, vouched) = (self.entries(claim, last), Vouched { life, round });
+                Message::Append { claim, round, prev: last, entries, committed, vouched }
+            }
+        };
+        (from, message)
+    }
+
+    /// Leaves most inputs as they are.
+    fn damage(&mut self, mut bytes: Vec<u8>) -> Vec<u8> {
+        let at = self.random.random_range(0..bytes.len());
+        match self.random.random_range(0..24) {
+            0 => bytes.truncate(at),
+            1 => self.random.fill(&mut bytes[at..]),
+            2 => bytes.insert(at, self.random.random()),
+            3 | 4 => bytes[at] = self.random.random_range(0..4),
+            5 => bytes[at] ^= 1 << self.random.random_range(0..8),
+            _ => {}
+        }
+        bytes
+    }
+}

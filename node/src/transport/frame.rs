@@ -1,0 +1,248 @@
+//! How a message travels: length, checksum, payload.
+//!
+//! ```text
+//! 0  length of the payload   u32 little-endian
+//! 4  crc32c of the payload   u32 little-endian
+//! 8  payload                 postcard
+//! ```
+//!
+//! The first frame of a connection is a [`Hello`], all others are messages, which the core
+//! decodes and validates. Memory for a frame is taken as its bytes arrive, not when its length is
+//! announced, and large frames of all connections share one budget.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+use crate::single_leader::NodeId;
+
+/// Largest payload. The largest message is a forwarded list, whose size the state machine limits
+/// to half of this; a damaged or hostile length cannot ask for more memory.
+pub(crate) const FRAME_BYTES_MAX: usize = 16 << 20;
+
+/// Largest payload of a frame from somebody who has not said hello.
+pub(super) const HELLO_BYTES_MAX: usize = 128;
+
+/// The version of frames and messages. Nodes of different versions do not talk.
+pub(crate) const PROTOCOL_VERSION: u16 = 9;
+
+/// The size in which a payload is read. The first piece does not count against the budget, so
+/// heartbeats and small writes never wait for it.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// A large frame that makes no progress for this long loses its connection and its reservation.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
+
+const MAGIC: [u8; 8] = *b"SPLITNET";
+const HEADER_BYTES: usize = 8;
+
+/// The first frame of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Hello {
+    magic: [u8; 8],
+    version: u16,
+    /// The cluster's number.
+    pub(crate) cluster: u64,
+    /// Who dials.
+    pub(crate) from: NodeId,
+    /// Whom it means to reach.
+    pub(crate) to: NodeId,
+    /// Where clients reach who dials, for those that are told to ask it.
+    pub(crate) clients: SocketAddr,
+    /// Where nodes reach who dials, for those that must dial back and were told no other way.
+    pub(crate) peers: SocketAddr,
+}
+
+impl Hello {
+    /// What a node says of itself; to whom it says it is still open.
+    pub(crate) fn of(cluster: u64, from: NodeId, clients: SocketAddr, peers: SocketAddr) -> Self {
+        let to = NodeId::default();
+        Hello { magic: MAGIC, version: PROTOCOL_VERSION, cluster, from, to, clients, peers }
+    }
+
+    /// The same, said to a node.
+    pub(super) fn said_to(self, to: NodeId) -> Self {
+        Hello { to, ..self }
+    }
+
+    /// Whether the dialler belongs here.
+    pub(super) fn check(&self, cluster: u64, me: NodeId) -> Result<(), FrameError> {
+        if self.magic != MAGIC {
+            return Err(FrameError::Magic);
+        }
+        if self.version != PROTOCOL_VERSION {
+            return Err(FrameError::Version { got: self.version });
+        }
+        if self.cluster != cluster {
+            return Err(FrameError::Cluster { expected: cluster, got: self.cluster });
+        }
+        if self.to != me {
+            return Err(FrameError::Addressee { me, got: self.to });
+        }
+        Ok(())
+    }
+}
+
+/// Why a frame is refused. The connection ends with it.
+#[derive(Debug, Error)]
+pub(crate) enum FrameError {
+    /// The connection ended or failed.
+    #[error("connection: {0}")]
+    Io(#[from] std::io::Error),
+    /// The length is beyond the limit.
+    #[error("frame: expected at most {limit} bytes, got a length of {got}")]
+    Length { limit: usize, got: usize },
+    /// The payload is not what was sent.
+    #[error("frame: expected checksum {expected:08x}, got {got:08x}")]
+    Checksum { expected: u32, got: u32 },
+    /// The sender stopped in the middle of a large frame, or the budget is used up.
+    #[error("frame: expected progress within {PIECE_TIMEOUT:?}")]
+    Stalled,
+    /// Not one of ours.
+    #[error("hello: expected a splitbrain node, got something else")]
+    Magic,
+    /// Another version.
+    #[error("hello: expected protocol version {PROTOCOL_VERSION}, got {got}")]
+    Version { got: u16 },
+    /// A node of another cluster.
+    #[error("hello: expected a node of cluster {expected:016x}, got {got:016x}")]
+    Cluster { expected: u64, got: u64 },
+    /// Somebody else was meant.
+    #[error(
+        "hello: this is {me}, but the other node wanted to reach {got}; help: check the --peer \
+         addresses of that node"
+    )]
+    Addressee { me: NodeId, got: NodeId },
+}
+
+/// The frame of a hello or a message.
+///
+/// # Panics
+/// Never: encoding plain data into memory cannot fail.
+pub(crate) fn encode<T: Serialize>(payload: &T) -> Vec<u8> {
+    let frame = postcard::to_extend(payload, vec![0; HEADER_BYTES]);
+    let mut frame = frame.expect("plain data encodes into memory");
+    let length = (frame.len() - HEADER_BYTES) as u32;
+    let checksum = crc32c::crc32c(&frame[HEADER_BYTES..]);
+    frame[..4].copy_from_slice(&length.to_le_bytes());
+    frame[4..8].copy_from_slice(&checksum.to_le_bytes());
+    frame
+}
+
+/// Reads one frame of at most `limit` bytes. Returns its payload and its share of the budget.
+pub(super) async fn read(
+    stream: &mut (impl AsyncRead + Unpin),
+    limit: usize,
+    budget: &Arc<Semaphore>,
+) -> Result<(Vec<u8>, Option<OwnedSemaphorePermit>), FrameError> {
+    let length = stream.read_u32_le().await? as usize;
+    let expected = stream.read_u32_le().await?;
+    if length > limit {
+        return Err(FrameError::Length { limit, got: length });
+    }
+    let mut payload = vec![0; length.min(PIECE_BYTES)];
+    stream.read_exact(&mut payload).await?;
+    let mut reserved: Option<OwnedSemaphorePermit> = None;
+    while payload.len() < length {
+        let (start, piece) = (payload.len(), PIECE_BYTES.min(length - payload.len()));
+        let read_piece = async {
+            let permit = Arc::clone(budget).acquire_many_owned(piece as u32).await;
+            payload.resize(start + piece, 0);
+            stream.read_exact(&mut payload[start..]).await.map(|_| permit)
+        };
+        let permit =
+            timeout(PIECE_TIMEOUT, read_piece).await.map_err(|_| FrameError::Stalled)??;
+        let permit = permit.expect("the budget is never closed");
+        match &mut reserved {
+            Some(reserved) => reserved.merge(permit),
+            None => reserved = Some(permit),
+        }
+    }
+    let got = crc32c::crc32c(&payload);
+    if got != expected {
+        return Err(FrameError::Checksum { expected, got });
+    }
+    Ok((payload, reserved))
+}
+
+/// The hello of a payload.
+pub(super) fn decode_hello(payload: &[u8]) -> Result<Hello, FrameError> {
+    postcard::from_bytes(payload).map_err(|_| FrameError::Magic)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn block_on<T>(future: impl Future<Output = T>) -> T {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        builder.enable_time().build().expect("it builds").block_on(future)
+    }
+
+    fn read_all(mut bytes: &[u8], limit: usize) -> Result<Vec<u8>, FrameError> {
+        let budget = Arc::new(Semaphore::new(limit));
+        block_on(read(&mut bytes, limit, &budget)).map(|(payload, _)| payload)
+    }
+
+    #[test]
+    fn a_large_frame_arrives_whole_and_holds_its_budget_until_it_is_dropped() {
+        let message: Vec<u8> = (0..3 * PIECE_BYTES).map(|at| (at % 251) as u8).collect();
+        let (frame, budget) = (encode(&message), Arc::new(Semaphore::new(FRAME_BYTES_MAX)));
+        let (payload, reserved) =
+            block_on(read(&mut &frame[..], FRAME_BYTES_MAX, &budget)).expect("it is whole");
+        assert_eq!(payload, frame[HEADER_BYTES..]);
+        assert_eq!(budget.available_permits(), FRAME_BYTES_MAX - (payload.len() - PIECE_BYTES));
+        drop(reserved);
+        assert_eq!(budget.available_permits(), FRAME_BYTES_MAX);
+    }
+
+    #[test]
+    fn a_length_beyond_the_limit_is_refused_before_memory_is_taken() {
+        let mut frame = vec![0xff; 8];
+        frame[4..8].fill(0);
+        let error = read_all(&frame, FRAME_BYTES_MAX).expect_err("it is too long");
+        assert!(matches!(error, FrameError::Length { got, .. } if got == u32::MAX as usize));
+    }
+
+    #[test]
+    fn a_hello_for_somebody_else_is_refused() {
+        let clients = SocketAddr::from(([0xff; 16], 7001));
+        let hello = Hello { to: NodeId(2), ..Hello::of(7, NodeId(1), clients, clients) };
+        let last = NodeId(u16::MAX);
+        let longest = Hello { to: last, ..Hello::of(u64::MAX, last, clients, clients) };
+        assert!(encode(&longest).len() - HEADER_BYTES <= HELLO_BYTES_MAX);
+        assert!(hello.check(7, NodeId(2)).is_ok());
+        assert!(matches!(hello.check(8, NodeId(2)), Err(FrameError::Cluster { .. })));
+        assert!(matches!(hello.check(7, NodeId(3)), Err(FrameError::Addressee { .. })));
+        let stranger = Hello { magic: *b"GET / HT", ..hello };
+        assert!(matches!(stranger.check(7, NodeId(2)), Err(FrameError::Magic)));
+        let older = Hello { version: 1, ..hello };
+        assert!(matches!(older.check(7, NodeId(2)), Err(FrameError::Version { got: 1 })));
+    }
+
+    proptest! {
+        #[test]
+        fn any_bytes_are_an_error_or_a_message_and_never_a_panic(bytes: Vec<u8>) {
+            let _ = decode_hello(&bytes);
+            if let Ok(payload) = read_all(&bytes, HELLO_BYTES_MAX) {
+                prop_assert!(payload.len() <= HELLO_BYTES_MAX);
+            }
+        }
+
+        #[test]
+        fn a_flipped_bit_is_noticed(bit in 0usize..8 * 24) {
+            let mut frame = encode(&"a payload of some length");
+            let bit = bit % (frame.len() * 8);
+            frame[bit / 8] ^= 1 << (bit % 8);
+            prop_assert!(read_all(&frame, FRAME_BYTES_MAX).is_err());
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! The receiving ends of all links to this node.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::io::BufReader;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Notify, Semaphore};
+use tokio::task::spawn_local;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use super::frame::{FRAME_BYTES_MAX, FrameError, HELLO_BYTES_MAX, Hello, decode_hello, read};
+use super::{Delivery, Inbox, Introduction, Introductions, Pulse, Pulses};
+use crate::single_leader::{Input, NodeId};
+
+/// Who dials must say hello within this time, so that silent strangers cost nothing for long.
+const HELLO_WITHIN: Duration = Duration::from_secs(2);
+
+/// Most connections at a time. A peer has one, and for a while after a fault a few old ones.
+const CONNECTIONS_MAX: usize = 256;
+
+/// Bytes read from the kernel at a time.
+const READ_BYTES: usize = 256 << 10;
+
+/// The memory of all large frames that are being read or wait for the core.
+const BUDGET_BYTES: usize = 8 * FRAME_BYTES_MAX;
+
+/// At the limit, a connection that was silent for this long is closed in favor of a new one.
+/// Otherwise idle and half-open connections would lock the real peers out.
+const IDLE_AFTER: Duration = Duration::from_secs(2);
+
+/// The state that all incoming connections share.
+struct Listener {
+    cluster: u64,
+    me: NodeId,
+    inbox: Inbox,
+    introductions: Arc<Introductions>,
+    pulses: Pulses,
+    budget: Arc<Semaphore>,
+    /// The number of connections of each peer. The core is told when the last one closes.
+    open: RefCell<BTreeMap<NodeId, usize>>,
+}
+
+struct Connection {
+    last_frame: Cell<Instant>,
+    evict: Notify,
+}
+
+/// Accepts connections from peers and passes their frames on, until the inbox is closed.
+pub(crate) async fn listen(
+    socket: TcpListener,
+    cluster: u64,
+    me: NodeId,
+    inbox: Inbox,
+    introductions: Arc<Introductions>,
+    pulses: Pulses,
+) {
+    let (budget, open) = (Arc::new(Semaphore::new(BUDGET_BYTES)), RefCell::default());
+    let listener = Rc::new(Listener { cluster, me, inbox, introductions, pulses, budget, open });
+    let mut connections: Vec<Rc<Connection>> = Vec::new();
+    while !listener.inbox.is_closed() {
+        let stream = match socket.accept().await {
+            Ok((stream, _)) => stream,
+            Err(error) => {
+                // Out of file descriptors, for example: others may be closed meanwhile.
+                warn!("cannot accept a connection from a peer: {error}");
+                sleep(Duration::from_millis(50)).await;
+                continue;
+            }
+        };
+        // The task of a connection holds the other reference.
+        connections.retain(|connection| Rc::strong_count(connection) > 1);
+        if connections.len() >= CONNECTIONS_MAX {
+            connections.sort_by_key(|connection| connection.last_frame.get());
+            if connections[0].last_frame.get().elapsed() < IDLE_AFTER {
+                warn!("refused a connection: expected at most {CONNECTIONS_MAX} at a time");
+                continue;
+            }
+            connections.swap_remove(0).evict.notify_one();
+        }
+        let connection = Connection { last_frame: Instant::now().into(), evict: Notify::new() };
+        let connection = Rc::new(connection);
+        connections.push(Rc::clone(&connection));
+        spawn_local(Rc::clone(&listener).serve(stream, connection));
+    }
+}
+
+impl Listener {
+    async fn serve(self: Rc<Self>, stream: TcpStream, connection: Rc<Connection>) {
+        let mut stream = BufReader::with_capacity(READ_BYTES, stream);
+        let hello = match timeout(HELLO_WITHIN, self.read_hello(&mut stream)).await {
+            Ok(Ok(hello)) => hello,
+            // A proxy whose other side is gone connects and closes without a word.
+            Ok(Err(FrameError::Io(_))) | Err(_) => return,
+            Ok(Err(error)) => return warn!("refused a connection: {error}"),
+        };
+        let (from, pulse) = (hello.from, self.register(&hello));
+        pulse.dialled();
+        *self.open.borrow_mut().entry(from).or_default() += 1;
+        tokio::select! {
+            () = connection.evict.notified() => {}
+            error = self.pass_on(&mut stream, from, &pulse, &connection) => match error {
+                FrameError::Io(_) => {}
+                error => warn!("closed the connection from {from}: {error}"),
+            },
+        }
+        drop(stream);
+        let left = *self.open.borrow_mut().entry(from).and_modify(|count| *count -= 1).or_default();
+        if left == 0 {
+            self.open.borrow_mut().remove(&from);
+            // This fails only when the process is ending.
+            let _ = self.inbox.send(Input::Closed(from).into()).await;
+        }
+    }
+
+    /// The core decides whether the sender is a member: this node may not know yet that it is.
+    async fn read_hello(&self, stream: &mut BufReader<TcpStream>) -> Result<Hello, FrameError> {
+        let (payload, _) = read(stream, HELLO_BYTES_MAX, &self.budget).await?;
+        let hello = decode_hello(&payload)?;
+        hello.check(self.cluster, self.me).map(|()| hello)
+    }
+
+    /// Remembers a peer's addresses. The table is limited, because senders can invent node numbers.
+    fn register(&self, hello: &Hello) -> Arc<Pulse> {
+        let mut known = self.introductions.lock().unwrap_or_else(PoisonError::into_inner);
+        let Hello { from, clients, peers, .. } = *hello;
+        if known.len() >= CONNECTIONS_MAX && !known.contains_key(&from) {
+            return Arc::default();
+        }
+        known.insert(from, Introduction { clients, peers });
+        self.pulses.of(from)
+    }
+
+    /// Passes frames on until the connection ends, and returns the reason.
+    async fn pass_on(
+        &self,
+        stream: &mut BufReader<TcpStream>,
+        from: NodeId,
+        pulse: &Pulse,
+        connection: &Connection,
+    ) -> FrameError {
+        loop {
+            let (payload, reserved) = match read(stream, FRAME_BYTES_MAX, &self.budget).await {
+                Ok(frame) => frame,
+                Err(error) => return error,
+            };
+            pulse.beat();
+            connection.last_frame.set(Instant::now());
+            let delivery = Delivery { input: Input::Frame { from, payload }, _reserved: reserved };
+            if self.inbox.send(delivery).await.is_err() {
+                return FrameError::Io(std::io::ErrorKind::BrokenPipe.into());
+            }
+        }
+    }
+}
