@@ -68,7 +68,7 @@ pub fn judge(
     if !traces.faults.is_empty() {
         records.push(effects(&traces.faults));
         records.push(traffic(history, &traces.faults));
-        records.extend(served(history, &traces.faults, plan.rate.per_second()));
+        records.extend(served(history, &traces.faults, plan.rate.per_second(), &plan.part));
     }
     records.extend(failovers(plan, history, traces));
     records.extend(plan.require.iter().map(|required| covered(required, hits)));
@@ -233,20 +233,32 @@ fn traffic(history: &History, faults: &[FaultRecord]) -> EvidenceRecord {
 }
 
 /// The store must have served around every fault that the suite names. A mix may draw a fault while
-/// the store is still down from the last one, so one of its faults is enough.
-fn served(history: &History, faults: &[FaultRecord], rate: Option<u32>) -> Option<EvidenceRecord> {
+/// the store is still down from the last one, so one of its faults is enough. A control may stop
+/// serving to protect its data, so it needs no successes after a fault.
+fn served(
+    history: &History,
+    faults: &[FaultRecord],
+    rate: Option<u32>,
+    part: &Part,
+) -> Option<EvidenceRecord> {
     let margin = rate.map_or(0, |rate| 20_000_000 / u64::from(rate.max(1))).max(MARGIN.0);
     let load = history.operations.iter().filter(|operation| !operation.is_final);
     let last_sent = load.map(|operation| operation.invoked.at).max().unwrap_or_default();
     let least = |fault: &FaultRecord| {
-        let (began, healed) = (fault.in_force?, fault.healed.unwrap_or(last_sent));
+        let (in_force, healed) = (fault.in_force?, fault.healed.unwrap_or(last_sent));
+        // A store may still be blocked by the faults just before this one, so count from those.
+        let earlier = faults
+            .iter()
+            .filter(|other| other.healed.is_none_or(|healed| healed.0 + margin >= in_force.0));
+        let began = earlier.filter_map(|other| other.in_force).fold(in_force, Micros::min);
         let count = |from, to| coverage::succeeded_in(history, Window { from, to });
-        let requested = fault.requested.unwrap_or(began);
+        let requested = fault.requested.unwrap_or(began).min(began);
         // Nothing can succeed before a fault at the very start of the load.
         let first_sent = history.operations.first()?.invoked.at;
         let to = healed.max(Micros(first_sent.0 + margin));
         let before = count(Micros(requested.0.saturating_sub(margin)), to);
-        let after = (last_sent.0 >= healed.0 + margin).then(|| count(began, Micros(u64::MAX)));
+        let is_watched = last_sent.0 >= healed.0 + margin && !matches!(part, Part::Control { .. });
+        let after = is_watched.then(|| count(began, Micros(u64::MAX)));
         Some(match after.filter(|after| *after < before) {
             Some(after) => (after, fault.id.0, "since the start of"),
             None => (before, fault.id.0, "just before and during"),
