@@ -103,7 +103,7 @@ fn order(history: &History) -> Judgement {
 }
 
 /// The smallest bound that holds, to the millisecond, of a history that one does not; `None` if
-/// none does.
+/// none does, or if the time limit is over.
 fn least(history: &History, too_small: Micros) -> Option<Micros> {
     let holds = |bound| order(&moved(history, all_reads(bound)).0).verdict == Verdict::Pass;
     if !holds(None) {
@@ -112,6 +112,9 @@ fn least(history: &History, too_small: Micros) -> Option<Micros> {
     let ends = history.operations.iter().map(|it| it.completed.unwrap_or(it.invoked).at.0);
     let (mut low, mut high) = (too_small.0, ends.max().unwrap_or(0).max(too_small.0 + 1));
     while high - low > 1000 {
+        if super::frontier::is_time_over() {
+            return None;
+        }
         let middle = low + (high - low) / 2;
         match holds(Some(Micros(middle))) {
             true => high = middle,

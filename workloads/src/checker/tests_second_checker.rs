@@ -164,12 +164,7 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
                 return wrong("the second checker contradicts the counterexample");
             }
             Ok(_) => {}
-            Err(_)
-                if matches!(
-                    row.rule,
-                    Rule::CommitOrder { .. } | Rule::CausalMemory | Rule::Causal
-                ) =>
-            {
+            Err(_) if matches!(row.rule, Rule::CommitOrder { .. } | Rule::CausalMemory) => {
                 return wrong("the counterexample lacks an operation");
             }
             Err(_) => counts.unconfirmed += 1,

@@ -35,7 +35,7 @@ use rustc_hash::FxHashSet;
 
 use super::search::{refute, refute_plainly};
 use super::space::asked;
-use super::{Budget, Refusal, by_beginning};
+use super::{Budget, Refusal, by_beginning, is_time_over};
 use crate::model::{CallOf, Model};
 
 /// The calls of a counterexample.
@@ -89,7 +89,7 @@ pub fn core<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], refusal: &Refusal
     let mut best: Option<Proof<'_, M>> = None;
     for (at, known) in known.chain(whole) {
         // From far away, the same proof is only found more slowly.
-        if best.is_some() && (at >= NEAREST || effort.get() > EFFORT_MAX) {
+        if best.is_some() && (at >= NEAREST || is_spent(&effort)) {
             continue;
         }
         let proof = Proof::since(all, known, until).map(Proof::with_causes);
@@ -112,6 +112,11 @@ pub fn core<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], refusal: &Refusal
             is_minimal: false,
         },
     }
+}
+
+/// Whether the search for a smaller proof must end. A small proof is still made after the time limit.
+fn is_spent(effort: &Cell<usize>) -> bool {
+    effort.get() > EFFORT_MAX || effort.get() > EFFORT_MAX / 200 && is_time_over()
 }
 
 /// What all attempts to find a proof begin with.
@@ -320,7 +325,7 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
             let idle: Vec<usize> =
                 self.kept.iter().copied().filter(|it| self.is_idle(*it)).collect();
             for chunk in idle.chunks(size) {
-                if self.all.effort.get() > EFFORT_MAX {
+                if is_spent(self.all.effort) {
                     return false;
                 }
                 let gone: FxHashSet<usize> = chunk.iter().copied().collect();
@@ -347,7 +352,7 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
             let before = self.kept.len();
             let mut at = 0;
             while at < self.kept.len() {
-                if self.all.effort.get() > EFFORT_MAX {
+                if is_spent(self.all.effort) {
                     return false;
                 }
                 self.all.effort.update(|effort| effort + self.kept.len());

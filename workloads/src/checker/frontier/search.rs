@@ -39,7 +39,7 @@ use super::ahead::{Ahead, Look};
 use super::configuration::{Configuration, Frontier, Slots, Steps, Used, shared, without};
 use super::core::is_impossible_near;
 use super::known::Known;
-use super::progress::{Progress, may_go_on};
+use super::progress::{Progress, is_time_over, may_go_on};
 use super::space::{KindId, NOT_ALLOWED, Space, StateId, asked};
 use super::{Budget, Decision, LastState, OPEN_MAX, Overrun, Refusal};
 use crate::checker::bugs::{Bug, is_seeded};
@@ -761,7 +761,11 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
     /// Asks whoever waits; without anybody, the budget decides.
     fn may_go_on(&self) -> Result<(), Stop> {
         let progress = Progress { explained: self.explained.1, of: self.ends.len() };
-        let asked = if self.is_part_of_another { None } else { may_go_on(progress) };
+        let asked = match self.is_part_of_another {
+            // It keeps its own small budget, but ends with the time limit, too.
+            true => is_time_over().then_some(false),
+            false => may_go_on(progress),
+        };
         let why = match asked {
             Some(true) => return Ok(()),
             Some(false) => "its time was over".to_string(),

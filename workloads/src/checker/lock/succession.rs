@@ -37,6 +37,7 @@ use rustc_hash::FxHashMap;
 
 use super::{Clock, Proof};
 use crate::checker::bugs::{Bug, is_seeded};
+use crate::checker::frontier::is_time_over;
 use crate::checker::versions::Place;
 use crate::history::OperationId;
 use crate::operation::{ClientId, Token};
@@ -208,7 +209,7 @@ pub(super) fn walk(
             };
             return Succession::Impossible(kind, culprit, proof);
         }
-        if next.len() > WAYS_MAX {
+        if next.len() > WAYS_MAX || next.len() > 1 && is_time_over() {
             return Succession::Undecided;
         }
         was_one_way &= next.len() == 1;

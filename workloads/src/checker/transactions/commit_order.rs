@@ -173,11 +173,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
     }
 
     fn refuted(&self, steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Kept {
-        let witnesses = steps.iter().filter_map(|step| match step.how {
-            Dependency::Ww(version) => self.transactions.object_of(version).read_by(),
-            _ => None,
-        });
-        Kept::No(Cycle { witnesses: witnesses.collect(), ..Cycle::of_reads(steps, reasons) })
+        let witnesses = self.transactions.readers_of_lists(&steps);
+        Kept::No(Cycle { witnesses, ..Cycle::of_reads(steps, reasons) })
     }
 
     /// What follows if the version `visible` is visible to a reader of the version `read`.

@@ -331,6 +331,10 @@ impl Read<'_> {
         };
         match (convergence, self.own(Level::named(MEMORY).row)) {
             (_, Kept::Yes) => Kept::Yes,
+            // Without reasons, the cycle uses nothing but the causal order.
+            (_, Kept::No(cycle)) if cycle.reasons.is_empty() && self.is_of_one_client(&cycle) => {
+                Kept::No(Cycle { conclusion: both(), ..cycle })
+            }
             (Kept::No(first), Kept::No(second)) if !first.steps.is_empty() => {
                 let conclusion = Some("This breaks causal memory.".to_string());
                 let also = Some(Box::new(Cycle { conclusion, ..second }));

@@ -349,7 +349,10 @@ impl<'h> Read<'h> {
     fn keeps_promise(&self, promise: AnomalyKind) -> Kept {
         match promises::check(&self.transactions, promise) {
             Promise::Kept => Kept::Yes,
-            Promise::Broken(steps) => Kept::No(Cycle { kind: promise, ..cycle(steps) }),
+            Promise::Broken(steps) => {
+                let witnesses = self.transactions.readers_of_lists(&steps);
+                Kept::No(Cycle { kind: promise, witnesses, ..cycle(steps) })
+            }
             Promise::Open => Kept::Open,
         }
     }

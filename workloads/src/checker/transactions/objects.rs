@@ -203,6 +203,8 @@ struct Reader<'h> {
     own: Vec<OwnSteps>,
     overwritten: Vec<(Node, Node, u32)>,
     ambiguity: Option<String>,
+    /// Whether two transactions wrote the same value to a register.
+    has_repeated: bool,
     /// The lists to which an element was appended twice.
     repeated: FxHashSet<u32>,
     doubt: Option<String>,
@@ -336,7 +338,7 @@ impl<'h> Reader<'h> {
                 }
                 // What one transaction wrote twice is left there after all.
                 Some(old) if old.by == by => old.then = None,
-                Some(old) => old.is_repeated = true,
+                Some(old) => (old.is_repeated, self.has_repeated) = (true, true),
             }
         }
         if failed {
@@ -523,6 +525,11 @@ impl<'h> Reader<'h> {
 
     /// Lets those of unknown outcome take part of which somebody saw something.
     fn find_effective(&mut self) {
+        // Most histories have nothing to find, and looking up every read takes long.
+        let is_unknown = |node: usize| !self.takes_part[node] && !self.of(node as Node).is_empty();
+        if !self.has_repeated && !(0..self.takes_part.len()).any(is_unknown) {
+            return;
+        }
         let mut seen: Vec<(u32, Value)> = Vec::new();
         for (object, longest) in self.objects.iter().zip(0..).map(|(it, at)| (at, it.longest)) {
             let (_, values) = longest.unwrap_or((NOBODY, &[]));

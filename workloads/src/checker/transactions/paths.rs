@@ -9,6 +9,7 @@ use super::graph::{Dependency, Step};
 use super::objects::{NOBODY, Node, Object, Transactions, Version};
 use crate::checker::frontier::is_time_over;
 use crate::checker::rows::Rows;
+use crate::history::OperationId;
 use crate::operation::ClientId;
 
 /// A shorter cycle is looked for from at most so many transactions.
@@ -93,6 +94,15 @@ impl<'h> Transactions<'h> {
             }
         }
         steps
+    }
+
+    /// The reads that show the order of the elements of lists that some steps rely on.
+    pub(super) fn readers_of_lists(&self, steps: &[Step]) -> Vec<OperationId> {
+        let reader = |step: &Step| match step.how {
+            Dependency::Ww(version) => self.object_of(version).read_by(),
+            _ => None,
+        };
+        steps.iter().filter_map(reader).collect()
     }
 
     /// From the writer of one version to that of a later one, if these are two transactions.

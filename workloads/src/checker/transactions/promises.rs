@@ -280,7 +280,7 @@ impl Known<'_, '_> {
 
     /// Two elements that one client appended to a list in another order than the one that was read.
     fn swapped(&self) -> Option<Vec<Step>> {
-        for object in self.it.objects.iter().filter(|object| object.is_list) {
+        for object in self.it.objects.iter().filter(|object| object.is_list && !object.is_torn) {
             let mut newest: FxHashMap<u32, (u32, Node)> = FxHashMap::default();
             for (at, version) in object.order.iter().enumerate() {
                 let by = self.it.versions[*version as usize].by;
