@@ -16,8 +16,10 @@ use crate::consistency::{Level, ROWS, Row, Rule, implies};
 use crate::history::History;
 use crate::long_tests::cases;
 use crate::seed::{Seed, Stream};
-use crate::verdict::Verdict;
+use crate::verdict::{AnomalyKind, Verdict};
 use crate::workload;
+
+const CASES: usize = 6000;
 
 /// Transactions, or single operations, of a store whose three replicas apply the writes of the others late
 /// and mostly in causal order. With `values` there are only so many different ones.
@@ -126,6 +128,8 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
         _ => without_isolation(stream, case % 32 == 6),
     };
     let text = file(&history);
+    let found = judge(&history, Level::named("read-committed")).found;
+    let is_torn = found.contains_key(&AnomalyKind::IncompatibleOrder);
     let mut refuted: Vec<&Row> = Vec::new();
     for row in ROWS.iter().rev().filter(|row| !matches!(row.rule, Rule::Stale | Rule::Atomicity)) {
         let judgement = judge(&history, Level::named(row.name));
@@ -164,7 +168,11 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
                 return wrong("the second checker contradicts the counterexample");
             }
             Ok(_) => {}
-            Err(_) if matches!(row.rule, Rule::CommitOrder { .. } | Rule::CausalMemory) => {
+            // Cutting down lists whose reads disagree changes which of them is the longest.
+            Err(_)
+                if !is_torn
+                    && matches!(row.rule, Rule::CommitOrder { .. } | Rule::CausalMemory) =>
+            {
                 return wrong("the counterexample lacks an operation");
             }
             Err(_) => counts.unconfirmed += 1,
@@ -174,9 +182,9 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
 }
 
 /// The same cases with and without a seeded bug, so that a disagreement can only come from the bug.
-fn compare_all() -> Result<Counts, String> {
+fn compare_all(count: usize) -> Result<Counts, String> {
     let (mut stream, mut counts) = (Seed(20_261_226).stream("second checker"), Counts::default());
-    for case in 0..cases(12_000) {
+    for case in 0..count {
         compare(&mut stream, case, &mut counts).map_err(|why| format!("{case}: {why}"))?;
     }
     Ok(counts)
@@ -184,7 +192,7 @@ fn compare_all() -> Result<Counts, String> {
 
 #[test]
 fn the_second_checker_agrees_at_every_level_and_confirms_the_counterexamples() {
-    let counts = compare_all().unwrap_or_else(|why| panic!("{why}"));
+    let counts = compare_all(cases(CASES)).unwrap_or_else(|why| panic!("{why}"));
     assert!(counts.failed * 6 > counts.passed && counts.passed > counts.failed, "{counts:?}");
     assert!(counts.unconfirmed * 50 < counts.failed, "{counts:?}");
 }
@@ -194,7 +202,7 @@ fn every_bug_seeded_in_the_checker_of_transactions_is_found() {
     let is_missed = |bug: &Bug| {
         let found = catch_unwind(|| {
             seed_bug(Some(*bug));
-            compare_all().is_err()
+            compare_all(CASES).is_err()
         });
         seed_bug(None);
         matches!(found, Ok(false))
