@@ -21,6 +21,12 @@ pub(crate) fn encode(value: &impl serde::Serialize) -> Vec<u8> {
     postcard::to_allocvec(value).expect("encoding into memory cannot fail")
 }
 
+/// Puts its length and its CRC32C before a payload, each as a little-endian `u32`.
+pub(crate) fn frame(payload: &[u8]) -> Vec<u8> {
+    let (length, checksum) = (payload.len() as u32, crc32c::crc32c(payload));
+    [&length.to_le_bytes(), &checksum.to_le_bytes(), payload].concat()
+}
+
 /// Decodes one message. Returns `None` if the bytes are malformed or exceed the limits.
 pub(crate) fn decode<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Option<T> {
     decode_within(bytes, MESSAGE_STRUCTURE_MAX)

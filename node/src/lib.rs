@@ -5,20 +5,25 @@
 //! ```text
 //! server/                  arguments, event loop, HTTP API
 //! single_leader/           the replication protocol, without I/O; start reading here
+//! replica.rs               the interface between the two
 //! storage/, transport/     the write-ahead log and snapshots; connections to other nodes
-//! settings/                switches, profiles and seeded bugs
+//! request.rs, settings/    requests of clients; switches, profiles and seeded bugs
 //! state/                   the replicated state machine
+//! types.rs, codec.rs       identifiers and times; encoding
 //! ```
 
 mod codec;
 mod fnv;
 #[cfg(test)]
 mod long_tests;
+mod replica;
+mod request;
 mod server;
 pub mod settings;
-pub mod single_leader;
-pub mod state;
-pub mod storage;
+mod single_leader;
+mod state;
+mod storage;
 mod transport;
+mod types;
 
 pub use server::{NodeArgs, run};

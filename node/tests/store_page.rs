@@ -45,6 +45,11 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
 }
 
+/// The page leaves out the directory of the protocol.
+fn full_path(file: &str) -> String {
+    if source_root().join(file).exists() { file.into() } else { format!("single_leader/{file}") }
+}
+
 fn defines(code: &str, function: &str) -> bool {
     let defined = |end| code.contains(&format!("fn {function}{end}"));
     defined("(") || defined("<")
@@ -60,17 +65,9 @@ fn every_file_and_function_that_the_page_names_is_there() {
     let named: BTreeSet<&str> = SWITCHES.iter().map(|switch| switch.name).collect();
     let profiles: BTreeSet<&str> = PROFILES.iter().map(|profile| profile.name).collect();
     let (mut files, mut functions) = (0, 0);
-    let mut file: Option<&str> = None;
     for word in words(PAGE).filter(|word| !word.starts_with("node/src")) {
         if word.ends_with(".rs") {
-            // A bare name stands in the folder of the one before it.
-            let beside = |at: &str| {
-                let folder = file.and_then(|file| file.rsplit_once('/')).map_or("", |(dir, _)| dir);
-                sources.keys().find(|known| **known == format!("{folder}/{at}"))
-            };
-            let known = sources.keys().find(|known| *known == word).or_else(|| beside(word));
-            let known = known.unwrap_or_else(|| panic!("there is no node/src/{word}"));
-            file = Some(known.as_str());
+            assert!(sources.contains_key(&full_path(word)), "there is no file {word}");
             files += 1;
         } else if is_name(word) && !named.contains(word) && !profiles.contains(word) {
             let holds = |code: &String| defines(code, word);
@@ -87,7 +84,7 @@ fn places(cell: &str) -> Vec<Place> {
     let mut places = Vec::new();
     for word in words(cell) {
         if word.ends_with(".rs") {
-            file = Some(word.to_string());
+            file = Some(full_path(word));
         } else {
             let file = file.clone().expect("a file stands before its functions");
             places.push((file, word.to_string()));
@@ -127,5 +124,35 @@ fn every_switch_is_looked_at_where_the_table_says_and_nowhere_else() {
         assert_eq!(first.len(), 1, "{}: decided in one place", switch.name);
         let named: BTreeSet<Place> = first.into_iter().chain(places(others)).collect();
         assert_eq!(named, looked_at(&sources, switch.name), "{}", switch.name);
+    }
+}
+
+#[test]
+fn modules_import_only_lower_layers() {
+    let layers: [&[&str]; 7] = [
+        &["codec", "fnv", "long_tests", "types"],
+        &["state"],
+        &["request", "settings"],
+        &["storage", "transport"],
+        &["replica"],
+        &["single_leader"],
+        &["server"],
+    ];
+    let layer = |module: &str| {
+        let layer = layers.iter().position(|layer| layer.contains(&module));
+        layer.unwrap_or_else(|| panic!("{module} is in no layer"))
+    };
+    for (file, code) in
+        sources().iter().filter(|(file, _)| !["lib.rs", "main.rs"].contains(&file.as_str()))
+    {
+        let own = file.split(['/', '.']).next().unwrap_or_default();
+        let to_root = "super::".repeat(file.trim_end_matches("/mod.rs").matches('/').count() + 1);
+        for rest in code.split("crate::").skip(1).chain(code.split(&to_root).skip(1)) {
+            let used = rest.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next();
+            let used = used.unwrap_or_default();
+            assert!(used == own || layer(used) < layer(own), "{file} imports {used}");
+            let may_name_model = own == "single_leader" || file == "server/args.rs";
+            assert!(used != "single_leader" || may_name_model, "{file} knows the model");
+        }
     }
 }

@@ -11,13 +11,14 @@ use reqwest::Url;
 
 use crate::server::lock_service::Kind;
 use crate::server::recording;
-use crate::server::runtime::{NodeConfig, cluster_number, serve};
+use crate::server::runtime::{NodeConfig, cluster_id, serve};
+use crate::settings::{Bug, Bugs};
 use crate::settings::{Election, Settings, describe, prediction};
-use crate::single_leader::restore::replay;
-use crate::single_leader::{Bug, Bugs, NodeId, Point};
+use crate::single_leader::{self, Point};
 use crate::state::MEMBERS_MAX;
 use crate::storage::wal::Identity;
 use crate::transport::Peer;
+use crate::types::NodeId;
 use splitbrain_disk::{self as disk, EXIT_DISK_FAILED};
 
 const EXAMPLE: &str = "\
@@ -235,7 +236,7 @@ fn print(line: &str) {
 }
 
 fn replayed(path: &Path) -> ExitCode {
-    match recording::replay(path) {
+    match recording::replay(path, single_leader::open) {
         Ok(replayed) => {
             print(&replayed.to_string());
             ExitCode::SUCCESS
@@ -252,7 +253,7 @@ fn run_to_end(config: NodeConfig) -> Result<()> {
         .enable_all()
         .build()
         .context("cannot start the runtime")?
-        .block_on(serve(config))
+        .block_on(serve(config, single_leader::open))
 }
 
 /// One line per event, with the wall clock as a label.
@@ -269,8 +270,8 @@ impl NodeArgs {
     fn replay(self, point: Point) -> Result<serde_json::Value> {
         let id = self.id.context("--id: expected a node such as n1, got nothing")?;
         let data_dir = self.data_dir.context("--data-dir: expected a directory, got nothing")?;
-        let identity = Identity { cluster: cluster_number(&self.cluster), node: id.0 };
-        replay(&data_dir, identity, point, self.into.as_deref())
+        let identity = Identity { cluster: cluster_id(&self.cluster), node: id.0 };
+        single_leader::restore(&data_dir, identity, point, self.into.as_deref())
     }
 
     fn check(self) -> Result<NodeConfig> {

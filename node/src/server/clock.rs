@@ -29,7 +29,7 @@ use nix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
 use tracing::warn;
 
-use crate::single_leader::{Now, WallTime};
+use crate::types::{Now, WallTime};
 
 /// How long a node with a clock that can be made wrong sleeps at most, so that it notices.
 const LOOK: Duration = Duration::from_millis(10);

@@ -2,7 +2,7 @@
 //!
 //! The core decides when to ask and what an answer is worth (`single_leader/election/lease.rs`); this
 //! file knows how to ask. It names the lock, its holder and its time to live, tries the addresses
-//! it was given one after the other, and turns whatever comes back into a [`LockAnswer`]. To ask
+//! it was given one after the other, and turns whatever comes back into a [`LockResponse`]. To ask
 //! twice harms nothing: an acquisition by the holder is a renewal, and everything else names the
 //! token it is about.
 //!
@@ -23,7 +23,7 @@ use reqwest::{Client, Method, Url};
 use serde_json::{Value, json};
 use tracing::warn;
 
-use crate::single_leader::{LockAnswer, LockAsk};
+use crate::replica::{LockRequest, LockResponse};
 
 /// How a lock service is spoken to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,7 +100,7 @@ impl LockService {
     }
 
     /// Asks, and waits for the answer of the first address that has one.
-    pub(crate) async fn ask(&self, ask: LockAsk) -> LockAnswer {
+    pub(crate) async fn ask(&self, ask: LockRequest) -> LockResponse {
         let first = self.preferred.get();
         let mut failed = Vec::new();
         for turn in 0..self.bases.len() {
@@ -119,21 +119,21 @@ impl LockService {
             }
         }
         warn!("the lock service refused {ask:?}: {}", failed.join("; "));
-        LockAnswer::Unknown
+        LockResponse::Unknown
     }
 
-    async fn ask_store(&self, base: &Url, ask: LockAsk) -> Result<LockAnswer> {
+    async fn ask_store(&self, base: &Url, ask: LockRequest) -> Result<LockResponse> {
         let mut url = path(base, &["lock", &self.cluster, "leader"])?;
         let holder = &self.holder;
         let ttl_ms = u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX);
         let (method, body, done) = match ask {
-            LockAsk::Acquire => {
+            LockRequest::Acquire => {
                 (Method::POST, json!({"holder": holder, "ttl_ms": ttl_ms}), "acquired")
             }
-            LockAsk::Renew { token } => {
+            LockRequest::Renew { token } => {
                 (Method::PUT, json!({"holder": holder, "token": token}), "renewed")
             }
-            LockAsk::Release { token } => {
+            LockRequest::Release { token } => {
                 url.query_pairs_mut()
                     .append_pair("holder", holder)
                     .append_pair("token", &token.to_string());
@@ -145,27 +145,27 @@ impl LockService {
         Ok(held_if(done, answer["token"].as_u64()))
     }
 
-    async fn ask_etcd(&self, base: &Url, ask: LockAsk) -> Result<LockAnswer> {
+    async fn ask_etcd(&self, base: &Url, ask: LockRequest) -> Result<LockResponse> {
         match ask {
-            LockAsk::Acquire => self.acquire_from_etcd(base).await,
-            LockAsk::Renew { token } => {
+            LockRequest::Acquire => self.acquire_from_etcd(base).await,
+            LockRequest::Renew { token } => {
                 let lease = self.leases.borrow().get(&token).cloned();
                 match lease {
                     Some(lease) => Ok(held_if(self.keep_alive(base, &lease).await?, Some(token))),
-                    None => Ok(LockAnswer::NotHeld),
+                    None => Ok(LockResponse::NotHeld),
                 }
             }
-            LockAsk::Release { token } => {
+            LockRequest::Release { token } => {
                 let lease = self.leases.borrow_mut().remove(&token);
                 if let Some(lease) = lease {
                     self.etcd(base, &["lease", "revoke"], json!({"ID": lease})).await?;
                 }
-                Ok(LockAnswer::NotHeld)
+                Ok(LockResponse::NotHeld)
             }
         }
     }
 
-    async fn acquire_from_etcd(&self, base: &Url) -> Result<LockAnswer> {
+    async fn acquire_from_etcd(&self, base: &Url) -> Result<LockResponse> {
         // etcd counts whole seconds; a longer lease there is a safe one here.
         let seconds = self.ttl.as_millis().div_ceil(1000);
         let granted =
@@ -182,12 +182,12 @@ impl LockService {
         if answer["succeeded"] == true {
             let token = number(&answer["header"]["revision"])?;
             self.leases.borrow_mut().insert(token, lease);
-            return Ok(LockAnswer::Held { token });
+            return Ok(LockResponse::Held { token });
         }
         self.etcd(base, &["lease", "revoke"], json!({"ID": lease})).await?;
         let held = &answer["responses"][0]["response_range"]["kvs"][0];
         if held["value"] != value {
-            return Ok(LockAnswer::NotHeld);
+            return Ok(LockResponse::NotHeld);
         }
         // An earlier request got it, and its answer was lost.
         let lease = held["lease"].as_str().context("expected a key under a lease")?;
@@ -228,10 +228,10 @@ fn path(base: &Url, segments: &[&str]) -> Result<Url> {
     Ok(url)
 }
 
-fn held_if(done: bool, token: Option<u64>) -> LockAnswer {
+fn held_if(done: bool, token: Option<u64>) -> LockResponse {
     match token {
-        Some(token) if done => LockAnswer::Held { token },
-        _ => LockAnswer::NotHeld,
+        Some(token) if done => LockResponse::Held { token },
+        _ => LockResponse::NotHeld,
     }
 }
 

@@ -1,627 +1,416 @@
-//! Where effects become I/O: one task feeds the core from sockets, log, clients and the clock, and
-//! carries out what it says, in order.
+//! The event loop: it feeds a replica from sockets, disk, clients and the clock, and carries out
+//! its effects in order.
 //!
-//! A node is one thread for everything but the disk, and the log's writer thread. Inputs that have
-//! gathered while the last batch was handled are handled together, so that under load one frame
-//! per follower and one write to the log carry many requests. While somebody waits for this node it
-//! looks for news a moment longer before it sleeps, since to be woken costs more than what it does.
+//! Everything but disk writes and large jobs runs in one thread. All inputs that have arrived form
+//! one batch, so under load one frame and one write to the log carry many requests.
 
-use std::collections::VecDeque;
-use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::Mutex;
 use std::sync::atomic::Ordering::Relaxed;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 use rustc_hash::FxHashMap;
+use splitbrain_disk::{Disk, Failed};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::{LocalSet, spawn_blocking, yield_now};
+use tokio::task::{LocalSet, spawn_blocking, spawn_local, yield_now};
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
+use super::api::{self, Call, Shared};
+use super::clock::Clock;
+use super::lock_service::{Kind, LockService};
+use super::recording::Recorder;
 use crate::fnv::fnv1a;
-use crate::server::api::{self, Job, Shared};
-use crate::server::clock::Clock;
-use crate::server::lock_service::{Kind, LockService};
-use crate::server::recording::{Found, Recorded, Recorder};
-use crate::settings::{self, Settings};
-use crate::single_leader::{
-    Core, Effect, Input, LockAsk, NodeId, Note, Outcome, Remembered, Report, RequestId, Saved,
-    Token,
-};
+use crate::replica::{Effect, Input, Open, Replica, Severity, Startup};
+use crate::request::{Outcome, RequestId};
+use crate::settings::{Fsync, Settings};
 use crate::storage::archive::Archive;
-use crate::storage::snapshot_file::{SnapshotFile, Written};
-use crate::storage::wal::{self, Identity, Options, Record, Writer};
+use crate::storage::snapshot_file::SnapshotFile;
+use crate::storage::wal::{self, Identity, Log, Recovered, Writer};
 use crate::transport::{
-    Delivery, Directions, Hello, Inbox, Introductions, Links, Peer, Pulses, listen,
+    AddressBook, AdvertisedAddresses, Event, Hello, Links, LivenessTable, Peer, listen,
 };
-use splitbrain_disk::{self as disk, Disk};
+use crate::types::NodeId;
 
-/// Everything a node needs to know to run.
+/// The checked arguments of a node; `args.rs` describes them.
 #[derive(Debug)]
 pub(crate) struct NodeConfig {
     pub(crate) id: NodeId,
     pub(crate) cluster: String,
     pub(crate) data_dir: PathBuf,
-    pub(crate) client_listen: std::net::SocketAddr,
-    /// Where clients are told to reach this node.
-    pub(crate) client_advertise: std::net::SocketAddr,
-    pub(crate) peer_listen: std::net::SocketAddr,
-    /// Where nodes are told to dial this one, if they were told nothing else.
-    pub(crate) peer_advertise: std::net::SocketAddr,
-    /// The other founders; of a node that joins, nodes that it may have to dial.
+    pub(crate) client_listen: SocketAddr,
+    pub(crate) client_advertise: SocketAddr,
+    pub(crate) peer_listen: SocketAddr,
+    pub(crate) peer_advertise: SocketAddr,
     pub(crate) peers: Vec<Peer>,
-    /// Whether it waits to be added to a cluster that exists.
     pub(crate) join: bool,
-    /// Where to dial nodes, whatever anybody else says of them.
     pub(crate) dial: Vec<Peer>,
-    /// Whether a member may be beyond this machine.
     pub(crate) allow_remote: bool,
     pub(crate) profile: String,
     pub(crate) settings: Settings,
-    /// With `election=lease`: how to speak to the lock service, and where it is.
     pub(crate) lock_service: Option<(Kind, Vec<reqwest::Url>)>,
-    /// Where the clocks are told how to be wrong (`clock`), if they are to.
     pub(crate) clock_control: Option<PathBuf>,
-    /// Where the disk takes orders to fail (`disk`), if it is to.
     pub(crate) disk_faults: Option<PathBuf>,
-    /// Whether everything the core is fed and does is written down (`recording`).
     pub(crate) record_inputs: bool,
 }
 
-/// Messages from peers that wait for the core. A full inbox holds up the sockets, and so the
-/// senders, instead of filling memory.
-const INBOX: usize = 1024;
-
-/// Most inputs of one kind in one batch, so that a flood of one kind does not starve the others.
+/// The most frames that wait for the replica, and the most inputs of one kind in a batch. A full
+/// inbox stops reading from the sockets, which slows the senders down.
 const BATCH: usize = 1024;
 
-/// How long a node that owes an answer looks for news before it sleeps: about what the sync of a good
-/// disk takes, so that the next step of a write finds it awake. To be woken costs more than a step
-/// itself, most of all where a virtual machine has to wake a processor first. Other work of the
-/// machine goes first at each look, so that on a busy one a single look uses the span up.
-const LOOK_FOR: Duration = Duration::from_micros(200);
+/// How long a node that owes a response polls before it sleeps: about one sync of a fast disk.
+/// Waking a thread costs more than a step of the protocol, especially in a virtual machine.
+const BUSY_POLL: Duration = Duration::from_micros(200);
 
-/// Runs a node until it is told to stop or cannot go on.
-pub(crate) async fn serve(config: NodeConfig) -> Result<()> {
-    LocalSet::new().run_until(serve_locally(config)).await
+/// Runs a node until it gets a signal or fails.
+pub(crate) async fn serve(config: NodeConfig, open: Open) -> Result<()> {
+    LocalSet::new().run_until(serve_locally(config, open)).await
 }
 
-async fn serve_locally(config: NodeConfig) -> Result<()> {
+async fn serve_locally(config: NodeConfig, open: Open) -> Result<()> {
     let mut terminate = signal(SignalKind::terminate()).context("cannot await SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot await SIGINT")?;
-    // With a handler a write beyond the limit of file sizes is an error that can be told, and not the
-    // end of the process without a word.
+    // With a handler, a write beyond the file size limit returns an error instead of killing us.
     let _too_large = signal(SignalKind::from_raw(Signal::SIGXFSZ as i32));
-    let api_listener = bind("client-listen", config.client_listen).await?;
-    let peer_listener = bind("peer-listen", config.peer_listen).await?;
-
-    let (node, shared) = Node::open(&config)?;
-    let inbox = node.inbox.clone();
-    let introductions = Arc::clone(&shared.introductions);
-    let cluster = cluster_number(&config.cluster);
-    let pulses = node.pulses.clone();
-    tokio::task::spawn_local(listen(
-        peer_listener,
-        cluster,
-        config.id,
-        inbox,
-        introductions,
-        pulses,
-    ));
-    info!(
-        "{} serves clients at {} with profile {}",
-        config.id, config.client_listen, config.profile
-    );
+    let clients = bind("client-listen", config.client_listen).await?;
+    let peers = bind("peer-listen", config.peer_listen).await?;
+    let node = Node::open(&config, open, peers)?;
+    let NodeConfig { id, client_listen, profile, .. } = &config;
+    info!("{id} serves clients at {client_listen} with profile {profile}");
     for row in config.settings.bugs.rows() {
         warn!("SEEDED BUG {}: {}; this node is broken on purpose", row.name, row.meaning);
     }
-    let told = tokio::select! {
-        never = api::serve(api_listener, shared) => match never {},
+    let shared = Arc::clone(&node.shared);
+    let signal = tokio::select! {
+        never = api::serve(clients, shared) => match never {},
         result = node.run() => return result,
         _ = terminate.recv() => "SIGTERM",
         _ = interrupt.recv() => "SIGINT",
     };
-    info!("stopping: {told}");
+    info!("stopping: {signal}");
     Ok(())
 }
 
-async fn bind(what: &str, address: std::net::SocketAddr) -> Result<TcpListener> {
+async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {
     TcpListener::bind(address).await.with_context(|| {
         format!(
-            "--{what} {address}: cannot listen; help: check whether another process uses the \
+            "--{flag} {address}: cannot listen; help: check whether another process uses the \
              address"
         )
     })
 }
 
-/// The core with everything it acts on.
 struct Node {
-    core: Recorded,
-    clock: Arc<Clock>,
+    replica: Box<dyn Replica>,
+    recorder: Option<Recorder>,
     /// Dropped before the writer, which may wait for a snapshot that is retried on a full disk.
     snapshots: SnapshotFile,
     writer: Writer,
-    written: Marks,
-    /// What was submitted to the log and is not on disk yet.
+    /// The number of batches that the writer has not reported yet.
     unflushed: usize,
     archive: Archive,
     links: Links,
-    pulses: Pulses,
     lock_service: Option<Rc<LockService>>,
     shared: Arc<Shared>,
-    /// Clients that wait, by the number the core knows them by.
     clients: FxHashMap<RequestId, oneshot::Sender<Outcome>>,
     next_client: RequestId,
-    inbox: Inbox,
-    inputs: mpsc::Receiver<Delivery>,
-    jobs: mpsc::UnboundedReceiver<Job>,
-    flushed: mpsc::UnboundedReceiver<Token>,
-    saved: mpsc::UnboundedReceiver<Written>,
+    events: mpsc::Receiver<Event>,
+    calls: mpsc::UnboundedReceiver<Call>,
+    /// The results of effects. An error ends the node. Sending fails only when it is ending.
+    completions: mpsc::UnboundedReceiver<Result<Input>>,
+    complete: mpsc::UnboundedSender<Result<Input>>,
 }
 
 impl Node {
-    /// Reads the data directory and starts the links.
-    fn open(config: &NodeConfig) -> Result<(Node, Arc<Shared>)> {
-        let cluster = cluster_number(&config.cluster);
-        let identity = Identity { cluster, node: config.id.0 };
+    fn open(config: &NodeConfig, open: Open, peer_listener: TcpListener) -> Result<Node> {
+        let NodeConfig { id: me, data_dir, settings, .. } = config;
+        let cluster = cluster_id(&config.cluster);
+        let identity = Identity { cluster, node: me.0 };
         let disk = match &config.disk_faults {
-            None => Disk::sound(&config.data_dir)?,
-            Some(orders) => Disk::faulty(orders, &config.data_dir)?,
+            None => Disk::sound(data_dir)?,
+            Some(orders) => Disk::faulty(orders, data_dir)?,
         };
-        let (saved_sender, saved) = mpsc::unbounded_channel();
-        let (snapshots, saved_before) =
-            SnapshotFile::open(&disk, &config.data_dir, identity, saved_sender)?;
-        let OpenLog { writer, written, remembered, found, flushed } =
-            open_log(config, &disk, identity, saved_before)?;
-        let archive = Archive::open(&disk, &config.data_dir.join("lost+found"))?;
-        info!(
-            "{} has {} entries on disk, {} of them in a snapshot; {} removed entries are in \
-             lost+found",
-            config.id,
-            remembered.last_index(),
-            remembered.snapshot_index(),
-            archive.entries()
-        );
-        let clock = Arc::new(Clock::start(config.clock_control.as_deref())?);
-        let (inbox, inputs) = mpsc::channel(INBOX);
-        let introductions = Arc::<Introductions>::default();
-        let pulses = Pulses::default();
-        let links = links(config, cluster, (&introductions, &pulses), &inbox);
-        let founders = config.peers.iter().map(|peer| peer.node);
-        let founders = (!config.join).then(|| founders.collect::<Vec<NodeId>>());
-        let settings = config.settings.clone();
-        let entropy = entropy()?;
-        let recorder = found.map(|found| {
-            let folder = config.data_dir.join("recordings");
-            let (nodes, settings) =
-                ((config.id, founders.as_deref()), (&*config.profile, &settings));
-            Recorder::create(&folder, nodes, settings, entropy, found)
-        });
-        let recorder = recorder.transpose()?;
-        let core = begin(config.id, founders, settings, remembered, entropy);
-        let core = Recorded::new(core, recorder);
-        let (job_sender, jobs) = mpsc::unbounded_channel();
-        let shared = Arc::new(Shared {
-            view: Mutex::new(core.view()),
-            clock: Arc::clone(&clock),
+        let (complete, completions) = mpsc::unbounded_channel();
+        let (on_saved, on_flushed) = (complete.clone(), complete.clone());
+        let (snapshots, stored) = SnapshotFile::open(&disk, data_dir, identity, move |saved| {
+            let input = saved.map(|(number, bytes)| Input::Saved { number, bytes });
+            let _ = on_saved.send(input.context(Failed("save a snapshot")));
+        })?;
+        let (log, recovered) = open_log(config, &disk, identity)?;
+        let (archive, archived) = Archive::open(&disk, &data_dir.join("lost+found"))?;
+        let startup = Startup {
+            me: *me,
+            initial_peers: (!config.join)
+                .then(|| config.peers.iter().map(|peer| peer.node).collect()),
+            seed: random()?,
+            snapshot: stored.image,
+            // A snapshot is always synced, so it can be ahead of a log that is not.
+            snapshot_stands_alone: stored.stands_alone || settings.fsync != Fsync::Always,
+            records: recovered.records,
+            purged: recovered.purged,
+            archived,
+        };
+        let replica =
+            open(&startup, settings).with_context(|| format!("in {}", data_dir.display()))?;
+        let record =
+            || Recorder::create(&data_dir.join("recordings"), &config.profile, settings, &startup);
+        let recorder = config.record_inputs.then(record).transpose()?;
+
+        let (inbox, events) = mpsc::channel(BATCH);
+        let (advertised, liveness) =
+            (Arc::<AdvertisedAddresses>::default(), LivenessTable::default());
+        spawn_local(listen(
+            peer_listener,
+            cluster,
+            *me,
+            inbox.clone(),
+            advertised.clone(),
+            liveness.clone(),
+        ));
+        let by_node = |peers: &[Peer]| peers.iter().map(|peer| (peer.node, peer.address)).collect();
+        let addresses = AddressBook {
+            dial: by_node(&config.dial),
+            peers: by_node(&config.peers),
+            advertised: Arc::clone(&advertised),
+            allow_remote: config.allow_remote,
+        };
+        let hello = Hello::of(cluster, *me, config.client_advertise, config.peer_advertise);
+        let links = Links::new(hello, addresses, inbox, liveness);
+        let (call, calls) = mpsc::unbounded_channel();
+        let shared = Shared {
+            me: *me,
+            clock: Clock::start(config.clock_control.as_deref())?,
             cluster: config.cluster.clone(),
             profile: config.profile.clone(),
-            settings: config.settings.values(),
-            bugs: config.settings.bugs,
+            settings: settings.clone(),
             links: links.states(),
-            introductions,
+            advertised,
             allow_remote: config.allow_remote,
+            calls: call,
             flushes: Default::default(),
-            archived_before: archive.entries(),
-            jobs: job_sender,
             in_flight: Default::default(),
             budget: Default::default(),
-        });
-        let node = Node {
-            core,
-            clock,
-            writer,
-            written,
-            unflushed: 0,
+        };
+        Ok(Node {
+            replica,
+            recorder,
             snapshots,
+            writer: Writer::spawn(log, move |token| {
+                drop(on_flushed.send(Ok(Input::Flushed(token))))
+            }),
+            unflushed: 0,
             archive,
             links,
-            pulses,
             lock_service: open_lock_service(config)?,
-            shared: Arc::clone(&shared),
+            shared: Arc::new(shared),
             clients: FxHashMap::default(),
             next_client: 0,
-            inbox,
-            inputs,
-            jobs,
-            flushed,
-            saved,
-        };
-        Ok((node, shared))
+            events,
+            calls,
+            completions,
+            complete,
+        })
     }
 
-    /// Handles batches of inputs for ever, or until something on disk fails.
+    /// Handles batches of inputs until the disk fails.
     async fn run(mut self) -> Result<()> {
-        let (mut inputs, mut jobs, mut flushed) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut events, mut completions, mut calls) = (Vec::new(), Vec::new(), Vec::new());
         loop {
-            self.look_for_news().await;
-            let timer = sleep(self.clock.until(self.core.next_timer())?);
-            // Messages come before the timer: a leader that was heard is not suspected.
+            self.busy_poll().await;
+            let timer = sleep(self.shared.clock.until(self.replica.next_timer())?);
+            // This node holds a sender of each channel, so none of them closes.
             tokio::select! {
                 biased;
-                count = self.inputs.recv_many(&mut inputs, BATCH) => {
-                    anyhow::ensure!(count > 0, "the links to other nodes have ended");
-                }
-                count = self.flushed.recv_many(&mut flushed, BATCH) => {
-                    anyhow::ensure!(count > 0, "the log's writer has ended");
-                }
-                count = self.jobs.recv_many(&mut jobs, BATCH) => {
-                    anyhow::ensure!(count > 0, "the client API has ended");
-                }
-                saved = self.saved.recv() => {
-                    let saved = saved.context("the thread that saves snapshots has ended")?;
-                    inputs.push(what_was_saved(saved)?.into());
-                }
+                _ = self.events.recv_many(&mut events, BATCH) => {}
+                _ = self.completions.recv_many(&mut completions, BATCH) => {}
+                _ = self.calls.recv_many(&mut calls, BATCH) => {}
                 () = timer => {}
             }
-            gather(&mut self.inputs, &mut inputs);
-            // There may always be something else to do, and a failure ends the node at once.
-            while let Ok(saved) = self.saved.try_recv() {
-                inputs.push(what_was_saved(saved)?.into());
-            }
-            while flushed.len() < BATCH
-                && let Ok(token) = self.flushed.try_recv()
-            {
-                flushed.push(token);
-            }
-            while jobs.len() < BATCH
-                && let Ok(job) = self.jobs.try_recv()
-            {
-                jobs.push(job);
-            }
-            self.handle(&mut inputs, &mut jobs, &mut flushed)?;
+            fill(&mut events, || self.events.try_recv().ok());
+            fill(&mut completions, || self.completions.try_recv().ok());
+            fill(&mut calls, || self.calls.try_recv().ok());
+            self.handle(&mut events, &mut completions, &mut calls)?;
         }
     }
 
-    /// Busy polling (as `SO_BUSY_POLL` in socket(7) does for one socket): returns when there is
-    /// something to handle, when [`LOOK_FOR`] is over, and at once if nobody waits for this node: no
-    /// client for an answer, no peer for what is being synced.
-    async fn look_for_news(&self) {
-        let owes = !self.clients.is_empty() || self.unflushed > 0;
-        let began = Instant::now();
-        while owes && began.elapsed() < LOOK_FOR {
-            // The links write what they were given, the sockets are read.
+    /// Returns when an input arrives or after [`BUSY_POLL`], and at once if no response is owed.
+    async fn busy_poll(&self) {
+        let owes_response = !self.clients.is_empty() || self.unflushed > 0;
+        let start = Instant::now();
+        while owes_response && start.elapsed() < BUSY_POLL {
+            // Let the tasks of the sockets run, and then other threads, such as the log's writer.
             yield_now().await;
-            if !(self.inputs.is_empty() && self.flushed.is_empty() && self.jobs.is_empty()) {
+            if !(self.events.is_empty() && self.completions.is_empty() && self.calls.is_empty()) {
                 return;
             }
-            // Other threads come first, the log's writer among them.
             thread::yield_now();
         }
     }
 
     fn handle(
         &mut self,
-        inputs: &mut Vec<Delivery>,
-        jobs: &mut Vec<Job>,
-        flushed: &mut Vec<Token>,
+        events: &mut Vec<Event>,
+        completions: &mut Vec<Result<Input>>,
+        calls: &mut Vec<Call>,
     ) -> Result<()> {
-        // Read after everything in the batch has arrived: a lease that holds at this moment held
-        // while each request in the batch was waiting (`single_leader/read_lease.rs`).
-        let now = self.clock.now()?;
-        self.core.step(now, Input::Clock(self.clock.wall()));
-        for delivery in inputs.drain(..) {
-            self.core.step(now, delivery.input);
+        // Read leases require that the clock is read after all requests of the batch have arrived.
+        let now = self.shared.clock.now()?;
+        self.step(now, Input::Clock(self.shared.clock.wall()));
+        for event in events.drain(..) {
+            let input = match event {
+                Event::Frame { from, payload, .. } => Input::Frame { from, payload },
+                Event::Unsent(receipt) => Input::Unsent(receipt),
+                Event::LinkLost(peer) => Input::LinkLost(peer),
+                Event::Closed(peer) => Input::Closed(peer),
+            };
+            self.step(now, input);
         }
-        self.unflushed -= flushed.len();
-        self.shared.flushes.fetch_add(flushed.len() as u64, Relaxed);
-        for token in flushed.drain(..) {
-            self.core.step(now, Input::Flushed(token));
-        }
-        for Job { request, patience, outcome } in jobs.drain(..) {
-            let id = self.next_client;
-            self.next_client += 1;
-            self.clients.insert(id, outcome);
-            self.core.step(now, Input::Request { id, request, deadline: now + patience });
-        }
-        if now >= self.core.next_timer() {
-            self.core.step(now, Input::Tick);
-            self.clients.retain(|_, outcome| !outcome.is_closed());
-        }
-        // A forward that cannot be sent is an input again; it has no effects but a reply.
-        let mut effects = self.core.finish(now)?;
-        while !effects.is_empty() {
-            for unsent in self.carry_out(effects)? {
-                self.core.step(now, Input::Unsent(unsent));
+        for completion in completions.drain(..) {
+            if let Ok(Input::Flushed(_)) = completion {
+                self.unflushed -= 1;
+                self.shared.flushes.fetch_add(1, Relaxed);
             }
-            effects = self.core.finish(now)?;
+            self.step(now, completion?);
         }
-        *self.shared.view() = self.core.view();
+        let mut status_calls = Vec::new();
+        for call in calls.drain(..) {
+            match call {
+                Call::Request { request, timeout, reply } => {
+                    let id = self.next_client;
+                    self.next_client += 1;
+                    self.clients.insert(id, reply);
+                    self.step(now, Input::Request { id, request, deadline: now + timeout });
+                }
+                Call::Status(reply) => status_calls.push(reply),
+            }
+        }
+        // The timer comes after the messages, so that a leader that was heard is not suspected.
+        if now >= self.replica.next_timer() {
+            self.step(now, Input::Tick);
+            self.clients.retain(|_, reply| !reply.is_closed());
+        }
+        // A frame that cannot be sent is a new input, which can have further effects.
+        let mut has_inputs = true;
+        while std::mem::take(&mut has_inputs) {
+            let effects = self.replica.finish(now);
+            if let Some(recorder) = &mut self.recorder
+                && !recorder.finish_batch(now, &effects)?
+            {
+                self.recorder = None;
+            }
+            let mut unsent = Vec::new();
+            effects.into_iter().for_each(|effect| self.carry_out(effect, &mut unsent));
+            for receipt in unsent {
+                self.step(now, Input::Unsent(receipt));
+                has_inputs = true;
+            }
+        }
+        for reply in status_calls {
+            let _ = reply.send(self.replica.status());
+        }
         Ok(())
     }
 
-    /// Asks beside everything else; the answer is an input like any other.
-    fn ask_lock_service(&self, number: u64, ask: LockAsk) {
-        let Some(service) = self.lock_service.clone() else { return };
-        let inbox = self.inbox.clone();
-        tokio::task::spawn_local(async move {
-            let answer = service.ask(ask).await;
-            // When the core is gone the process is ending.
-            let _ = inbox.send(Input::Lock { number, answer }.into()).await;
-        });
+    fn step(&mut self, now: Duration, input: Input) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.input(now, &input);
+        }
+        self.replica.step(now, input);
     }
 
-    /// Does what the core says, in its order. Returns the forwards that were not sent.
-    fn carry_out(&mut self, effects: Vec<Effect>) -> Result<Vec<RequestId>> {
-        let mut unsent = Vec::new();
-        for effect in effects {
-            match effect {
-                Effect::Send { to, message } => {
-                    unsent.extend(self.links.send(to, &message));
-                }
-                Effect::Persist { notes, token } => {
-                    self.written.note(&notes);
-                    let records = notes.iter().map(record).collect();
-                    self.writer.submit(records, wal::Token(token.0));
-                    self.unflushed += 1;
-                }
-                Effect::Archive { entries, committed, upstream } => {
-                    let archive = self.archive.clone();
-                    self.writer.run(move || archive.keep(&entries, committed, upstream));
-                }
-                Effect::Save { number, snapshot, received, at_once } => {
-                    let saving = self.snapshots.save(number, snapshot, received);
-                    if at_once {
-                        self.writer.run(move || saving.wait());
-                    }
-                }
-                Effect::Encode(_) | Effect::Decode { .. } | Effect::Free(_) => {
-                    let inbox = self.inbox.clone();
-                    drop(spawn_blocking(move || {
-                        if let Some(done) = effect.done_beside() {
-                            // When the core is gone the process is ending.
-                            let _ = inbox.blocking_send(done.into());
-                        }
-                    }));
-                }
-                Effect::Purge { upto } => {
-                    if let Some(records) = self.written.upto(upto) {
-                        self.writer.purge(records);
-                    }
-                }
-                Effect::Reply { id, outcome } => {
-                    if let Some(client) = self.clients.remove(&id) {
-                        // The client may have given up.
-                        let _ = client.send(outcome);
-                    }
-                }
-                Effect::Lock { number, ask } => self.ask_lock_service(number, ask),
-                Effect::Members(members) => self.links.follow(members),
-                Effect::Report(report) => print(&report),
+    /// Never blocks. Adds the receipts of frames that were dropped to `unsent`.
+    fn carry_out(&mut self, effect: Effect, unsent: &mut Vec<u64>) {
+        match effect {
+            Effect::Send { to, payload, replaceable, receipt } => {
+                unsent.extend(self.links.send(to, &payload, replaceable, receipt));
             }
-        }
-        Ok(unsent)
-    }
-}
-
-fn gather(receiver: &mut mpsc::Receiver<Delivery>, inputs: &mut Vec<Delivery>) {
-    while inputs.len() < BATCH
-        && let Ok(input) = receiver.try_recv()
-    {
-        inputs.push(input);
-    }
-}
-
-/// A snapshot is on disk, or the disk has failed.
-fn what_was_saved(saved: Written) -> Result<Input> {
-    let (number, bytes) = saved.context(disk::Failed("save a snapshot"))?;
-    Ok(Input::Saved { number, bytes })
-}
-
-/// Which entries stand in how many records from the first on: what may be purged with which
-/// entry. The log knows records, the core knows entries.
-#[derive(Debug, Default)]
-struct Marks {
-    /// How many records were found and submitted.
-    records: u64,
-    /// The greatest index of any entry in them.
-    greatest: u64,
-    /// The two numbers now and then, oldest first.
-    marks: VecDeque<(u64, u64)>,
-}
-
-/// Records from one mark to the next. A segment holds thousands, so finer ones are of no use.
-const MARK_EVERY: u64 = 256;
-
-impl Marks {
-    /// Notes are submitted, or were found.
-    fn note(&mut self, notes: &[Note]) {
-        for note in notes {
-            if let Note::Entry(entry) = note {
-                self.greatest = self.greatest.max(entry.id.index);
+            Effect::Persist { records, token } => {
+                self.writer.submit(records, token);
+                self.unflushed += 1;
             }
+            Effect::Purge { records } => self.writer.purge(records),
+            Effect::Archive { name, lines } => {
+                let archive = self.archive.clone();
+                self.writer.run(move || archive.write(&name, &lines.run()));
+            }
+            Effect::Save { number, image, stands_alone, blocks_log } => {
+                let saving = self.snapshots.save(number, move || image.run(), stands_alone);
+                if blocks_log {
+                    self.writer.run(move || saving.wait());
+                }
+            }
+            Effect::Compute { number, job } => {
+                let complete = self.complete.clone();
+                spawn_blocking(move || {
+                    job.run();
+                    number.map(|number| complete.send(Ok(Input::Computed { number })).ok())
+                });
+            }
+            Effect::Reply { id, outcome } => {
+                // The client may have timed out.
+                self.clients.remove(&id).map(|client| client.send(outcome).ok());
+            }
+            Effect::Lock { number, request } => {
+                let Some(service) = self.lock_service.clone() else { return };
+                let complete = self.complete.clone();
+                spawn_local(async move {
+                    let response = service.ask(request).await;
+                    let _ = complete.send(Ok(Input::Lock { number, response }));
+                });
+            }
+            Effect::Members(members) => self.links.set_members(members),
+            Effect::Log(Severity::Info, line) => info!("{line}"),
+            Effect::Log(Severity::Warning, line) => warn!("{line}"),
+            Effect::Log(Severity::Error, line) => error!("{line}"),
         }
-        self.records += notes.len() as u64;
-        let last = self.marks.back().map_or(0, |(_, records)| *records);
-        if self.records >= last + MARK_EVERY {
-            self.marks.push_back((self.greatest, self.records));
-        }
-    }
-
-    /// How many records from the first on hold no entry beyond an index, as far as is known.
-    fn upto(&mut self, index: u64) -> Option<u64> {
-        let count = self.marks.partition_point(|(greatest, _)| *greatest <= index);
-        self.marks.drain(..count).next_back().map(|(_, records)| records)
     }
 }
 
-/// The log as it was found, ready to be written.
-struct OpenLog {
-    writer: Writer,
-    written: Marks,
-    remembered: Remembered,
-    /// The same as bytes, if the node is recorded.
-    found: Option<Found>,
-    flushed: mpsc::UnboundedReceiver<Token>,
+fn fill<T>(batch: &mut Vec<T>, next: impl FnMut() -> Option<T>) {
+    batch.extend(std::iter::from_fn(next).take(BATCH.saturating_sub(batch.len())));
 }
 
-fn open_log(config: &NodeConfig, disk: &Disk, identity: Identity, saved: Saved) -> Result<OpenLog> {
-    let fsync = match config.settings.fsync {
-        settings::Fsync::Always => wal::Fsync::Always,
-        settings::Fsync::Interval(span) => wal::Fsync::Interval(span),
-        settings::Fsync::Never => wal::Fsync::Never,
-    };
-    let dir = config.data_dir.join("log");
-    let options = Options { fsync, bugs: config.settings.bugs, ..Options::default() };
-    let (log, recovered) = wal::open_on(disk, &dir, identity, &options)?;
-    if recovered.torn_bytes > 0 {
-        warn!(
-            "the last record of the log was incomplete: {} bytes were cut off",
-            recovered.torn_bytes
-        );
+fn open_log(config: &NodeConfig, disk: &Disk, identity: Identity) -> Result<(Log, Recovered)> {
+    let (fsync, bugs) = (config.settings.fsync, config.settings.bugs);
+    let options = wal::Options { fsync, bugs, ..Default::default() };
+    let (log, recovered) = wal::open_on(disk, &config.data_dir.join("log"), identity, &options)?;
+    if let bytes @ 1.. = recovered.torn_bytes {
+        warn!("the last record of the log was incomplete: {bytes} bytes were cut off");
     }
     for path in &recovered.loose {
         warn!(
-            "the log had a gap in data that was never synced (fsync={:?}): it was cut off there, \
-             and the data after the gap was moved to {}",
-            config.settings.fsync,
+            "the log had a gap in data that was never synced (fsync={fsync:?}): it was cut off \
+             there, and the data after the gap was moved to {}",
             path.display()
         );
     }
-    // A snapshot is synced always, the log not: one that the log has lost what leads to stands by
-    // itself, and the log begins anew behind it.
-    let saved = Saved { received: saved.received || fsync != wal::Fsync::Always, ..saved };
-    let notes: Result<Vec<Note>, _> = recovered
-        .records
-        .iter()
-        .enumerate()
-        .map(|(at, record)| Note::decode(at, record.kind, &record.payload))
-        .collect();
-    let context = || format!("cannot replay the log in {}", dir.display());
-    let notes = notes.with_context(context)?;
-    let mut written = Marks::default();
-    notes.chunks(MARK_EVERY as usize).for_each(|notes| written.note(notes));
-    let found = config.record_inputs.then(|| Found::new(&saved, recovered.purged, &notes));
-    let remembered = Remembered::replay(saved, recovered.purged, notes).with_context(context)?;
-    let (sender, flushed) = mpsc::unbounded_channel();
-    let writer = Writer::spawn(log, move |token| {
-        // When the core is gone the process is ending.
-        let _ = sender.send(Token(token.0));
-    });
-    Ok(OpenLog { writer, written, remembered, found, flushed })
-}
-
-fn links(
-    config: &NodeConfig,
-    cluster: u64,
-    (introductions, pulses): (&Arc<Introductions>, &Pulses),
-    inbox: &Inbox,
-) -> Links {
-    let hello = Hello::of(cluster, config.id, config.client_advertise, config.peer_advertise);
-    let by_node = |peers: &[Peer]| peers.iter().map(|peer| (peer.node, peer.address)).collect();
-    let directions = Directions {
-        dial: by_node(&config.dial),
-        peers: by_node(&config.peers),
-        introductions: Arc::clone(introductions),
-        allow_remote: config.allow_remote,
-    };
-    Links::new(hello, directions, inbox.clone(), pulses.clone())
-}
-
-/// A core at the beginning of a life: of a cluster with these others, or of one that it joins.
-pub(crate) fn begin(
-    me: NodeId,
-    founders: Option<Vec<NodeId>>,
-    settings: Settings,
-    remembered: Remembered,
-    entropy: u64,
-) -> Core {
-    let joins = founders.is_none();
-    let others = founders.unwrap_or_default();
-    let core = Core::new(me, others, settings, remembered, entropy, Duration::ZERO);
-    if joins { core.joining() } else { core }
+    Ok((log, recovered))
 }
 
 fn open_lock_service(config: &NodeConfig) -> Result<Option<Rc<LockService>>> {
-    let Some((kind, bases)) = &config.lock_service else { return Ok(None) };
-    // The name of this life, so that no token passes a restart.
-    let holder = format!("{}/{:016x}", config.id, entropy()?);
+    let Some((kind, urls)) = &config.lock_service else { return Ok(None) };
+    // Each process is another holder, so that no token survives a restart.
+    let holder = format!("{}/{:016x}", config.id, random()?);
     let ttl = config.settings.lock_ttl;
-    let service = LockService::new(*kind, bases.clone(), &config.cluster, holder, ttl)?;
-    Ok(Some(Rc::new(service)))
+    Ok(Some(Rc::new(LockService::new(*kind, urls.clone(), &config.cluster, holder, ttl)?)))
 }
 
-fn record(note: &Note) -> Record {
-    let (kind, payload) = note.encode();
-    Record { kind, payload }
-}
-
-/// The number of a cluster's name, which is written into every log.
-pub(crate) fn cluster_number(name: &str) -> u64 {
+/// Identifies a cluster in the files of its nodes and on their connections.
+pub(crate) fn cluster_id(name: &str) -> u64 {
     fnv1a(name.as_bytes())
 }
 
-fn entropy() -> Result<u64> {
+fn random() -> Result<u64> {
     let mut bytes = [0; 8];
-    let mut random = std::fs::File::open("/dev/urandom").context("cannot open /dev/urandom")?;
-    io::Read::read_exact(&mut random, &mut bytes).context("cannot read /dev/urandom")?;
+    let read = std::fs::File::open("/dev/urandom")
+        .and_then(|mut file| io::Read::read_exact(&mut file, &mut bytes));
+    read.context("cannot read /dev/urandom")?;
     Ok(u64::from_le_bytes(bytes))
-}
-
-fn print(report: &Report) {
-    match report {
-        Report::Leads(claim) => info!("leads in epoch {}", claim.epoch),
-        Report::Follows(claim) => info!("follows {} in epoch {}", claim.leader, claim.epoch),
-        Report::StepsDown { claim, why } => info!("no longer leads epoch {}: {why}", claim.epoch),
-        Report::Outranked { own, by } => {
-            warn!(
-                "leads epoch {} although {by} leads a later epoch: continues until it steps down",
-                own.epoch
-            )
-        }
-        Report::Suspects(Some(claim)) => info!("suspects its leader {}", claim.leader),
-        Report::Suspects(None) => info!("suspects that there is no leader"),
-        Report::Truncated { after, entries, committed } => warn!(
-            "TRUNCATED: removed {entries} entries after entry {after}, {committed} of them \
-             committed here; they are archived in lost+found"
-        ),
-        Report::GoesAlone => {
-            warn!("no follower confirms in time: falls back to asynchronous replication")
-        }
-        Report::WaitsAgain => info!("followers have caught up: waits for them again"),
-        Report::InSync(node) => info!("{node} has caught up and is in the in-sync set"),
-        Report::FellBehind(node) => warn!("{node} is too far behind and leaves the in-sync set"),
-        Report::StaleToken { token, epoch } => warn!(
-            "releases the lock: its token {token} is not greater than epoch {epoch}; help: check \
-             whether the lock service was replaced"
-        ),
-        Report::SharedEpoch(one, other) => warn!("two leaders share an epoch: {one}, {other}"),
-        Report::Saved(last, bytes) => info!("saved a snapshot of {bytes} bytes up to {last}"),
-        Report::CatchesUp(node, lacks) => info!("the log has entries that {node} lacks: {lacks}"),
-        Report::LostEntries { node, confirmed, left } => warn!(
-            "{node} confirmed entries up to {confirmed}, but now has at most those up to {left}; \
-             this leader sends them again. The log of {node} was not synced, or its disk loses data"
-        ),
-        Report::Sends { last, to, bytes } => {
-            info!("sends {to} a snapshot of {bytes} bytes up to {last}");
-        }
-        Report::Installed(last) => info!("its log now begins after a snapshot up to {last}"),
-        Report::Votes => info!("may vote"),
-        Report::Learns(node) => info!("{node} is new or has another disk: it becomes a learner"),
-        Report::Admits(node) => info!("{node} has caught up and counts for majorities"),
-        Report::Seats(node) => info!("{node} has caught up and becomes a voter"),
-        Report::Removed(index) => warn!("was removed from the cluster by entry {index}"),
-        Report::Damaged(last) => warn!("got a damaged snapshot up to {last}: asks for it again"),
-        Report::Rejected { from, why, count } => {
-            error!("REJECTED a message from {from} ({count} so far): {why}");
-        }
-    }
 }

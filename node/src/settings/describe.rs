@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{ConfigError, Election, PROFILES, Replication, SWITCHES, Settings, predict};
-use crate::single_leader::BUGS;
+use crate::settings::BUGS;
 
 /// The version of the JSON that [`describe`] returns.
 const DESCRIBE_VERSION: u32 = 1;

@@ -4,6 +4,7 @@
 //! A profile is a row of values, nothing else: no code outside this file knows a profile's name,
 //! and two profiles run the same lines. A value that is not implemented does not exist.
 
+mod bugs;
 mod describe;
 mod predict;
 mod profile;
@@ -14,12 +15,15 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use crate::single_leader::Bugs;
-
+pub use bugs::{BUGS, Bug, Bugs, Seeded};
 pub use describe::{describe, prediction};
-pub use predict::{Prediction, predict};
+pub use predict::{Anomaly, Prediction, predict};
 pub use profile::{PROFILES, Profile};
 pub use switch::{SWITCHES, Switch};
+
+/// With `topology=chain`, the leader serves a follower itself after this many heartbeats without a
+/// response or without progress. One heartbeat may be lost, and one may be late.
+pub(crate) const CHAIN_TIMEOUT_HEARTBEATS: u32 = 3;
 
 /// When a write is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -347,6 +351,10 @@ impl Settings {
         }
         settings.check()?;
         Ok(settings)
+    }
+
+    pub(crate) fn has_in_sync_set(&self) -> bool {
+        self.replication == Replication::Isr
     }
 
     /// By how much two clocks may come to differ while an election timeout passes: one part in a

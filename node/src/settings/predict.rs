@@ -12,11 +12,24 @@ use super::{
     WaitPoint,
 };
 
+/// The anomalies that settings can allow. They are serialized with the names that verdicts use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "docs/checker.md defines them")]
+pub enum Anomaly {
+    LostWrite,
+    LostUpdate,
+    StaleRead,
+    StaleToken,
+    Divergence,
+    Duplicate,
+}
+
 /// An anomaly that may occur.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Prediction {
     /// Its name, as verdicts call it.
-    pub anomaly: &'static str,
+    pub anomaly: Anomaly,
     /// The switches that allow it, by name.
     pub switches: Vec<&'static str>,
     /// How it comes about.
@@ -38,7 +51,7 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     };
     if holders.saturating_add(compared) <= nodes {
         may(
-            "lost-write",
+            Anomaly::LostWrite,
             &["replication", "election", "majority", "completeness"],
             format!(
                 "an acknowledged write is certain to be on only {holders} of {nodes} nodes; a node \
@@ -49,7 +62,7 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     // Whoever confirms a write to a leader that is deposed already must be one of few.
     if !settings.fencing && settings.majority && holders < nodes {
         may(
-            "lost-write",
+            Anomaly::LostWrite,
             &["fencing"],
             "a follower that voted for a new leader still confirms writes of the old one, and the \
              new leader erases them"
@@ -58,7 +71,7 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     }
     if settings.promote_by == PromoteBy::Applied {
         may(
-            "lost-write",
+            Anomaly::LostWrite,
             &["promote-by", "apply-delay"],
             "a new leader keeps only the entries that it has applied; it drops an acknowledged \
              entry that it has received and not yet applied"
@@ -70,7 +83,7 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     reads(settings, nodes, holders, &mut may);
     if settings.log_format == LogFormat::Statement {
         may(
-            "divergence",
+            Anomaly::Divergence,
             &["log-format"],
             "every node evaluates now(), rand() and uuid() itself and gets another result"
                 .to_string(),
@@ -78,7 +91,7 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     }
     if !settings.idempotency {
         may(
-            "duplicate",
+            Anomaly::Duplicate,
             &["idempotency"],
             "a client that got no answer sends its write again, and the write is done twice"
                 .to_string(),
@@ -86,7 +99,7 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     }
     if holders <= nodes / 2 && !settings.majority {
         may(
-            "lost-update",
+            Anomaly::LostUpdate,
             &["replication", "majority"],
             "two leaders at the same time can each accept a compare-and-set of the same value"
                 .to_string(),
@@ -105,14 +118,14 @@ fn by_itself(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     };
     if settings.reads == Reads::Any && nodes > 1 {
         may(
-            "stale-read",
+            Anomaly::StaleRead,
             "reads",
             "a follower answers from its own data, which can be out of date",
         );
     }
     if !settings.resource_tokens {
         may(
-            "stale-token",
+            Anomaly::StaleToken,
             "resource-tokens",
             "a client that was paused until its lock had gone to another client still overwrites \
              what that client wrote to the resource",
@@ -156,10 +169,10 @@ fn compared(settings: &Settings, nodes: u16) -> u16 {
 }
 
 /// The quieter rules of Raft.
-fn quiet_rules(settings: &Settings, may: &mut impl FnMut(&'static str, &[&'static str], String)) {
+fn quiet_rules(settings: &Settings, may: &mut impl FnMut(Anomaly, &[&'static str], String)) {
     if !settings.durable_vote {
         may(
-            "lost-write",
+            Anomaly::LostWrite,
             &["durable-vote"],
             "a node that forgot its vote in a crash can vote a second time, so one epoch can have \
              two leaders"
@@ -168,7 +181,7 @@ fn quiet_rules(settings: &Settings, may: &mut impl FnMut(&'static str, &[&'stati
     }
     if !settings.log_matching {
         may(
-            "divergence",
+            Anomaly::Divergence,
             &["log-matching"],
             "a follower adds entries to a log that differs from the leader's, and the logs stay \
              different"
@@ -177,7 +190,7 @@ fn quiet_rules(settings: &Settings, may: &mut impl FnMut(&'static str, &[&'stati
     }
     if !settings.commit_own_epoch {
         may(
-            "lost-write",
+            Anomaly::LostWrite,
             &["commit-own-epoch"],
             "a leader counts an entry of an earlier epoch as committed once a majority holds it; a \
              later leader without this entry erases it (Raft, figure 8)"
@@ -187,10 +200,10 @@ fn quiet_rules(settings: &Settings, may: &mut impl FnMut(&'static str, &[&'stati
 }
 
 /// What a crash or a power failure takes.
-fn disks(settings: &Settings, may: &mut impl FnMut(&'static str, &[&'static str], String)) {
+fn disks(settings: &Settings, may: &mut impl FnMut(Anomaly, &[&'static str], String)) {
     if settings.level == Level::Received {
         may(
-            "lost-write",
+            Anomaly::LostWrite,
             &["level"],
             "followers confirm a write that they have only in memory; if they crash before the next \
              flush, a new leader can lack it"
@@ -199,7 +212,7 @@ fn disks(settings: &Settings, may: &mut impl FnMut(&'static str, &[&'static str]
     }
     if settings.fsync != Fsync::Always {
         may(
-            "lost-write",
+            Anomaly::LostWrite,
             &["fsync"],
             "a power failure loses everything that was not synced; the crash of a process alone \
              loses nothing"
@@ -212,7 +225,7 @@ fn reads(
     settings: &Settings,
     nodes: u16,
     holders: u16,
-    may: &mut impl FnMut(&'static str, &[&'static str], String),
+    may: &mut impl FnMut(Anomaly, &[&'static str], String),
 ) {
     // If every node must confirm a write, nothing newer exists while an old leader is left out.
     // And whoever stops serving before its lock can go to another never answers beside another.
@@ -220,7 +233,7 @@ fn reads(
     if settings.reads == Reads::Leader && holders < nodes && leased {
         if settings.lock_margin.is_none_or(|margin| margin < settings.lock_ttl / 100) {
             may(
-                "stale-read",
+                Anomaly::StaleRead,
                 &["reads", "election", "lock-margin"],
                 "a leader that was paused or cut off for longer than its lease does not check its \
                  clock, or its clock is slow; it answers from old data while another node leads"
@@ -229,14 +242,14 @@ fn reads(
         }
     } else if settings.reads == Reads::Leader && holders < nodes {
         may(
-            "stale-read",
+            Anomaly::StaleRead,
             &["reads"],
             "a leader that does not know its successor answers from old data".to_string(),
         );
     }
     if settings.reads == Reads::Lease && settings.lease_margin < settings.clocks_differ_by() {
         may(
-            "stale-read",
+            Anomaly::StaleRead,
             &["reads", "lease-margin"],
             "a follower whose clock runs slightly faster can vote for a new leader before the \
              lease of the old one is over"
@@ -245,14 +258,14 @@ fn reads(
     }
     if settings.reads == Reads::Any && nodes == 1 {
         may(
-            "stale-read",
+            Anomaly::StaleRead,
             &["reads"],
             "a node that was restarted answers before it has applied its log again".to_string(),
         );
     }
     if settings.wait_point == WaitPoint::AfterCommit {
         may(
-            "stale-read",
+            Anomaly::StaleRead,
             &["wait-point"],
             "a value can be read before followers have it; if the leader then fails, the value is \
              gone and later reads return an older one"
@@ -267,6 +280,10 @@ mod tests {
 
     use super::*;
 
+    fn name(anomaly: Anomaly) -> &'static str {
+        serde_json::to_string(&anomaly).expect("it has a name").leak().trim_matches('"')
+    }
+
     fn anomalies(profile: &str, overrides: &[&str]) -> BTreeSet<&'static str> {
         anomalies_among(3, profile, overrides)
     }
@@ -274,7 +291,7 @@ mod tests {
     fn anomalies_among(nodes: u16, profile: &str, overrides: &[&str]) -> BTreeSet<&'static str> {
         let overrides: Vec<String> = overrides.iter().map(ToString::to_string).collect();
         let settings = Settings::resolve(profile, &overrides).expect("the settings make sense");
-        predict(&settings, nodes).into_iter().map(|prediction| prediction.anomaly).collect()
+        predict(&settings, nodes).into_iter().map(|prediction| name(prediction.anomaly)).collect()
     }
 
     #[test]
@@ -363,6 +380,6 @@ mod tests {
         let nodes = nodes.parse().expect("a number");
         let settings = Settings::resolve(profile, &overrides).expect("the settings make sense");
         let predicted = predict(&settings, nodes).into_iter();
-        predicted.map(|prediction| (prediction.anomaly, prediction.without_faults)).collect()
+        predicted.map(|prediction| (name(prediction.anomaly), prediction.without_faults)).collect()
     }
 }

@@ -8,7 +8,7 @@ use super::{
     Demote, Election, Fallback, Fsync, Level, LogFormat, PromoteBy, Reads, Replication, Routing,
     Settings, Standbys, Suspicion, Topology, WaitPoint,
 };
-use crate::single_leader::Bugs;
+use crate::settings::Bugs;
 
 /// The named rows of values.
 #[derive(Clone, Copy, Debug)]

@@ -6,7 +6,7 @@ use super::{
     ConfigError, Demote, Election, Fallback, Level, Reads, Replication, Settings, Standbys,
     Suspicion, Switch, Topology, WaitPoint,
 };
-use crate::single_leader::CHAIN_PATIENCE;
+use crate::settings::CHAIN_TIMEOUT_HEARTBEATS;
 use crate::state::{TTL_MAX, TTL_MIN};
 
 impl Settings {
@@ -196,7 +196,7 @@ impl Settings {
             ),
             (
                 isr && self.topology == Topology::Chain
-                    && self.replica_lag < (CHAIN_PATIENCE + 2) * self.heartbeat,
+                    && self.replica_lag < (CHAIN_TIMEOUT_HEARTBEATS + 2) * self.heartbeat,
                 &["topology", "replication", "replica-lag", "heartbeat"],
                 "in a chain, the loss of a node is only noticed after three heartbeats; its \
                  followers would leave the in-sync set before",

@@ -2,27 +2,22 @@
 //!
 //! The state machine has a quota of its own (`state::QUOTA_BYTES`), and so do the two ports.
 
-use std::time::Duration;
+use super::context::Context;
 
-use super::{Core, Role};
-
-/// The longest time for which a request can wait.
-pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(60);
-
-/// Most reads that wait in one queue. A read holds a key of at most 4 KiB.
-pub(super) const WAITING_READS_MAX: usize = 16_384;
+/// Most reads or forwards that wait in one queue. A read holds a key of at most 4 KiB.
+pub(crate) const WAITING_MAX: usize = 16_384;
 
 /// Most bytes of lists that are built in one batch of inputs.
-pub(super) const LISTED_BYTES_MAX: usize = 64 << 20;
+pub(crate) const LISTED_BYTES_MAX: usize = 64 << 20;
 
 /// The limits that tests lower. An entry counts with its overhead in memory.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Limits {
+pub(crate) struct Limits {
     /// Bytes that wait for the disk, for followers (etcd: `MaxUncommittedEntriesSize`) or for
     /// their acknowledgement. Each of the three is limited separately.
-    pub(super) backlog_bytes: u64,
+    pub(crate) backlog_bytes: u64,
     /// Bytes of entries after the newest snapshot. They pile up when snapshots cannot be saved.
-    pub(super) log_bytes: u64,
+    pub(crate) log_bytes: u64,
 }
 
 impl Default for Limits {
@@ -31,17 +26,13 @@ impl Default for Limits {
     }
 }
 
-impl Core {
+impl Context {
     /// Why the leader must refuse a write now, if it must.
-    pub(super) fn overload(&self) -> Option<&'static str> {
+    pub(crate) fn overload(&self, unacknowledged: u64) -> Option<&'static str> {
         let Limits { backlog_bytes, log_bytes } = self.limits;
-        let unacknowledged = match &self.role {
-            Role::Leader(leader) => leader.writes.answer_bytes(),
-            _ => 0,
-        };
         if self.barrier.unflushed_bytes() >= backlog_bytes {
             Some("too many writes wait for the disk")
-        } else if self.entries.memory_after(self.committed).max(unacknowledged) >= backlog_bytes {
+        } else if self.log.memory_after(self.committed).max(unacknowledged) >= backlog_bytes {
             Some("too many writes wait for other nodes")
         } else if self.log_memory() >= log_bytes {
             Some("too many writes wait for a snapshot")
@@ -52,22 +43,22 @@ impl Core {
 
     /// Whether the node must drop messages until its disk has caught up. The limit is twice that of
     /// a leader, so a leader that refuses writes still hears its followers.
-    pub(super) fn is_disk_backlog_full(&self) -> bool {
+    pub(crate) fn is_disk_backlog_full(&self) -> bool {
         self.barrier.unflushed_bytes() >= 2 * self.limits.backlog_bytes
     }
 
     /// Whether a follower must refuse entries until it has saved a snapshot. The limit is twice
     /// that of a leader, so a follower always has room for all that a leader has not committed.
-    pub(super) fn is_log_full(&self) -> bool {
+    pub(crate) fn is_log_full(&self) -> bool {
         self.log_memory() >= 2 * self.limits.log_bytes
     }
 
     /// Whether a snapshot is due so that the log does not reach its limit.
-    pub(super) fn is_log_nearly_full(&self) -> bool {
+    pub(crate) fn is_log_nearly_full(&self) -> bool {
         self.log_memory() >= self.limits.log_bytes / 4 * 3
     }
 
     fn log_memory(&self) -> u64 {
-        self.entries.memory_after(self.snapshots.newest.last.index)
+        self.log.memory_after(self.snapshots.newest.last.index)
     }
 }

@@ -1,28 +1,22 @@
 //! The durability barrier: what may only be said once it is on disk waits here, and nowhere else.
 //!
-//! The core gathers what must be written ([`Note`]s) while it handles inputs, and hands them to the
+//! The core gathers what must be written ([`WalRecord`]s) while it handles inputs, and hands them to the
 //! log as one batch under one token. Whatever depends on them, such as a vote, an
 //! acknowledgement, the leader's own count towards a commit or a claim, is held under the token
-//! and released by [`Barrier::flushed`] alone. Tokens are flushed in the order in which they were
+//! and released by [`Barrier::on_flushed`] alone. Tokens are flushed in the order in which they were
 //! submitted.
 
 use std::collections::VecDeque;
 
-use serde::{Deserialize, Serialize};
-
-use super::durable::Note;
-use super::entries::ENTRY_OVERHEAD;
-use super::entry::{Claim, EntryId, NodeId};
 use super::hard_state::Ballot;
+use super::log::{ENTRY_OVERHEAD, WalRecord};
 use super::message::Message;
-
-/// Number of a batch of notes; `Flushed(token)` says that it and all before it are on disk.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Token(pub u64);
+use crate::storage::wal::Token;
+use crate::types::{EntryId, LeaderId, NodeId};
 
 /// Something that depends on what was written before it.
 #[derive(Clone, Debug)]
-pub(super) enum Held {
+pub(crate) enum AfterSync {
     /// A message that speaks of durable things.
     Send(NodeId, Message),
     /// The log is on disk up to this entry.
@@ -34,25 +28,25 @@ pub(super) enum Held {
     /// The node's acceptance of its own proposal in this epoch counts.
     OwnAcceptance(u64, Ballot),
     /// The node's claim is on disk, so it may act on it.
-    Claimed(Claim),
+    Lead(LeaderId),
     /// That the node votes is on disk, so it does.
-    Votes,
+    BecomeVoter,
 }
 
-impl Held {
+impl AfterSync {
     /// Whether it says that entries are on this disk.
-    pub(super) fn acknowledges(&self) -> bool {
-        matches!(self, Held::Durable(_) | Held::Send(_, Message::Matched { .. }))
+    pub(crate) fn confirms_entries(&self) -> bool {
+        matches!(self, AfterSync::Durable(_) | AfterSync::Send(_, Message::Matched { .. }))
     }
 }
 
 /// Notes on their way to disk and what waits for them.
 #[derive(Debug, Default)]
-pub(super) struct Barrier {
-    gathered: Vec<Note>,
+pub(crate) struct Barrier {
+    gathered: Vec<WalRecord>,
     submitted: Token,
     flushed: Token,
-    held: VecDeque<(Token, Held)>,
+    held: VecDeque<(Token, AfterSync)>,
     /// The memory of all notes since the start, and of those that are on disk.
     written_bytes: u64,
     flushed_bytes: u64,
@@ -65,54 +59,54 @@ const HELD_MAX: usize = 65_536;
 
 impl Barrier {
     /// Adds to the batch that is being gathered.
-    pub(super) fn write(&mut self, note: Note) {
+    pub(crate) fn write(&mut self, record: WalRecord) {
         self.written_bytes += ENTRY_OVERHEAD;
-        if let Note::Entry(entry) = &note {
+        if let WalRecord::Entry(entry) = &record {
             self.written_bytes += entry.change.0.len() as u64;
         }
-        self.gathered.push(note);
+        self.gathered.push(record);
     }
 
     /// The memory of the notes that are not on disk yet.
-    pub(super) fn unflushed_bytes(&self) -> u64 {
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
         self.written_bytes - self.flushed_bytes
     }
 
     /// Whether further messages are dropped instead of held, as if the network had lost them.
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.held.len() >= HELD_MAX
     }
 
     #[cfg(test)]
-    pub(super) fn held(&self) -> usize {
+    pub(crate) fn held(&self) -> usize {
         self.held.len()
     }
 
     /// The token of the newest note written.
-    pub(super) fn newest(&self) -> Token {
+    pub(crate) fn newest(&self) -> Token {
         if self.gathered.is_empty() { self.submitted } else { Token(self.submitted.0 + 1) }
     }
 
     /// Whether everything up to a token is on disk.
-    pub(super) fn is_flushed(&self, token: Token) -> bool {
+    pub(crate) fn is_flushed(&self, token: Token) -> bool {
         token <= self.flushed
     }
 
     /// Holds something until all that was written so far is on disk. Gives it back if it is
     /// already.
-    pub(super) fn hold(&mut self, held: Held) -> Option<Held> {
+    pub(crate) fn hold(&mut self, held: AfterSync) -> Option<AfterSync> {
         let token = self.newest();
         if self.is_flushed(token) {
             return Some(held);
         }
-        if !(self.is_full() && matches!(held, Held::Send(..))) {
+        if !(self.is_full() && matches!(held, AfterSync::Send(..))) {
             self.held.push_back((token, held));
         }
         None
     }
 
     /// Closes the batch: what the log must now write, if anything.
-    pub(super) fn submit(&mut self) -> Option<(Vec<Note>, Token)> {
+    pub(crate) fn submit(&mut self) -> Option<(Vec<WalRecord>, Token)> {
         if self.gathered.is_empty() {
             return None;
         }
@@ -122,7 +116,7 @@ impl Barrier {
     }
 
     /// The log reports that a batch and all before it are on disk. Returns what that releases.
-    pub(super) fn flushed(&mut self, token: Token) -> Vec<Held> {
+    pub(crate) fn on_flushed(&mut self, token: Token) -> Vec<AfterSync> {
         self.flushed = self.flushed.max(token);
         let batches = self.batch_ends.partition_point(|(batch, _)| *batch <= token);
         if let Some((_, end)) = self.batch_ends.drain(..batches).next_back() {

@@ -5,15 +5,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::entry::{Claim, NodeId};
+use crate::types::{LeaderId, NodeId};
 
 /// The persistent state of a node besides its log. Each transition returns the next state, which
 /// the caller must write to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HardState {
+pub(crate) struct HardState {
     epoch: u64,
     voted_for: Option<NodeId>,
-    claim: Claim,
+    leader_id: LeaderId,
     acceptor: Acceptor,
 }
 
@@ -21,83 +21,88 @@ pub struct HardState {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Ballot {
+pub(crate) struct Ballot {
     /// Greater than every number that the proposer has seen in the epoch.
-    pub number: u64,
+    pub(crate) number: u64,
     /// Makes the ballots of different proposers different.
-    pub proposer: NodeId,
+    pub(crate) proposer: NodeId,
 }
 
 /// The state of a Paxos acceptor in one epoch. Earlier epochs are refused, so it needs no others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Acceptor {
+pub(crate) struct Acceptor {
     /// The epoch whose leader is being chosen.
-    pub epoch: u64,
+    pub(crate) epoch: u64,
     /// Lower ballots are refused.
-    pub promised: Ballot,
+    pub(crate) promised: Ballot,
     /// The highest accepted ballot and its proposed leader.
-    pub accepted: Option<(Ballot, NodeId)>,
+    pub(crate) accepted: Option<(Ballot, NodeId)>,
 }
 
 impl Default for HardState {
     fn default() -> Self {
-        HardState { epoch: 0, voted_for: None, claim: Claim::NONE, acceptor: Acceptor::default() }
+        HardState {
+            epoch: 0,
+            voted_for: None,
+            leader_id: LeaderId::NONE,
+            acceptor: Acceptor::default(),
+        }
     }
 }
 
 impl HardState {
     /// The highest epoch that the node has entered (Raft: `currentTerm`).
-    pub(super) fn epoch(&self) -> u64 {
+    pub(crate) fn epoch(&self) -> u64 {
         self.epoch
     }
 
     /// The node's vote in that epoch.
-    pub(super) fn voted_for(&self) -> Option<NodeId> {
+    pub(crate) fn voted_for(&self) -> Option<NodeId> {
         self.voted_for
     }
 
     /// The last leader that the node has followed or been.
-    pub(super) fn claim(&self) -> Claim {
-        self.claim
+    pub(crate) fn leader_id(&self) -> LeaderId {
+        self.leader_id
     }
 
     /// The node's promise and acceptance in an epoch; empty if it has made none there.
-    pub(super) fn acceptor(&self, epoch: u64) -> Acceptor {
+    pub(crate) fn acceptor(&self, epoch: u64) -> Acceptor {
         let empty = Acceptor { epoch, ..Acceptor::default() };
         if self.acceptor.epoch == epoch { self.acceptor } else { empty }
     }
 
     /// Enters an epoch if it is later than the current one.
-    pub(super) fn enter(self, epoch: u64) -> Self {
+    pub(crate) fn enter(self, epoch: u64) -> Self {
         if epoch > self.epoch { HardState { epoch, voted_for: None, ..self } } else { self }
     }
 
     /// Votes in the current epoch or a later one.
-    pub(super) fn vote(self, epoch: u64, candidate: NodeId) -> Self {
+    pub(crate) fn vote(self, epoch: u64, candidate: NodeId) -> Self {
         assert!(epoch >= self.epoch, "a vote in epoch {epoch}, after epoch {}", self.epoch);
         HardState { voted_for: Some(candidate), ..self.enter(epoch) }
     }
 
     /// Follows a leader or becomes one. With `fencing=off` the leader's epoch can be earlier than
     /// the node's; the node then keeps its epoch and its vote.
-    pub(super) fn recognize(self, claim: Claim) -> Self {
-        HardState { claim, ..self.enter(claim.epoch) }
+    pub(crate) fn recognize(self, leader_id: LeaderId) -> Self {
+        HardState { leader_id, ..self.enter(leader_id.epoch) }
     }
 
     /// Promises to refuse lower ballots in an epoch (Paxos, phase 1b).
-    pub(super) fn promise(self, epoch: u64, ballot: Ballot) -> Self {
+    pub(crate) fn promise(self, epoch: u64, ballot: Ballot) -> Self {
         let acceptor = Acceptor { promised: ballot, ..self.acceptor(epoch) };
         HardState { acceptor, ..self.enter(epoch) }
     }
 
     /// Accepts a proposed leader for an epoch (Paxos, phase 2b).
-    pub(super) fn accept(self, epoch: u64, ballot: Ballot, leader: NodeId) -> Self {
+    pub(crate) fn accept(self, epoch: u64, ballot: Ballot, leader: NodeId) -> Self {
         let acceptor = Acceptor { epoch, promised: ballot, accepted: Some((ballot, leader)) };
         HardState { acceptor, ..self.enter(epoch) }
     }
 
     /// The part that is written to disk with `durable-vote=off`.
-    pub(super) fn without_votes(self) -> Self {
+    pub(crate) fn without_votes(self) -> Self {
         HardState { voted_for: None, acceptor: Acceptor::default(), ..self }
     }
 }

@@ -1,77 +1,78 @@
-//! What must hold at every node at all times. A node that finds it broken stops.
+//! The safety invariants of a node (Raft paper, figure 3).
 //!
-//! A message that would break one is rejected instead, and the node keeps running with the data it
-//! has: no input from the network may stop a node. The assertions behind that catch bugs.
+//! A message that would break one is rejected, and the node keeps running with the data it has. If
+//! the node's own state breaks one, that is a bug: the node panics with exit code 101, as etcd
+//! does, because anything it did next could spread wrong data.
 //!
-//! A node whose own state is broken cannot know which of its data is right, and whatever it does next may spread what is
-//! wrong, so it panics, as etcd's raft does: exit code 101, and a message that says what was
-//! expected and what was found. No fault explains that end.
-//!
-//! Some invariants hold whatever the settings are:
-//!
-//! - A log has no holes (`entries.rs`), and entries are applied in its order (`state/mod.rs`).
-//! - What is applied is committed, and what is committed is in the log.
-//! - The epoch of a node never falls.
-//! - A leader never cuts its own log (Raft, figure 3: leader append-only).
-//! - A leader holds what it has sent.
-//!
-//! Others are what the protections are for, and with a protection off, or a bug seeded, they are
-//! broken on purpose: [`Promised`] is the one place that decides whether they are asserted.
+//! Weak settings and seeded bugs break some invariants on purpose; see [`Invariants`].
 
 use std::fmt::Display;
 
-use super::entry::Claim;
-use super::{Core, HardState, Role};
-use crate::settings::{Settings, WaitPoint, predict};
+use super::context::Context;
+use super::hard_state::HardState;
+use crate::settings::{Anomaly, Settings, WaitPoint, predict};
+use crate::types::LeaderId;
 
 /// The invariants that the settings promise.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Promised {
-    /// What is committed stays in every log that holds it (Raft, figure 3: leader completeness).
+pub(crate) struct Invariants {
+    /// Leader completeness: a committed entry is never truncated.
     commits_stay: bool,
-    /// An epoch has one leader (election safety).
+    /// Election safety: an epoch has at most one leader.
     one_leader: bool,
 }
 
-impl Promised {
-    /// What these settings promise in a cluster of so many voters.
-    pub(super) fn by(settings: &Settings, voters: usize) -> Self {
-        let voters = u16::try_from(voters).unwrap_or(u16::MAX);
-        let loses = |anomaly: &str| matches!(anomaly, "lost-write" | "lost-update");
-        let sound = settings.bugs.is_empty() && settings.log_matching;
-        // One or two voters lose nothing without `completeness`, but the cluster may have been
-        // larger before.
-        let any_size = settings.completeness || !settings.majority;
-        let commits_stay = sound
-            && any_size
+impl Invariants {
+    pub(crate) fn of(settings: &Settings, voters: usize) -> Self {
+        let predicted = predict(settings, u16::try_from(voters).unwrap_or(u16::MAX));
+        let loses = |anomaly| matches!(anomaly, Anomaly::LostWrite | Anomaly::LostUpdate);
+        let commits_stay = settings.bugs.is_empty()
+            && settings.log_matching
+            // One or two voters lose nothing without `completeness`, but the cluster may have been
+            // larger before.
+            && (settings.completeness || !settings.majority)
             // Otherwise an entry counts as committed before a follower has it.
             && settings.wait_point == WaitPoint::AfterSync
-            && !predict(settings, voters).iter().any(|found| loses(found.anomaly));
+            && !predicted.iter().any(|prediction| loses(prediction.anomaly));
         // If a configuration entry can be lost, two disjoint majorities can each elect a leader.
-        let one_leader = commits_stay && settings.majority;
-        Promised { commits_stay, one_leader }
+        Invariants { commits_stay, one_leader: commits_stay && settings.majority }
     }
 }
 
-impl Core {
-    /// Stops the node, loudly.
-    #[cold]
-    fn stop(&self, expected: impl Display, got: impl Display) -> ! {
-        panic!(
-            "{} in epoch {}: expected {expected}, got {got}; help: the node stops, because it \
-             cannot know which of its data is right; keep a copy of its data directory, then let \
-             it begin anew with an empty one",
-            self.me,
-            self.hard.epoch()
-        )
+impl Context {
+    /// Rejects a second leader of one epoch if the settings rule that out.
+    pub(crate) fn rejects_second_leader(&mut self, leader_id: LeaderId) -> bool {
+        let known = self.hard.leader_id();
+        let is_second =
+            self.invariants.one_leader && leader_id.epoch == known.epoch && leader_id != known;
+        if is_second {
+            let why = format!("expected one leader in an epoch, and knows {known}");
+            self.reject(leader_id.node, why);
+        }
+        is_second
     }
 
-    /// Called at the end of every batch.
-    pub(super) fn check_positions(&self) {
-        let (applied, committed) = (self.state.applied(), self.committed);
-        let last = self.entries.last_index();
-        if applied > committed || committed > last || self.durable > last {
-            let durable = self.durable;
+    /// Rejects a leader whose log differs after `index`, if this node has committed more and the
+    /// settings promise that committed entries stay.
+    pub(crate) fn rejects_truncation(&mut self, index: u64, leader_id: LeaderId) -> bool {
+        let loses_commits = self.invariants.commits_stay && index < self.committed;
+        if loses_commits {
+            let why = format!(
+                "expected entries up to {} to stay, since they are committed, got others from \
+                 entry {} on, of {leader_id}; help: acknowledged writes may be lost; this node \
+                 keeps its data and accepts no entries from that leader",
+                self.committed,
+                index + 1
+            );
+            self.reject(leader_id.node, why);
+        }
+        loses_commits
+    }
+
+    pub(crate) fn check_positions(&self) {
+        let (applied, last) = (self.state.applied(), self.log.last_index());
+        let Context { committed, durable, .. } = *self;
+        if applied > committed || committed > last || durable > last {
             self.stop(
                 "applied <= committed <= last entry, and durable <= last entry",
                 format!("applied {applied}, committed {committed}, durable {durable}, last {last}"),
@@ -79,67 +80,38 @@ impl Core {
         }
     }
 
-    /// The log is about to be cut after an index, since an upstream has other entries there.
-    pub(super) fn check_cut(&self, index: u64, upstream: Claim) {
-        if matches!(self.role, Role::Leader(_)) {
-            self.stop("a leader to keep its log", format!("a cut after entry {index}"));
-        }
-        if self.promised.commits_stay && index < self.committed {
-            self.stop(
-                format!("entries up to {} to stay, since they are committed", self.committed),
-                format!("others from entry {} on, of {upstream}: writes are lost", index + 1),
-            );
+    pub(crate) fn check_truncation(&self, index: u64) {
+        if self.invariants.commits_stay && index < self.committed {
+            let expected = format!("entries up to {} to stay", self.committed);
+            self.stop(expected, format!("a truncation after entry {index}"));
         }
     }
 
-    /// Rejects a second leader of one epoch where the settings rule that out.
-    pub(super) fn rejects_second_leader(&mut self, claim: Claim) -> bool {
-        let known = self.hard.claim();
-        let is_second = self.promised.one_leader && claim.epoch == known.epoch && claim != known;
-        if is_second {
-            self.reject(
-                claim.leader,
-                format!("expected one leader in an epoch, and knows {known}"),
-            );
-        }
-        is_second
-    }
-
-    /// Rejects a leader whose log differs after `index`, if this node has committed more and the
-    /// settings promise that committed entries stay.
-    pub(super) fn rejects_cut_after(&mut self, index: u64, leader: Claim) -> bool {
-        let loses_commits = self.promised.commits_stay && index < self.committed;
-        if loses_commits {
-            let why = format!(
-                "expected entries up to {} to stay, since they are committed, got others from \
-                 entry {} on, of {leader}; help: acknowledged writes may be lost; this node keeps \
-                 its data and accepts no entries from that leader",
-                self.committed,
-                index + 1
-            );
-            self.reject(leader.leader, why);
-        }
-        loses_commits
-    }
-
-    /// The hard state is about to change.
-    pub(super) fn check_hard(&self, next: &HardState) {
-        let (epoch, voted_for) = (self.hard.epoch(), self.hard.voted_for());
-        let votes_again =
-            next.epoch() == epoch && voted_for.is_some() && next.voted_for() != voted_for;
-        if votes_again && self.settings.bugs.is_empty() {
-            let [first, second] = [voted_for, next.voted_for()]
-                .map(|vote| vote.map_or("nobody".to_string(), |node| node.to_string()));
-            self.stop(format!("one vote in an epoch, for {first}"), format!("one for {second}"));
+    pub(crate) fn check_vote(&self, next: &HardState) {
+        if let Some(first) = self.hard.voted_for()
+            && next.epoch() == self.hard.epoch()
+            && next.voted_for() != Some(first)
+            && self.settings.bugs.is_empty()
+        {
+            let expected = format!("one vote in an epoch, for {first}");
+            self.stop(expected, format!("{:?}", next.voted_for()));
         }
     }
 
-    /// An entry that must be in the log is not.
-    pub(super) fn check_missing(&self, index: u64, why: &str) -> ! {
-        let (base, last) = (self.entries.base().index, self.entries.last_index());
-        self.stop(
-            format!("entry {index} in the log, since {why}"),
-            format!("a log from {} to {last}", base + 1),
+    pub(crate) fn stop_for_missing_entry(&self, index: u64, why: &str) -> ! {
+        let (first, last) = (self.log.base().index + 1, self.log.last_index());
+        let expected = format!("entry {index} in the log, since {why}");
+        self.stop(expected, format!("a log from {first} to {last}"))
+    }
+
+    #[cold]
+    fn stop(&self, expected: impl Display, got: impl Display) -> ! {
+        panic!(
+            "{} in epoch {}: expected {expected}, got {got}; help: the node stops, because it \
+             cannot know which of its data is right; keep a copy of its data directory, then \
+             start it with an empty one",
+            self.me,
+            self.hard.epoch()
         )
     }
 }

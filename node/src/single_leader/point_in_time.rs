@@ -11,13 +11,14 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 use thiserror::Error;
 
-use super::entry::{Entry, EntryId};
-use super::{Gtid, HardState, Remembered, Snapshot, WallTime};
-use crate::state::{Command, Surroundings};
+use super::hard_state::HardState;
+use super::log::{Entry, RecoveredState, Snapshot};
+use crate::state::{ApplyContext, Command};
+use crate::types::{EntryId, Gtid, WallTime};
 
 /// Up to where a log is replayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Point {
+pub(crate) enum Point {
     /// All that is there.
     End,
     /// Up to and with the entry at this index.
@@ -58,7 +59,7 @@ impl fmt::Display for Point {
 
 /// A point that a log does not lead to.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum PointError {
+pub(crate) enum PointError {
     /// The snapshot stands for everything up to a later point.
     #[error(
         "{point}: expected a point at or after {snapshot} of {written}, because a snapshot \
@@ -95,48 +96,48 @@ pub enum PointError {
 
 /// A state with what leads to it.
 #[derive(Clone, Debug)]
-pub struct Replayed {
+pub(crate) struct Replayed {
     /// The state after the last entry that was replayed.
-    pub snapshot: Snapshot,
+    pub(crate) snapshot: Snapshot,
     /// The first entry that was not.
-    pub next: Option<Entry>,
+    pub(crate) next: Option<Entry>,
     /// How many statements were evaluated here, and so may have come to something else than they
     /// did before.
-    pub evaluated: u64,
+    pub(crate) evaluated: u64,
     /// What the node had promised at the end of its log.
-    pub hard: HardState,
+    pub(crate) hard: HardState,
 }
 
-impl Remembered {
+impl RecoveredState {
     /// Replays the log up to a point. A statement is evaluated anew, at the time at which its
     /// entry was written.
     ///
     /// # Errors
     /// When the log does not lead there.
-    pub fn replay_to(&self, point: Point) -> Result<Replayed, PointError> {
+    pub(crate) fn replay_to(&self, point: Point) -> Result<Replayed, PointError> {
         let last = self.index_of(point)?;
         let mut snapshot = Snapshot::clone(&self.snapshot);
-        let mut dice = Xoshiro256PlusPlus::seed_from_u64(0);
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(0);
         let mut evaluated = 0;
-        for entry in self.entries.after(0).take_while(|entry| entry.id.index <= last) {
+        for entry in self.log.after(0).take_while(|entry| entry.id.index <= last) {
             let change = entry.change.decode();
             let statement = match &change.command {
                 Command::Statement(statement) => !statement.is_deterministic(),
                 _ => false,
             };
             evaluated += u64::from(statement);
-            let surroundings = &mut Surroundings { now: entry.written.0, dice: &mut dice };
-            snapshot.state.apply_in(entry.id.index, change, surroundings);
+            let context = &mut ApplyContext { now: entry.written.0, rng: &mut rng };
+            snapshot.state.apply_in(entry.id.index, change, context);
             (snapshot.last, snapshot.written) = (entry.id, entry.written);
         }
-        snapshot.lineage = self.entries.lineage().upto(last);
-        let next = self.entries.get(last + 1).cloned();
+        snapshot.epochs = self.log.epochs().upto(last);
+        let next = self.log.get(last + 1).cloned();
         Ok(Replayed { snapshot, next, evaluated, hard: self.hard })
     }
 
     /// The last index that belongs to a point.
     fn index_of(&self, point: Point) -> Result<u64, PointError> {
-        let (first, end) = (self.snapshot.last.index, self.entries.last_index());
+        let (first, end) = (self.snapshot.last.index, self.log.last_index());
         let before = || PointError::BeforeSnapshot {
             point,
             snapshot: self.snapshot.last,
@@ -150,7 +151,7 @@ impl Remembered {
                 return Err(before());
             }
             Point::Time(time) => {
-                let later = self.entries.after(0).find(|entry| entry.written > time);
+                let later = self.log.after(0).find(|entry| entry.written > time);
                 later.map_or(end, |entry| entry.id.index - 1)
             }
         };
@@ -160,7 +161,7 @@ impl Remembered {
         if index > end {
             return Err(PointError::BeyondEnd { point, last: end });
         }
-        if let (Point::Gtid(Gtid(asked)), Some(found)) = (point, self.entries.id_at(index))
+        if let (Point::Gtid(Gtid(asked)), Some(found)) = (point, self.log.id_at(index))
             && found != asked
         {
             return Err(PointError::Another { point, found: Gtid(found) });
@@ -173,43 +174,44 @@ impl Remembered {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::{Claim, Encoded, Lineage, NodeId, Note, Saved};
+    use super::super::log::{Encoded, EpochCache, Saved, WalRecord};
     use super::*;
     use crate::state::{Answer, Query, State};
+    use crate::types::{LeaderId, NodeId};
 
     fn id(index: u64) -> EntryId {
         // Entry 6 was written under another leader.
         let leader = if index < 6 { 1 } else { 2 };
-        EntryId { claim: Claim { epoch: leader, leader: NodeId(leader as u16) }, index }
+        EntryId { leader_id: LeaderId { epoch: leader, node: NodeId(leader as u16) }, index }
     }
 
-    fn entry(index: u64) -> Note {
+    fn entry(index: u64) -> WalRecord {
         let command = match index {
             7 => Command::Statement("set t = now()".parse().expect("it is a statement")),
             _ => Command::Put { key: "k".into(), value: index.to_string().into() },
         };
         // The clock steps back with the second leader.
         let written = WallTime(if index < 6 { 1_000 * index } else { 500 * index });
-        Note::Entry(Entry { id: id(index), written, change: Encoded::new(&command.into()) })
+        WalRecord::Entry(Entry { id: id(index), written, change: Encoded::new(&command.into()) })
     }
 
     /// Seven entries, of which a snapshot stands for the first so many.
-    fn log(snapshot: u64) -> Remembered {
+    fn log(snapshot: u64) -> RecoveredState {
         let mut state = State::default();
-        let mut lineage = Lineage::default();
+        let mut epochs = EpochCache::default();
         for index in 1..=snapshot {
-            let Note::Entry(entry) = entry(index) else { unreachable!("it is an entry") };
+            let WalRecord::Entry(entry) = entry(index) else { unreachable!("it is an entry") };
             state.apply(index, entry.change.decode());
-            lineage.push(entry.id);
+            epochs.push(entry.id);
         }
         let last = if snapshot == 0 { EntryId::ORIGIN } else { id(snapshot) };
         let written = WallTime(1_000 * snapshot);
-        let snapshot = Arc::new(Snapshot { last, written, lineage, state });
+        let snapshot = Arc::new(Snapshot { last, written, epochs, state });
         let saved = Saved { snapshot, received: false };
-        Remembered::replay(saved, false, (1..=7).map(entry)).expect("the log is whole")
+        RecoveredState::replay(saved, false, (1..=7).map(entry)).expect("the log is whole")
     }
 
-    fn value(log: &Remembered, point: Point, key: &str) -> Result<Option<String>, PointError> {
+    fn value(log: &RecoveredState, point: Point, key: &str) -> Result<Option<String>, PointError> {
         let state = log.replay_to(point)?.snapshot.state;
         match state.read(&Query::Get { key: key.into() }) {
             Some(Answer::Value(value)) => Ok(value.map(|value| value.to_string())),
@@ -233,7 +235,7 @@ mod tests {
             let at_five = log.replay_to(Point::Index(5)).expect("it leads there");
             assert_eq!(at_five.next.map(|entry| entry.id), Some(id(6)));
             assert_eq!(at_five.snapshot.last, id(5));
-            assert_eq!(at_five.snapshot.lineage.between(0, 5).to_string(), "n1@1:1-5");
+            assert_eq!(at_five.snapshot.epochs.gtids(0, 5), "n1@1:1-5");
         }
         assert_eq!(value(&log(0), Point::Index(0), "k"), Ok(None));
     }

@@ -11,10 +11,14 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
-use crate::single_leader::{Gtid, Member, Note, Point, Remembered, Replayed};
+use super::log::{RecoveredState, WalRecord};
+use super::membership::DiskIdentity;
+use super::point_in_time::{Point, Replayed};
+use crate::replica::Startup;
 use crate::state::{Answer, LIST_ENTRIES_MAX, Query};
 use crate::storage::snapshot_file;
 use crate::storage::wal::{self, Identity, Options};
+use crate::types::Gtid;
 use splitbrain_disk::Disk;
 
 /// Replays the log of a data directory and says what it comes to, as JSON. With `into` the state
@@ -22,7 +26,7 @@ use splitbrain_disk::Disk;
 ///
 /// # Errors
 /// When the directory cannot be read, does not lead to the point, or the new one exists.
-pub(crate) fn replay(
+pub(crate) fn restore(
     data_dir: &Path,
     identity: Identity,
     point: Point,
@@ -35,7 +39,7 @@ pub(crate) fn replay(
         "index": snapshot.last.index,
         "gtid": (snapshot.last.index > 0).then(|| gtid(snapshot.last)),
         "written": (snapshot.last.index > 0).then(|| snapshot.written.to_string()),
-        "gtid_executed": snapshot.lineage.between(0, snapshot.last.index).to_string(),
+        "gtid_executed": snapshot.epochs.gtids(0, snapshot.last.index),
         "idempotency_keys": snapshot.state.idempotency_keys(),
         "evaluated": evaluated,
         "next": next.as_ref().map(|entry| {
@@ -49,7 +53,7 @@ pub(crate) fn replay(
     Ok(report)
 }
 
-fn read(data_dir: &Path, identity: Identity) -> Result<Remembered> {
+fn read(data_dir: &Path, identity: Identity) -> Result<RecoveredState> {
     let dir = data_dir.join("log");
     ensure!(
         dir.is_dir(),
@@ -60,12 +64,14 @@ fn read(data_dir: &Path, identity: Identity) -> Result<Remembered> {
     let path = data_dir.join("snapshot");
     let saved =
         snapshot_file::read(&path, identity).with_context(|| format!("in {}", path.display()))?;
-    let notes = found.records.iter().enumerate();
-    let notes = notes.map(|(at, record)| Note::decode(at, record.kind, &record.payload));
-    let notes: Result<Vec<Note>, _> = notes.collect();
-    let context = || format!("cannot replay the log in {}", dir.display());
-    let notes = notes.with_context(context)?;
-    Remembered::replay(saved, found.purged, notes).with_context(context)
+    let startup = Startup {
+        snapshot: saved.image,
+        snapshot_stands_alone: saved.stands_alone,
+        records: found.records,
+        purged: found.purged,
+        ..Startup::default()
+    };
+    RecoveredState::decode(&startup, |_| ()).with_context(|| format!("in {}", data_dir.display()))
 }
 
 fn values(replayed: &Replayed) -> Result<BTreeMap<Arc<str>, Arc<str>>> {
@@ -95,13 +101,8 @@ fn write(into: &Path, identity: Identity, replayed: Replayed) -> Result<()> {
             .with_context(context)?;
     }
     let (mut log, _) = wal::open(&into.join("log"), identity, &Options::default())?;
-    let records: Vec<wal::Record> =
-        [Note::Base(base), Note::Hard(hard), Note::Member(Member::restored())]
-            .iter()
-            .map(|note| {
-                let (kind, payload) = note.encode();
-                wal::Record { kind, payload }
-            })
-            .collect();
+    let records =
+        [WalRecord::Reset(base), WalRecord::Hard(hard), WalRecord::Disk(DiskIdentity::restored())];
+    let records = records.map(|record| record.encode());
     log.append(&records).and_then(|()| log.sync()).with_context(context)
 }

@@ -8,13 +8,15 @@
 //! This is no Byzantine fault tolerance. A forged message that a member could have sent is
 //! believed, and can change or destroy data.
 
-use super::replicate::RUN_ENTRIES_MAX;
-use super::snapshot::{CHUNK_BYTES, IMAGE_BYTES_MAX};
-use super::{
-    Claim, ConfigurationChange, Core, Entry, EntryId, Message, NodeId, Report, Request, Role,
-};
+use super::Core;
+use super::action::Event;
+use super::context::Context;
+use super::leader::{APPEND_ENTRIES_MAX, CHUNK_BYTES};
+use super::log::{Entry, IMAGE_BYTES_MAX};
+use super::message::{Message, Position, RingToken, SnapshotChunk};
 use crate::codec;
 use crate::state::{Change, MEMBERS_MAX};
+use crate::types::{EntryId, LeaderId, NodeId};
 
 /// Largest epoch and largest index. No cluster gets there, and sums of such numbers cannot
 /// overflow.
@@ -22,22 +24,7 @@ const NUMBER_MAX: u64 = 1 << 62;
 
 /// Most that one message can raise a node's epoch. Without this limit, a single message could use
 /// up all epochs, and no leader could be elected again. With it, that takes 2^38 messages.
-pub(super) const EPOCH_STEP_MAX: u64 = 1 << 24;
-
-impl Request {
-    /// Checks a client's request against the limits of the store.
-    pub(crate) fn validate(&self) -> Result<(), String> {
-        match self {
-            Request::Write(change) => change.validate_request(),
-            Request::Read(query)
-            | Request::ReadLocal(query)
-            | Request::ReadBounded { query, .. }
-            | Request::ReadAfter { query, .. } => query.validate(),
-            Request::Configure(ConfigurationChange::Add { node, .. }) => check_node(*node),
-            Request::Configure(ConfigurationChange::Remove { .. }) | Request::Promote => Ok(()),
-        }
-    }
-}
+pub(crate) const EPOCH_STEP_MAX: u64 = 1 << 24;
 
 impl Message {
     /// The checks that need no state. Returns the highest epoch that the receiver may adopt.
@@ -48,95 +35,87 @@ impl Message {
             | Message::PreVoteReply { epoch, .. }
             | Message::Vote { epoch, .. }
             | Message::VoteReply { epoch, .. }
-            | Message::Position { epoch, .. }
+            | Message::Position(Position { epoch, .. })
             | Message::Nominate { epoch }
             | Message::Refused { epoch, .. }
             | Message::Prepare { epoch, .. }
             | Message::Promise { epoch, .. }
             | Message::Accept { epoch, .. }
             | Message::Accepted { epoch, .. }
-            | Message::Outbid { epoch, .. } => *epoch,
-            Message::Round { epoch, seen, .. } => {
+            | Message::Nack { epoch, .. } => *epoch,
+            Message::RingToken(RingToken { epoch, seen, .. }) => {
                 ensure(seen.len() <= 2 * MEMBERS_MAX, "the ring has too many nodes")?;
                 *epoch
             }
-            Message::Chosen { claim } => {
-                check_node(claim.leader)?;
-                claim.epoch
+            Message::Chosen { leader_id } => {
+                check_node(leader_id.node)?;
+                leader_id.epoch
             }
-            Message::Append { claim, prev, entries, .. } => {
-                ensure(claim.leader == from, "the sender is not the leader that it names")?;
-                check_entries(*claim, *prev, entries)?;
-                claim.epoch
+            Message::Append { leader_id, prev, entries, .. } => {
+                ensure(leader_id.node == from, "the sender is not the leader that it names")?;
+                check_entries(*leader_id, *prev, entries)?;
+                leader_id.epoch
             }
-            Message::Relayed { claim, prev, entries, .. } => {
-                check_entries(*claim, *prev, entries)?;
-                claim.epoch
+            Message::Relayed { leader_id, prev, entries, .. } => {
+                check_entries(*leader_id, *prev, entries)?;
+                leader_id.epoch
             }
-            Message::Snapshot { claim, last, size, offset, chunk, .. } => {
-                ensure(claim.leader == from, "the sender is not the leader that it names")?;
-                let valid = last.claim.epoch <= claim.epoch && last.index <= NUMBER_MAX;
+            Message::Snapshot(SnapshotChunk { leader_id, last, size, offset, chunk, .. }) => {
+                ensure(leader_id.node == from, "the sender is not the leader that it names")?;
+                let valid = last.leader_id.epoch <= leader_id.epoch && last.index <= NUMBER_MAX;
                 ensure(valid, "the snapshot is newer than its leader")?;
                 ensure(*size <= IMAGE_BYTES_MAX, "the snapshot is too large")?;
                 let expected = size.saturating_sub(*offset).min(CHUNK_BYTES as u64);
                 let valid = chunk.0.is_empty() || chunk.0.len() as u64 == expected;
                 ensure(valid, "the chunk of the snapshot has the wrong length")?;
-                claim.epoch
+                leader_id.epoch
             }
             Message::Forward { request, .. } => return request.validate().map(|()| 0),
-            Message::As { answer, .. } => {
-                let valid = answer.message().is_some_and(|inner| inner.answers().is_some());
+            Message::WithIncarnation { response, .. } => {
+                let valid = response.message().is_some_and(|inner| inner.responds_to().is_some());
                 return ensure(valid, "the incarnation is not attached to a response").map(|()| 0);
             }
             // These are only compared with what the receiver already knows.
-            Message::Ask { .. }
-            | Message::RoundTaken { .. }
+            Message::PositionRequest { .. }
+            | Message::RingAck { .. }
             | Message::Alive { .. }
             | Message::Matched { .. }
             | Message::Received { .. }
             | Message::Applied { .. }
             | Message::Mismatch { .. }
-            | Message::SnapshotGot { .. }
+            | Message::SnapshotAck { .. }
             | Message::Forwarded { .. }
-            | Message::Founding { .. }
+            | Message::Bootstrap { .. }
             | Message::Admitted { .. }
-            | Message::Succeed { .. }
+            | Message::TimeoutNow { .. }
             | Message::Removed { .. }
-            | Message::Placed { .. } => 0,
+            | Message::ChainPosition { .. } => 0,
         };
         ensure(epoch <= NUMBER_MAX, "the epoch is too large").map(|()| epoch)
     }
 }
 
 impl Core {
-    /// Handles the payload of a frame from the peer port.
-    pub(super) fn receive_frame(&mut self, from: NodeId, payload: &[u8]) {
-        match codec::decode(payload) {
-            Some(message) => self.receive(from, message),
-            None => self.reject(from, "the frame holds no message of this version"),
-        }
-    }
-
     /// Whether the protocol may act on a message.
-    pub(super) fn accepts(&mut self, from: NodeId, message: &Message) -> bool {
+    pub(crate) fn accepts(&mut self, from: NodeId, message: &Message) -> bool {
         let epoch = match message.validate(from) {
             Ok(epoch) => epoch,
             Err(why) => {
-                self.reject(from, why);
+                self.cx.reject(from, why);
                 return false;
             }
         };
-        if from == self.me || self.is_disk_backlog_full() || !self.listens_to(from, message) {
+        if from == self.cx.me || self.cx.is_disk_backlog_full() || !self.listens_to(from, message) {
             return false;
         }
-        let reachable = self.hard.epoch() + EPOCH_STEP_MAX;
+        let reachable = self.cx.hard.epoch() + EPOCH_STEP_MAX;
         if epoch > reachable {
             // A node that really is this far behind catches up with the following messages.
-            self.reject(from, "the epoch is too far ahead");
+            self.cx.reject(from, "the epoch is too far ahead");
             self.enter_epoch(reachable);
             return false;
         }
-        true
+        self.cx.disk.votes() || message.concerns_non_voters()
     }
 
     /// Filters the messages of nodes that are not in this node's configuration.
@@ -145,57 +124,47 @@ impl Core {
     /// newer configuration, so they are only dropped while a leader is heard (Raft thesis, section
     /// 4.2.3).
     fn listens_to(&mut self, from: NodeId, message: &Message) -> bool {
-        if self.configured.members.seat(from).is_some() || self.upstream_leader() == Some(from) {
+        if self.cx.membership.contains(from) || self.follows(from) {
             return true;
         }
         match message {
             Message::PreVote { .. }
             | Message::Vote { .. }
-            | Message::Ask { .. }
-            | Message::Round { .. }
+            | Message::PositionRequest { .. }
+            | Message::RingToken(_)
             | Message::Nominate { .. }
             | Message::Prepare { .. }
-            | Message::Accept { .. } => self.notify_removed(from),
+            | Message::Accept { .. } => self.cx.notify_removed(from),
             Message::Append { .. }
-            | Message::Snapshot { .. }
+            | Message::Snapshot(_)
             | Message::Relayed { .. }
             | Message::Chosen { .. } => {}
             // Their handlers check the sender.
             Message::Forward { .. } | Message::Forwarded { .. } => return true,
             _ => return false,
         }
-        self.hears_leader(self.tolerated_silence()).is_none()
+        !self.hears_leader()
     }
+}
 
-    /// Whether a follower's response refers to a round that this leader has not started.
-    pub(super) fn is_from_the_future(&self, message: &Message) -> bool {
-        let (Message::Alive { claim, round, .. }
-        | Message::Matched { claim, round, .. }
-        | Message::Mismatch { claim, round, .. }
-        | Message::SnapshotGot { claim, round, .. }) = message
-        else {
-            return false;
-        };
-        matches!(&self.role, Role::Leader(leader) if leader.claim == *claim && *round > leader.round)
-    }
-
+impl Context {
     /// Counts a message that no correct node sends. Logs the 1st, 2nd, 4th, 8th and so on, so that
     /// a flood cannot fill the disk.
-    pub(super) fn reject(&mut self, from: NodeId, why: impl Into<String>) {
+    pub(crate) fn reject(&mut self, from: NodeId, why: impl Into<String>) {
         self.counters.messages_rejected += 1;
         let count = self.counters.messages_rejected;
         if count.is_power_of_two() {
-            self.report(Report::Rejected { from, why: why.into(), count });
+            self.report(Event::Rejected { from, why: why.into(), count });
         }
     }
 }
 
-fn check_entries(claim: Claim, prev: EntryId, entries: &[Entry]) -> Result<(), String> {
+fn check_entries(leader_id: LeaderId, prev: EntryId, entries: &[Entry]) -> Result<(), String> {
     ensure(prev.index <= NUMBER_MAX, "the index is too large")?;
-    ensure(entries.len() <= RUN_ENTRIES_MAX, "the message has too many entries")?;
+    ensure(entries.len() <= APPEND_ENTRIES_MAX, "the message has too many entries")?;
     for (index, entry) in (prev.index + 1..).zip(entries) {
         ensure(entry.id.index == index, "the entries are not consecutive")?;
-        ensure(entry.id.claim.epoch <= claim.epoch, "an entry is newer than its leader")?;
+        ensure(entry.id.leader_id.epoch <= leader_id.epoch, "an entry is newer than its leader")?;
         let change: Change = codec::decode(&entry.change.0).ok_or("an entry holds no command")?;
         change.validate()?;
         // Postcard accepts padded numbers, but configurations are found by their first byte.

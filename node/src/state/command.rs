@@ -6,44 +6,44 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::configuration::Configuration;
-use super::lock::{LeaseView, LockAct, LockCommand};
+use super::lock::{LockAction, LockCommand, LockView};
 use super::resource::ResourceWrite;
 use super::statement::{Row, Statement};
 
 /// Longest key in bytes. Keys are compared on every descent of the map and stand in URLs, whose
 /// length clients and proxies limit to about twice this.
-pub const KEY_BYTES_MAX: usize = 4 << 10;
+pub(crate) const KEY_BYTES_MAX: usize = 4 << 10;
 
 /// Longest value in bytes. A write is one entry in one frame; larger values would hold up the
 /// heartbeats behind them.
-pub const VALUE_BYTES_MAX: usize = 64 << 10;
+pub(crate) const VALUE_BYTES_MAX: usize = 64 << 10;
 
 /// Most entries in one list. A list is one snapshot, so it is built in one go while everything
 /// else waits: this many take some tens of milliseconds.
-pub const LIST_ENTRIES_MAX: usize = 100_000;
+pub(crate) const LIST_ENTRIES_MAX: usize = 100_000;
 
 /// Most bytes of keys and values in one list, so that a forwarded list fits into a frame.
-pub const LIST_BYTES_MAX: usize = 8 << 20;
+pub(crate) const LIST_BYTES_MAX: usize = 8 << 20;
 
 /// Longest idempotency key in bytes. Clients send a UUID or the like.
-pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 128;
+pub(crate) const IDEMPOTENCY_KEY_BYTES_MAX: usize = 128;
 
 /// Most comparisons and most operations of each side of a transaction: etcd's default too. A
 /// transaction is carried out in one go while everything else waits.
-pub const TRANSACTION_MAX: usize = 128;
+pub(crate) const TRANSACTION_MAX: usize = 128;
 
 /// Most bytes of keys and values in the results of a transaction: they are kept with its
 /// idempotency key, and travel in one frame.
-pub const RESULTS_BYTES_MAX: usize = 1 << 20;
+pub(crate) const RESULTS_BYTES_MAX: usize = 1 << 20;
 
 /// What an entry of the log holds: a command and, if its client gave one, the idempotency key
 /// under which the client may send it again. It is encoded once, by the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
+pub(crate) struct Change {
     /// What to do.
-    pub command: Command,
+    pub(crate) command: Command,
     /// The key; `None` is a command that is done as often as it is sent.
-    pub key: Option<Arc<str>>,
+    pub(crate) key: Option<Arc<str>>,
 }
 
 impl From<Command> for Change {
@@ -55,7 +55,7 @@ impl From<Command> for Change {
 /// A change of the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Command {
+pub(crate) enum Command {
     /// Changes nothing. A leader begins its epoch with it.
     Noop,
     /// Writes a key, whatever it held.
@@ -154,36 +154,36 @@ impl Command {
 /// Several comparisons and what follows from them, as one change: etcd's transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Transaction {
+pub(crate) struct Transaction {
     /// All of these must hold; none always do.
     #[serde(default)]
-    pub compare: Vec<Comparison>,
+    pub(crate) compare: Vec<Comparison>,
     /// What is done if they hold, in order.
     #[serde(default)]
-    pub success: Vec<Operation>,
+    pub(crate) success: Vec<Operation>,
     /// What is done if one does not.
     #[serde(default)]
-    pub failure: Vec<Operation>,
+    pub(crate) failure: Vec<Operation>,
 }
 
 /// What a key must hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Comparison {
+pub(crate) struct Comparison {
     /// Which key.
-    pub key: Arc<str>,
+    pub(crate) key: Arc<str>,
     /// How it must stand to the value.
     #[serde(default)]
-    pub op: Relation,
+    pub(crate) op: Relation,
     /// With what it is compared; `None` is absent, which comes before everything.
     // Absence is a real expectation, so it must be spelled `null` and not left out.
     #[serde(deserialize_with = "Option::deserialize")]
-    pub value: Option<Arc<str>>,
+    pub(crate) value: Option<Arc<str>>,
 }
 
 /// How two values stand to each other, byte by byte.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Relation {
+pub(crate) enum Relation {
     /// They are the same.
     #[default]
     #[serde(rename = "=")]
@@ -202,7 +202,7 @@ pub enum Relation {
 /// One step of a transaction. It sees what the steps before it did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Operation {
+pub(crate) enum Operation {
     /// As [`Query::Get`].
     Get {
         /// Which key.
@@ -238,7 +238,7 @@ pub enum Operation {
 
 /// A look at the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Query {
+pub(crate) enum Query {
     /// One key.
     Get {
         /// Which.
@@ -263,7 +263,7 @@ pub enum Query {
 
 /// What the state machine answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub(crate) enum Answer {
     /// To [`Command::Put`], [`Command::Noop`] and [`Command::Configuration`].
     Written,
     /// To [`Command::CompareAndSet`].
@@ -309,9 +309,9 @@ pub enum Answer {
     /// To [`Command::Lock`] and [`Query::Lock`].
     Lock {
         /// Of a command: what was asked for, and whether it was done.
-        done: Option<(LockAct, bool)>,
+        done: Option<(LockAction, bool)>,
         /// Who holds it now; `None` is nobody.
-        held: Option<LeaseView>,
+        held: Option<LockView>,
     },
     /// To [`Query::Resource`].
     Resource {
@@ -324,7 +324,7 @@ pub enum Answer {
 
 /// Why the state machine did nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     /// An increment met a value that is no integer of 64 bits.
     NotANumber,
     /// The sum is no integer of 64 bits.
@@ -364,7 +364,7 @@ impl Answer {
             }
             Answer::Transacted { results, .. } => results.iter().map(Answer::bytes).sum(),
             Answer::Repeated { answer, .. } => answer.bytes(),
-            Answer::Lock { held, .. } => held.as_ref().map_or(0, |view| view.lease.holder.len()),
+            Answer::Lock { held, .. } => held.as_ref().map_or(0, |view| view.lock.holder.len()),
             Answer::Resource { value, .. } => text(value),
             Answer::Written
             | Answer::Deleted { .. }
@@ -390,14 +390,14 @@ mod tests {
             row: "set k = now()"
                 .parse::<Statement>()
                 .expect("a statement")
-                .row(&mut super::super::Surroundings { now: 1, dice: &mut dice() }),
+                .row(&mut super::super::ApplyContext { now: 1, rng: &mut rng() }),
         };
         for other in [Command::Noop, Command::Delete { key: "k".into() }, row] {
             assert!(!Change::is_configuration(&encoded(other)));
         }
     }
 
-    fn dice() -> rand_xoshiro::Xoshiro256PlusPlus {
+    fn rng() -> rand_xoshiro::Xoshiro256PlusPlus {
         rand_xoshiro::rand_core::SeedableRng::seed_from_u64(0)
     }
 }

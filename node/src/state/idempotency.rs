@@ -15,10 +15,10 @@ use crate::fnv::fnv1a;
 
 /// For how many entries of the log a key is known. At ten thousand writes per second that is ten
 /// seconds, longer than a client waits by default.
-pub const IDEMPOTENCY_ENTRIES: u64 = 100_000;
+pub(crate) const IDEMPOTENCY_ENTRIES: u64 = 100_000;
 
 /// Most bytes of keys and answers that are kept; beyond it the oldest are forgotten early.
-pub const IDEMPOTENCY_BYTES: usize = 16 << 20;
+pub(crate) const IDEMPOTENCY_BYTES: usize = 16 << 20;
 
 /// What a key takes besides its own bytes and its answer: two maps' places and the counters.
 const ROW_BYTES: usize = 96;

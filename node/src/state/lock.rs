@@ -32,22 +32,22 @@ use super::command::{Answer, Refusal};
 
 /// Longest name of a lock, of its holder and of a resource, in bytes. Names are kept in memory and
 /// in snapshots, and a path of a file system with a host name fits.
-pub const NAME_BYTES_MAX: usize = 256;
+pub(crate) const NAME_BYTES_MAX: usize = 256;
 
 /// Most locks that are held at a time. Each is a timer at the leader, and a new leader sets all of
 /// them at once: this many take a few milliseconds.
-pub const LOCKS_MAX: usize = 10_000;
+pub(crate) const LOCKS_MAX: usize = 10_000;
 
 /// Shortest time to live. An expiry passes the log and a renewal the network; what is shorter than
 /// a few of their round trips runs out under a healthy holder.
-pub const TTL_MIN: Duration = Duration::from_millis(100);
+pub(crate) const TTL_MIN: Duration = Duration::from_millis(100);
 
 /// Longest time to live: so long does a holder that died keep everybody else out.
-pub const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// A change of a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LockCommand {
+pub(crate) enum LockCommand {
     /// Takes a lock that is free. For its holder it is a renewal: token and time to live stay.
     Acquire {
         /// Which.
@@ -79,14 +79,14 @@ pub enum LockCommand {
     Expire {
         /// Which.
         name: Arc<str>,
-        /// [`Lease::renewed`] of the grant or renewal whose time has passed.
+        /// [`Lock::renewed`] of the grant or renewal whose time has passed.
         renewed: u64,
     },
 }
 
 impl LockCommand {
     /// Which lock it is about.
-    pub fn name(&self) -> &Arc<str> {
+    pub(crate) fn name(&self) -> &Arc<str> {
         match self {
             LockCommand::Acquire { name, .. }
             | LockCommand::Renew { name, .. }
@@ -98,37 +98,37 @@ impl LockCommand {
 
 /// A lock that is held.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lease {
+pub(crate) struct Lock {
     /// By whom.
-    pub holder: Arc<str>,
+    pub(crate) holder: Arc<str>,
     /// The fencing token: the index of the entry that granted it.
-    pub token: u64,
+    pub(crate) token: u64,
     /// Its time to live in milliseconds.
-    pub ttl_ms: u32,
+    pub(crate) ttl_ms: u32,
     /// The index of the entry that last began its time to live.
-    pub renewed: u64,
+    pub(crate) renewed: u64,
 }
 
-impl Lease {
+impl Lock {
     /// Its time to live.
-    pub fn ttl(&self) -> Duration {
+    pub(crate) fn ttl(&self) -> Duration {
         Duration::from_millis(self.ttl_ms.into())
     }
 }
 
 /// A lock as an answer tells it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaseView {
+pub(crate) struct LockView {
     /// The lease.
-    pub lease: Lease,
+    pub(crate) lock: Lock,
     /// About how many milliseconds it has left, as its leader counts them. Other nodes count
     /// nothing.
-    pub left_ms: Option<u32>,
+    pub(crate) left_ms: Option<u32>,
 }
 
 /// What a change of a lock was.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LockAct {
+pub(crate) enum LockAction {
     /// [`LockCommand::Acquire`].
     Acquire,
     /// [`LockCommand::Renew`].
@@ -139,7 +139,7 @@ pub enum LockAct {
 
 /// All locks that are held.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Locks(BTreeMap<Arc<str>, Lease>);
+pub(super) struct Locks(BTreeMap<Arc<str>, Lock>);
 
 impl Locks {
     /// Carries out a command that stands at an index.
@@ -149,56 +149,56 @@ impl Locks {
                 if !self.0.contains_key(&name) && self.0.len() >= LOCKS_MAX {
                     return Answer::Refused(Refusal::TooManyLocks);
                 }
-                let lease = self.0.entry(Arc::clone(&name)).or_insert_with(|| Lease {
+                let lock = self.0.entry(Arc::clone(&name)).or_insert_with(|| Lock {
                     holder: Arc::clone(&holder),
                     token: index,
                     ttl_ms,
                     renewed: index,
                 });
-                let done = lease.holder == holder;
+                let done = lock.holder == holder;
                 if done {
                     // The time to live stays too: a late request must not shorten what the holder
                     // has been told since.
-                    lease.renewed = index;
+                    lock.renewed = index;
                 }
-                (name, LockAct::Acquire, done)
+                (name, LockAction::Acquire, done)
             }
             LockCommand::Renew { name, holder, token } => {
-                let lease = self.held(&name, &holder, token);
-                let done = lease.map(|lease| lease.renewed = index).is_some();
-                (name, LockAct::Renew, done)
+                let lock = self.held(&name, &holder, token);
+                let done = lock.map(|lock| lock.renewed = index).is_some();
+                (name, LockAction::Renew, done)
             }
             LockCommand::Release { name, holder, token } => {
                 let done = self.held(&name, &holder, token).is_some();
                 if done {
                     self.0.remove(&name);
                 }
-                (name, LockAct::Release, done)
+                (name, LockAction::Release, done)
             }
             LockCommand::Expire { name, renewed } => {
-                let done = self.0.get(&name).is_some_and(|lease| lease.renewed == renewed);
+                let done = self.0.get(&name).is_some_and(|lock| lock.renewed == renewed);
                 if done {
                     self.0.remove(&name);
                 }
-                (name, LockAct::Release, done)
+                (name, LockAction::Release, done)
             }
         };
         Answer::Lock { done: Some((act, done)), held: self.view(&name) }
     }
 
-    fn held(&mut self, name: &str, holder: &str, token: u64) -> Option<&mut Lease> {
-        self.0.get_mut(name).filter(|lease| &*lease.holder == holder && lease.token == token)
+    fn held(&mut self, name: &str, holder: &str, token: u64) -> Option<&mut Lock> {
+        self.0.get_mut(name).filter(|lock| &*lock.holder == holder && lock.token == token)
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<&Lease> {
+    pub(super) fn get(&self, name: &str) -> Option<&Lock> {
         self.0.get(name)
     }
 
-    pub(super) fn view(&self, name: &str) -> Option<LeaseView> {
-        self.0.get(name).map(|lease| LeaseView { lease: lease.clone(), left_ms: None })
+    pub(super) fn view(&self, name: &str) -> Option<LockView> {
+        self.0.get(name).map(|lock| LockView { lock: lock.clone(), left_ms: None })
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Lease)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Lock)> {
         self.0.iter()
     }
 }
@@ -220,7 +220,7 @@ mod tests {
             let Answer::Lock { done: Some((_, done)), held } = answer else {
                 panic!("expected the answer to a lock, got {answer:?}");
             };
-            (done, held.map(|view| (view.lease.holder.to_string(), view.lease.token)))
+            (done, held.map(|view| (view.lock.holder.to_string(), view.lock.token)))
         }
 
         fn acquire(&mut self, holder: &str) -> (bool, Option<(String, u64)>) {

@@ -4,7 +4,7 @@
 //!
 //! It is deterministic and pure: every node that applies the same entries holds the same map. The
 //! one exception is on purpose, a statement that was logged as such (`statement.rs`), which looks
-//! at the [`Surroundings`] that come with it. The reply to a command is computed where it is applied.
+//! at the [`ApplyContext`] that come with it. The reply to a command is computed where it is applied.
 //! A snapshot holds all of it (`single_leader/snapshot.rs`) and is a clone, which shares what neither has
 //! changed since (`pages.rs`).
 
@@ -24,19 +24,18 @@ use std::sync::Arc;
 use rand_xoshiro::{Xoshiro256PlusPlus, rand_core::SeedableRng};
 use serde::{Deserialize, Serialize};
 
-pub use command::{
-    Answer, Change, Command, Comparison, IDEMPOTENCY_KEY_BYTES_MAX, KEY_BYTES_MAX, LIST_BYTES_MAX,
-    LIST_ENTRIES_MAX, Operation, Query, RESULTS_BYTES_MAX, Refusal, Relation, TRANSACTION_MAX,
-    Transaction, VALUE_BYTES_MAX,
+pub(crate) use command::{
+    Answer, Change, Command, IDEMPOTENCY_KEY_BYTES_MAX, KEY_BYTES_MAX, LIST_BYTES_MAX,
+    LIST_ENTRIES_MAX, Operation, Query, RESULTS_BYTES_MAX, Refusal, TRANSACTION_MAX, Transaction,
+    VALUE_BYTES_MAX,
 };
-pub use configuration::{Configuration, MEMBERS_MAX, Seat};
-pub use idempotency::{IDEMPOTENCY_BYTES, IDEMPOTENCY_ENTRIES};
-pub use lock::{
-    LOCKS_MAX, Lease, LeaseView, LockAct, LockCommand, NAME_BYTES_MAX, TTL_MAX, TTL_MIN,
+pub(crate) use configuration::{Configuration, MEMBERS_MAX, Member};
+pub(crate) use lock::{
+    LOCKS_MAX, Lock, LockAction, LockCommand, LockView, NAME_BYTES_MAX, TTL_MAX, TTL_MIN,
 };
-pub use resource::ResourceWrite;
-pub use statement::{Expression, Row, Statement, Surroundings};
-pub use validate::TRANSACTION_BYTES_MAX;
+pub(crate) use resource::ResourceWrite;
+pub(crate) use statement::{ApplyContext, Expression, Row, Statement};
+pub(crate) use validate::TRANSACTION_BYTES_MAX;
 pub(crate) use validate::checked_ttl;
 
 use idempotency::{Idempotency, fingerprint_of};
@@ -47,11 +46,11 @@ use resource::Resources;
 /// A state of this size refuses commands that could add to it (etcd: `--quota-backend-bytes`). The
 /// check is made when an entry is applied, so all replicas agree. It keeps snapshots well below
 /// the largest size that a follower accepts.
-pub const QUOTA_BYTES: usize = 768 << 20;
+pub(crate) const QUOTA_BYTES: usize = 768 << 20;
 
 /// The map after some prefix of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct State {
+pub(crate) struct State {
     values: Values,
     locks: Locks,
     resources: Resources,
@@ -63,7 +62,7 @@ pub struct State {
 
 impl State {
     /// The index of the last entry that was applied.
-    pub fn applied(&self) -> u64 {
+    pub(crate) fn applied(&self) -> u64 {
         self.applied
     }
 
@@ -82,39 +81,34 @@ impl State {
     }
 
     /// How many keys there are.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.values.len()
     }
 
-    /// Whether there is no key.
-    pub fn is_empty(&self) -> bool {
-        self.values.is_empty()
-    }
-
     /// How many idempotency keys are known.
-    pub fn idempotency_keys(&self) -> usize {
+    pub(crate) fn idempotency_keys(&self) -> usize {
         self.idempotency.len()
     }
 
     /// Applies the change of the next entry and computes its reply. A statement looks at the
     /// surroundings of whoever applies it; everything else comes out the same everywhere.
-    pub fn apply_in(
+    pub(crate) fn apply_in(
         &mut self,
         index: u64,
         change: Change,
-        surroundings: &mut Surroundings<'_>,
+        context: &mut ApplyContext<'_>,
     ) -> Answer {
         assert_eq!(index, self.applied + 1, "entries are applied in order, each once");
         self.applied = index;
         self.idempotency.forget_before(index);
         let Change { command, key: Some(key) } = change else {
-            return self.carry_out(index, change.command, surroundings);
+            return self.carry_out(index, change.command, context);
         };
         if let Some(answer) = self.idempotency.recall(&key, &command) {
             return answer;
         }
         let fingerprint = fingerprint_of(&command);
-        let answer = self.carry_out(index, command, surroundings);
+        let answer = self.carry_out(index, command, context);
         self.idempotency.remember(key, fingerprint, index, answer.clone());
         answer
     }
@@ -123,7 +117,7 @@ impl State {
         &mut self,
         index: u64,
         command: Command,
-        surroundings: &mut Surroundings<'_>,
+        context: &mut ApplyContext<'_>,
     ) -> Answer {
         match command {
             _ if self.values.bytes() + self.resources.bytes() >= QUOTA_BYTES
@@ -137,30 +131,30 @@ impl State {
                 self.configuration = Some((index, Arc::new(configuration)));
                 Answer::Written
             }
-            command => carry_out(&mut self.values, command, surroundings),
+            command => carry_out(&mut self.values, command, context),
         }
     }
 
     /// A lock that is held.
-    pub fn lease(&self, name: &str) -> Option<&Lease> {
+    pub(crate) fn lock(&self, name: &str) -> Option<&Lock> {
         self.locks.get(name)
     }
 
     /// Every lock that is held, by name.
-    pub fn leases(&self) -> impl Iterator<Item = (&Arc<str>, &Lease)> {
+    pub(crate) fn locks(&self) -> impl Iterator<Item = (&Arc<str>, &Lock)> {
         self.locks.iter()
     }
 
     /// The same in 1970 and with dice that always fall the same, for changes that do not look.
     #[cfg(test)]
     pub(crate) fn apply(&mut self, index: u64, change: Change) -> Answer {
-        let mut dice = Xoshiro256PlusPlus::seed_from_u64(0);
-        self.apply_in(index, change, &mut Surroundings { now: 0, dice: &mut dice })
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(0);
+        self.apply_in(index, change, &mut ApplyContext { now: 0, rng: &mut rng })
     }
 
     /// Carries a change out as if it had never been applied: `Bug::ApplyTwice`.
-    pub(crate) fn apply_uncounted(&mut self, change: Change, surroundings: &mut Surroundings<'_>) {
-        self.carry_out(self.applied, change.command, surroundings);
+    pub(crate) fn apply_uncounted(&mut self, change: Change, context: &mut ApplyContext<'_>) {
+        self.carry_out(self.applied, change.command, context);
     }
 
     /// Loses the idempotency keys: `Bug::SnapshotWithoutKeys`.
@@ -170,7 +164,7 @@ impl State {
 
     /// Looks at the map. `None` if a list would exceed [`LIST_ENTRIES_MAX`] or
     /// [`LIST_BYTES_MAX`].
-    pub fn read(&self, query: &Query) -> Option<Answer> {
+    pub(crate) fn read(&self, query: &Query) -> Option<Answer> {
         match query {
             Query::Get { key } => Some(Answer::Value(self.values.get(key).cloned())),
             Query::List { prefix } => {

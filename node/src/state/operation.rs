@@ -13,7 +13,7 @@ use super::command::{
     VALUE_BYTES_MAX,
 };
 use super::pages::Pages;
-use super::statement::{Row, Surroundings};
+use super::statement::{ApplyContext, Row};
 
 /// The map of the state machine.
 pub(super) type Values = Pages<Arc<str>, Arc<str>>;
@@ -22,7 +22,7 @@ pub(super) type Values = Pages<Arc<str>, Arc<str>>;
 pub(super) fn carry_out(
     values: &mut Values,
     command: Command,
-    surroundings: &mut Surroundings<'_>,
+    context: &mut ApplyContext<'_>,
 ) -> Answer {
     match command {
         Command::Noop => Answer::Written,
@@ -54,7 +54,7 @@ pub(super) fn carry_out(
             unreachable!("they have places of their own")
         }
         Command::Statement(statement) => {
-            let row = statement.row(surroundings);
+            let row = statement.row(context);
             write(values, statement.key, row)
         }
         Command::Row { statement, row } => write(values, statement.key, row),
@@ -189,8 +189,8 @@ mod tests {
 
     /// For commands that say everything themselves.
     fn carry_out(values: &mut Values, command: Command) -> Answer {
-        let mut dice = Xoshiro256PlusPlus::seed_from_u64(0);
-        super::carry_out(values, command, &mut Surroundings { now: 0, dice: &mut dice })
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(0);
+        super::carry_out(values, command, &mut ApplyContext { now: 0, rng: &mut rng })
     }
 
     fn values(entries: &[(&str, &str)]) -> Values {

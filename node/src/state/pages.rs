@@ -63,11 +63,6 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
         self.bytes + self.len * ENTRY_OVERHEAD
     }
 
-    /// Whether there is none.
-    pub(super) fn is_empty(&self) -> bool {
-        self.len == 0
-    }
-
     /// The value of a key.
     pub(super) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where

@@ -20,13 +20,13 @@ use super::pages::{HeapSize, Pages};
 
 /// A write to a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ResourceWrite {
+pub(crate) struct ResourceWrite {
     /// Which.
-    pub name: Arc<str>,
+    pub(crate) name: Arc<str>,
     /// Its new value.
-    pub value: Arc<str>,
+    pub(crate) value: Arc<str>,
     /// The token of the writer's lock; `None` is one that is not checked.
-    pub token: Option<u64>,
+    pub(crate) token: Option<u64>,
 }
 
 /// What a resource remembers.

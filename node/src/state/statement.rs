@@ -28,29 +28,29 @@ use super::command::KEY_BYTES_MAX;
 
 /// What a node has that others have not: its clock and its randomness, at one moment.
 #[derive(Debug)]
-pub struct Surroundings<'a> {
+pub(crate) struct ApplyContext<'a> {
     /// Its wall clock, in microseconds since 1970.
-    pub now: u64,
+    pub(crate) now: u64,
     /// Where its randomness comes from.
-    pub dice: &'a mut Xoshiro256PlusPlus,
+    pub(crate) rng: &'a mut Xoshiro256PlusPlus,
 }
 
 /// A write of one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Statement {
+pub(crate) struct Statement {
     /// Which key.
-    pub key: Arc<str>,
+    pub(crate) key: Arc<str>,
     /// How its value comes about.
-    pub value: Expression,
+    pub(crate) value: Expression,
     /// It happens only while the clock is before this, in microseconds since 1970.
-    pub before: Option<u64>,
+    pub(crate) before: Option<u64>,
 }
 
 /// How a value comes about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Expression {
+pub(crate) enum Expression {
     /// `now()`
     Now,
     /// `rand()`
@@ -66,7 +66,7 @@ pub enum Expression {
 /// What a statement really writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Row {
+pub(crate) enum Row {
     /// Nothing: its condition did not hold.
     Nothing,
     /// This value.
@@ -77,7 +77,7 @@ pub enum Row {
 
 impl Statement {
     /// Whether it writes the same wherever and whenever it is carried out in the same log.
-    pub fn is_deterministic(&self) -> bool {
+    pub(crate) fn is_deterministic(&self) -> bool {
         let value = match &self.value {
             Expression::Now | Expression::Random | Expression::Uuid => false,
             Expression::Literal(_) | Expression::Sum(_) => true,
@@ -86,15 +86,15 @@ impl Statement {
     }
 
     /// What it writes here and now.
-    pub fn row(&self, surroundings: &mut Surroundings<'_>) -> Row {
-        let Surroundings { now, dice } = surroundings;
+    pub(crate) fn row(&self, context: &mut ApplyContext<'_>) -> Row {
+        let ApplyContext { now, rng } = context;
         if self.before.is_some_and(|before| *now >= before) {
             return Row::Nothing;
         }
         Row::Value(match &self.value {
             Expression::Now => now.to_string().into(),
-            Expression::Random => dice.random_range(0.0..1.0).to_string().into(),
-            Expression::Uuid => uuid::Builder::from_random_bytes(dice.random())
+            Expression::Random => rng.random_range(0.0..1.0).to_string().into(),
+            Expression::Uuid => uuid::Builder::from_random_bytes(rng.random())
                 .into_uuid()
                 .hyphenated()
                 .to_string()
@@ -226,8 +226,8 @@ mod tests {
     }
 
     fn row(text: &str, now: u64, seed: u64) -> Row {
-        let mut dice = Xoshiro256PlusPlus::seed_from_u64(seed);
-        statement(text).row(&mut Surroundings { now, dice: &mut dice })
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+        statement(text).row(&mut ApplyContext { now, rng: &mut rng })
     }
 
     #[test]

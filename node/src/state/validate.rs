@@ -9,7 +9,7 @@ use super::{
 };
 
 /// Most bytes of keys and values in one transaction.
-pub const TRANSACTION_BYTES_MAX: usize = 1 << 20;
+pub(crate) const TRANSACTION_BYTES_MAX: usize = 1 << 20;
 
 impl Change {
     /// Checks a change that a client asks for.

@@ -2,4 +2,4 @@
 
 pub(crate) mod archive;
 pub(crate) mod snapshot_file;
-pub mod wal;
+pub(crate) mod wal;

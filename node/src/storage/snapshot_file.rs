@@ -18,17 +18,14 @@
 use std::fs;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use tokio::sync::mpsc::UnboundedSender;
 use tracing::warn;
 
-use crate::single_leader::{Saved, Snapshot};
-use crate::storage::wal::Identity;
+use super::wal::Identity;
 use splitbrain_disk::Disk;
 
 const MAGIC: &[u8; 8] = b"SPLITSNP";
@@ -42,6 +39,14 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// What became of a snapshot that was to be saved: its number, and how many bytes it takes.
 pub(crate) type Written = io::Result<(u64, u64)>;
 
+/// The content of the file.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Stored {
+    /// `None` if there is no file.
+    pub(crate) image: Option<Vec<u8>>,
+    pub(crate) stands_alone: bool,
+}
+
 /// Hands snapshots to the thread. The thread ends with it.
 pub(crate) struct SnapshotFile {
     sender: Sender<Job>,
@@ -49,8 +54,8 @@ pub(crate) struct SnapshotFile {
 
 struct Job {
     number: u64,
-    snapshot: Arc<Snapshot>,
-    received: bool,
+    encode: Box<dyn FnOnce() -> Vec<u8> + Send>,
+    stands_alone: bool,
     done: Sender<Result<(), String>>,
 }
 
@@ -74,8 +79,8 @@ impl SnapshotFile {
         disk: &Disk,
         dir: &Path,
         identity: Identity,
-        written: UnboundedSender<Written>,
-    ) -> Result<(SnapshotFile, Saved)> {
+        written: impl Fn(Written) + Send + 'static,
+    ) -> Result<(SnapshotFile, Stored)> {
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let path = dir.join("snapshot");
         let saved = read(&path, identity).with_context(|| format!("in {}", path.display()))?;
@@ -86,11 +91,11 @@ impl SnapshotFile {
         let body = move || {
             let mut waiting = Vec::new();
             let mut next = jobs.recv().ok();
-            while let Some(Job { number, snapshot, received, done }) = next.take() {
+            while let Some(Job { number, encode, stands_alone, done }) = next.take() {
                 waiting.push(done);
-                let image = snapshot.encode();
+                let image = encode();
                 let result = loop {
-                    match write(&disk, &path, identity, received, &image) {
+                    match write(&disk, &path, identity, stands_alone, &image) {
                         Err(error) if is_full(&error) => warn!(
                             "cannot save a snapshot: {error}; the log is kept, and the node tries again"
                         ),
@@ -107,7 +112,7 @@ impl SnapshotFile {
                 let Some(result) = result else { continue };
                 let outcome = result.as_ref().copied().map_err(ToString::to_string);
                 // The receivers are gone if no caller waits, or if the process is ending.
-                let _ = written.send(result.map(|()| (number, image.len() as u64)));
+                written(result.map(|()| (number, image.len() as u64)));
                 for done in waiting.drain(..) {
                     let _ = done.send(outcome.clone());
                 }
@@ -120,9 +125,14 @@ impl SnapshotFile {
 
     /// Queues a snapshot and returns at once. After a disk failure, which `written` reports, no
     /// further snapshot is saved.
-    pub(crate) fn save(&self, number: u64, snapshot: Arc<Snapshot>, received: bool) -> Saving {
+    pub(crate) fn save(
+        &self,
+        number: u64,
+        encode: impl FnOnce() -> Vec<u8> + Send + 'static,
+        stands_alone: bool,
+    ) -> Saving {
         let (done, saving) = mpsc::channel();
-        let _ = self.sender.send(Job { number, snapshot, received, done });
+        let _ = self.sender.send(Job { number, encode: Box::new(encode), stands_alone, done });
         Saving(saving)
     }
 }
@@ -132,10 +142,10 @@ pub(crate) fn write(
     disk: &Disk,
     path: &Path,
     identity: Identity,
-    received: bool,
+    stands_alone: bool,
     image: &[u8],
 ) -> io::Result<()> {
-    disk.replace(path, &[&header(identity, received), image])
+    disk.replace(path, &[&header(identity, stands_alone), image])
 }
 
 /// Whether it is for want of space. Nothing is lost by that: the file that was being written is none
@@ -145,25 +155,25 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
-fn header(identity: Identity, received: bool) -> Vec<u8> {
+fn header(identity: Identity, stands_alone: bool) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
     bytes.extend_from_slice(&u32::from(identity.node).to_le_bytes());
     bytes.extend_from_slice(&identity.cluster.to_le_bytes());
-    bytes.extend_from_slice(&u32::from(received).to_le_bytes());
+    bytes.extend_from_slice(&u32::from(stands_alone).to_le_bytes());
     assert_eq!(bytes.len(), SUMMED);
     bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_le_bytes());
     bytes
 }
 
 /// Reads the snapshot in a file. A file that is not there is the state before the first entry.
-pub(crate) fn read(path: &Path, identity: Identity) -> Result<Saved> {
-    let bytes = match fs::read(path) {
+pub(crate) fn read(path: &Path, identity: Identity) -> Result<Stored> {
+    let mut bytes = match fs::read(path) {
         Ok(bytes) => bytes,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Saved::default()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Stored::default()),
         Err(error) => return Err(error).context("cannot read it"),
     };
-    let Some((head, image)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
+    let Some(head) = bytes.first_chunk::<HEADER_BYTES>() else {
         bail!("expected a snapshot of at least {HEADER_BYTES} bytes, got {}", bytes.len());
     };
     ensure!(&head[..8] == MAGIC, "expected a snapshot, got another file");
@@ -175,95 +185,66 @@ pub(crate) fn read(path: &Path, identity: Identity) -> Result<Saved> {
     );
     let sum = crc32c::crc32c(&head[..SUMMED]);
     ensure!(head[SUMMED..] == sum.to_le_bytes(), "expected header checksum {sum:08x}");
-    let received = head[24] == 1;
+    let stands_alone = head[24] == 1;
     ensure!(
-        head[..SUMMED] == header(identity, received)[..SUMMED],
+        head[..SUMMED] == header(identity, stands_alone)[..SUMMED],
         "the snapshot belongs to another cluster or another node; help: start this node with its \
          own data directory, or with an empty one"
     );
-    Ok(Saved { snapshot: Arc::new(Snapshot::decode(image)?), received })
+    bytes.drain(..HEADER_BYTES);
+    Ok(Stored { image: Some(bytes), stands_alone })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::single_leader::{Claim, EntryId, Lineage, NodeId, WallTime};
-    use crate::state::{Change, Command, State};
 
     const US: Identity = Identity { cluster: 7, node: 2 };
 
-    fn snapshot(index: u64) -> Arc<Snapshot> {
-        let mut state = State::default();
-        for index in 1..=index {
-            let command = Command::Increment { key: "n".into(), by: 1 };
-            state.apply(index, Change { command, key: Some(index.to_string().into()) });
-        }
-        let claim = Claim { epoch: 1, leader: NodeId(2) };
-        let last = EntryId { claim, index };
-        Arc::new(Snapshot { last, written: WallTime(index), lineage: Lineage::default(), state })
-    }
-
-    fn open(dir: &Path, identity: Identity) -> Result<Saved> {
-        let (sender, _) = tokio::sync::mpsc::unbounded_channel();
-        SnapshotFile::open(&Disk::default(), dir, identity, sender).map(|(_, saved)| saved)
+    fn open(dir: &Path) -> (SnapshotFile, Stored, Receiver<Written>) {
+        let (sender, written) = mpsc::channel();
+        let report = move |result| drop(sender.send(result));
+        let (file, stored) = SnapshotFile::open(&Disk::default(), dir, US, report).unwrap();
+        (file, stored, written)
     }
 
     #[test]
-    fn what_was_saved_is_read_back_with_its_idempotency_keys() {
-        let dir = tempfile::tempdir().expect("a folder");
-        let (sender, mut written) = tokio::sync::mpsc::unbounded_channel();
-        let (file, before) =
-            SnapshotFile::open(&Disk::default(), dir.path(), US, sender).expect("it opens");
-        assert_eq!(*before.snapshot, Snapshot::default());
-        file.save(1, snapshot(3), false);
-        file.save(2, snapshot(5), true).wait().expect("it is saved");
-        let saved = open(dir.path(), US).expect("it opens");
-        assert_eq!((&saved.snapshot, saved.received), (&snapshot(5), true));
-        assert_eq!(saved.snapshot.state.idempotency_keys(), 5);
-        let numbers = [written.try_recv(), written.try_recv()].map(|one| one.ok()?.ok());
-        assert_eq!(numbers.map(|one| one.map(|(number, _)| number)), [Some(1), Some(2)]);
+    fn the_last_complete_snapshot_is_read_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, before, written) = open(dir.path());
+        assert_eq!(before, Stored::default());
+        file.save(1, || vec![1], false);
+        file.save(2, || vec![2, 2], true).wait().unwrap();
+        assert_eq!(written.try_iter().flatten().collect::<Vec<_>>(), [(1, 1), (2, 2)]);
+        fs::write(dir.path().join("snapshot.tmp"), "half").unwrap();
+        assert_eq!(open(dir.path()).1, Stored { image: Some(vec![2, 2]), stands_alone: true });
     }
 
     #[test]
-    fn when_one_could_not_be_saved_the_disk_has_failed_those_after_it_too() {
-        let dir = tempfile::tempdir().expect("a folder");
-        let (sender, mut written) = tokio::sync::mpsc::unbounded_channel();
-        let (file, _) =
-            SnapshotFile::open(&Disk::default(), dir.path(), US, sender).expect("it opens");
-        fs::create_dir(dir.path().join("snapshot.tmp")).expect("a folder where the file should be");
-        file.save(1, snapshot(3), false);
-        // The first of them may still be taken, or meet a thread that has ended.
-        for number in [2, 3] {
-            file.save(number, snapshot(5), true).wait().expect_err("nothing is saved");
-        }
-        written.try_recv().expect("it is told before the thread ends").expect_err("the reason");
+    fn after_a_failure_no_later_snapshot_is_saved() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, _, written) = open(dir.path());
+        fs::create_dir(dir.path().join("snapshot.tmp")).unwrap();
+        file.save(1, Vec::new, false).wait().unwrap_err();
+        written.try_recv().unwrap().unwrap_err();
+        fs::remove_dir(dir.path().join("snapshot.tmp")).unwrap();
+        file.save(2, Vec::new, false).wait().unwrap_err();
     }
 
     #[test]
-    fn a_changed_or_missing_byte_refuses_the_snapshot_and_never_yields_another_state() {
-        let dir = tempfile::tempdir().expect("a folder");
+    fn a_damaged_header_or_that_of_another_node_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("snapshot");
-        write(&Disk::default(), &path, US, false, &snapshot(3).encode()).expect("it is written");
-        let whole = fs::read(&path).expect("it is there");
-        for at in 0..whole.len() {
-            let mut bytes = whole.clone();
-            bytes[at] ^= 0x20;
-            fs::write(&path, &bytes).expect("it is written");
-            open(dir.path(), US).expect_err("a damaged snapshot");
-            fs::write(&path, &whole[..at]).expect("it is written");
-            open(dir.path(), US).expect_err("a cut snapshot");
+        write(&Disk::default(), &path, US, false, b"image").unwrap();
+        read(&path, Identity { node: 3, ..US }).unwrap_err();
+        let whole = fs::read(&path).unwrap();
+        for at in 0..HEADER_BYTES {
+            let mut changed = whole.clone();
+            changed[at] ^= 0x20;
+            for bytes in [&changed[..], &whole[..at]] {
+                fs::write(&path, bytes).unwrap();
+                read(&path, US).unwrap_err();
+            }
         }
-        fs::write(&path, &whole).expect("it is written");
-        open(dir.path(), Identity { node: 3, ..US }).expect_err("somebody else's snapshot");
-        open(dir.path(), US).expect("the whole one");
-    }
-
-    #[test]
-    fn a_half_written_snapshot_leaves_the_one_before_it() {
-        let dir = tempfile::tempdir().expect("a folder");
-        write(&Disk::default(), &dir.path().join("snapshot"), US, false, &snapshot(3).encode())
-            .expect("written");
-        fs::write(dir.path().join("snapshot.tmp"), "half").expect("written");
-        assert_eq!(open(dir.path(), US).expect("it opens").snapshot, snapshot(3));
     }
 }

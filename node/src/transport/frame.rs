@@ -20,7 +20,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use crate::single_leader::NodeId;
+use crate::types::NodeId;
 
 /// Largest payload. The largest message is a forwarded list, whose size the state machine limits
 /// to half of this; a damaged or hostile length cannot ask for more memory.
@@ -40,7 +40,6 @@ const PIECE_BYTES: usize = 64 << 10;
 const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const MAGIC: [u8; 8] = *b"SPLITNET";
-const HEADER_BYTES: usize = 8;
 
 /// The first frame of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +66,7 @@ impl Hello {
     }
 
     /// The same, said to a node.
-    pub(super) fn said_to(self, to: NodeId) -> Self {
+    pub(super) fn addressed_to(self, to: NodeId) -> Self {
         Hello { to, ..self }
     }
 
@@ -126,13 +125,7 @@ pub(crate) enum FrameError {
 /// # Panics
 /// Never: encoding plain data into memory cannot fail.
 pub(crate) fn encode<T: Serialize>(payload: &T) -> Vec<u8> {
-    let frame = postcard::to_extend(payload, vec![0; HEADER_BYTES]);
-    let mut frame = frame.expect("plain data encodes into memory");
-    let length = (frame.len() - HEADER_BYTES) as u32;
-    let checksum = crc32c::crc32c(&frame[HEADER_BYTES..]);
-    frame[..4].copy_from_slice(&length.to_le_bytes());
-    frame[4..8].copy_from_slice(&checksum.to_le_bytes());
-    frame
+    crate::codec::frame(&crate::codec::encode(payload))
 }
 
 /// Reads one frame of at most `limit` bytes. Returns its payload and its share of the budget.
@@ -181,6 +174,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    const HEADER_BYTES: usize = 8;
 
     fn block_on<T>(future: impl Future<Output = T>) -> T {
         let mut builder = tokio::runtime::Builder::new_current_thread();

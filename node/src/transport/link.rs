@@ -24,8 +24,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 
 use super::frame::{Hello, encode};
-use super::{Inbox, LinkState, Peer, Pulse};
-use crate::single_leader::{Input, Message, NodeId, RequestId};
+use super::{Event, Inbox, LinkState, Liveness, Peer};
+use crate::types::NodeId;
 
 /// Most bytes that wait for a connection that makes no progress. The core itself sends no more
 /// than its window ahead of answers; this bounds what comes on top, such as forwards.
@@ -72,9 +72,9 @@ struct Shared {
     /// Whether that is over.
     ended: AtomicBool,
     /// Signs of life of the peer, on whatever connection.
-    pulse: Arc<Pulse>,
-    /// Since when it owes a sign of life, as [`Pulse::now`] counts; 0 if it does not.
-    asked: AtomicU64,
+    liveness: Arc<Liveness>,
+    /// Since when it owes a sign of life, as [`Liveness::now`] counts; 0 if it does not.
+    reply_expected_since: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -88,9 +88,9 @@ struct Outbox {
 struct Frame {
     bytes: Vec<u8>,
     /// A heartbeat: a later one makes it pointless.
-    is_beat: bool,
+    replaceable: bool,
     /// The forward in it, whose fate somebody waits for.
-    forward: Option<RequestId>,
+    receipt: Option<u64>,
 }
 
 impl Link {
@@ -100,7 +100,7 @@ impl Link {
         peer: Peer,
         state: Arc<LinkState>,
         inbox: Inbox,
-        pulse: Arc<Pulse>,
+        liveness: Arc<Liveness>,
     ) -> Self {
         let shared = Shared {
             outbox: Mutex::default(),
@@ -108,8 +108,8 @@ impl Link {
             state,
             retired: AtomicBool::default(),
             ended: AtomicBool::default(),
-            pulse,
-            asked: AtomicU64::default(),
+            liveness,
+            reply_expected_since: AtomicU64::default(),
         };
         let link = Link { shared: Arc::new(shared) };
         tokio::spawn(link.clone().keep_connected(hello, peer, inbox));
@@ -132,28 +132,23 @@ impl Link {
     }
 
     /// Queues a message. Returns the forwards that were dropped, unsent, on this occasion.
-    pub(crate) fn send(&self, message: &Message) -> Vec<RequestId> {
-        let forward = match message {
-            Message::Forward { id, .. } => Some(*id),
-            _ => None,
-        };
+    pub(crate) fn send(&self, payload: &[u8], replaceable: bool, receipt: Option<u64>) -> Vec<u64> {
         let mut unsent = Vec::new();
         let mut outbox = self.outbox();
         if !outbox.connected {
             self.shared.state.dropped.fetch_add(1, Relaxed);
-            unsent.extend(forward);
+            unsent.extend(receipt);
             return unsent;
         }
-        let is_beat = matches!(message, Message::Append { entries, .. } if entries.is_empty());
-        if is_beat && outbox.frames.back().is_some_and(|last| last.is_beat) {
+        if replaceable && outbox.frames.back().is_some_and(|last| last.replaceable) {
             outbox.pop_back();
         }
-        let bytes = encode(message);
+        let bytes = crate::codec::frame(payload);
         outbox.bytes += bytes.len();
-        outbox.frames.push_back(Frame { bytes, is_beat, forward });
+        outbox.frames.push_back(Frame { bytes, replaceable, receipt });
         while outbox.bytes > QUEUE_BYTES_MAX && outbox.frames.len() > 1 {
             self.shared.state.dropped.fetch_add(1, Relaxed);
-            unsent.extend(outbox.pop_front().and_then(|frame| frame.forward));
+            unsent.extend(outbox.pop_front().and_then(|frame| frame.receipt));
         }
         drop(outbox);
         self.shared.wake.notify_one();
@@ -187,19 +182,19 @@ impl Link {
     /// Sends until the connection ends; returns why it did.
     async fn drain(&self, stream: TcpStream) -> String {
         let (reader, mut writer) = stream.into_split();
-        self.shared.asked.store(0, Relaxed);
+        self.shared.reply_expected_since.store(0, Relaxed);
         tokio::select! {
             why = ended(reader) => why,
             why = self.write_frames(&mut writer) => why,
-            why = self.forsaken() => why,
+            why = self.abandoned() => why,
         }
     }
 
     /// Waits for a sign that the other end of the connection is gone; returns which.
-    async fn forsaken(&self) -> String {
-        let Shared { pulse, asked, .. } = &*self.shared;
+    async fn abandoned(&self) -> String {
+        let Shared { liveness, reply_expected_since, .. } = &*self.shared;
         let made = Instant::now();
-        let mut dials = pulse.watch_dials();
+        let mut dials = liveness.watch_dials();
         loop {
             tokio::select! {
                 // The sender lives as long as the pulse, which is ours.
@@ -210,20 +205,20 @@ impl Link {
                 }
                 () = sleep(LISTEN_EVERY) => {}
             }
-            let since = asked.load(Relaxed);
-            let silent = since > 0 && pulse.heard() < since;
-            if silent && pulse.now() - since >= SILENT_AFTER.as_micros() as u64 {
+            let since = reply_expected_since.load(Relaxed);
+            let silent = since > 0 && liveness.heard() < since;
+            if silent && liveness.now() - since >= SILENT_AFTER.as_micros() as u64 {
                 return format!("heard nothing for {SILENT_AFTER:?}");
             }
         }
     }
 
     /// Something was sent, so the peer owes a sign of life from now on, unless it owed one already.
-    fn ask(&self) {
-        let Shared { pulse, asked, .. } = &*self.shared;
-        let since = asked.load(Relaxed);
-        if since == 0 || pulse.heard() >= since {
-            asked.store(pulse.now(), Relaxed);
+    fn expect_reply(&self) {
+        let Shared { liveness, reply_expected_since, .. } = &*self.shared;
+        let since = reply_expected_since.load(Relaxed);
+        if since == 0 || liveness.heard() >= since {
+            reply_expected_since.store(liveness.now(), Relaxed);
         }
     }
 
@@ -237,7 +232,7 @@ impl Link {
             if let Err(why) = write_all(writer, &buffer).await {
                 return why;
             }
-            self.ask();
+            self.expect_reply();
         }
     }
 
@@ -258,13 +253,13 @@ impl Link {
     }
 
     /// Empties the queue; returns the forwards that were in it.
-    fn set_connected(&self, connected: bool) -> Vec<RequestId> {
+    fn set_connected(&self, connected: bool) -> Vec<u64> {
         self.shared.state.connected.store(connected, Relaxed);
         let mut outbox = self.outbox();
         outbox.connected = connected;
         outbox.bytes = 0;
         self.shared.state.dropped.fetch_add(outbox.frames.len() as u64, Relaxed);
-        outbox.frames.drain(..).filter_map(|frame| frame.forward).collect()
+        outbox.frames.drain(..).filter_map(|frame| frame.receipt).collect()
     }
 
     fn outbox(&self) -> MutexGuard<'_, Outbox> {
@@ -287,13 +282,13 @@ impl Outbox {
 }
 
 /// Tells the core what a lost connection means. Whether anybody listens.
-async fn report(inbox: &Inbox, peer: NodeId, unsent: Vec<RequestId>) -> bool {
-    for forward in unsent {
-        if inbox.send(Input::Unsent(forward).into()).await.is_err() {
+async fn report(inbox: &Inbox, peer: NodeId, unsent: Vec<u64>) -> bool {
+    for receipt in unsent {
+        if inbox.send(Event::Unsent(receipt)).await.is_err() {
             return false;
         }
     }
-    inbox.send(Input::LinkLost(peer).into()).await.is_ok()
+    inbox.send(Event::LinkLost(peer)).await.is_ok()
 }
 
 async fn connect(address: SocketAddr, hello: Hello) -> Option<TcpStream> {
@@ -351,9 +346,9 @@ mod tests {
     /// A peer that takes connections and never says a word.
     struct Mute {
         listener: TcpListener,
-        pulse: Arc<Pulse>,
+        liveness: Arc<Liveness>,
         link: Link,
-        _inputs: mpsc::Receiver<super::super::Delivery>,
+        _inputs: mpsc::Receiver<Event>,
     }
 
     impl Mute {
@@ -361,11 +356,11 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap();
             let (inbox, inputs) = mpsc::channel(64);
-            let pulse = Arc::<Pulse>::default();
+            let liveness = Arc::<Liveness>::default();
             let peer = Peer { node: NodeId(2), address };
-            let hello = Hello::of(1, NodeId(1), address, address).said_to(NodeId(2));
-            let link = Link::start(hello, peer, Arc::default(), inbox, Arc::clone(&pulse));
-            Mute { listener, pulse, link, _inputs: inputs }
+            let hello = Hello::of(1, NodeId(1), address, address).addressed_to(NodeId(2));
+            let link = Link::start(hello, peer, Arc::default(), inbox, Arc::clone(&liveness));
+            Mute { listener, liveness, link, _inputs: inputs }
         }
 
         /// The next connection, in so many seconds at most.
@@ -376,11 +371,10 @@ mod tests {
 
         /// Sends until there is a connection that takes it.
         async fn send(&self) {
-            let message = Message::Removed { index: 1 };
             while !self.link.outbox().connected {
                 sleep(Duration::from_millis(1)).await;
             }
-            self.link.send(&message);
+            self.link.send(b"message", false, None);
         }
     }
 
@@ -389,14 +383,14 @@ mod tests {
         let mute = Mute::new().await;
         let _first = mute.dialled(60).await;
         mute.send().await;
-        mute.pulse.beat();
+        mute.liveness.on_frame();
         // As at a start, when everybody dials everybody.
-        mute.pulse.dialled();
+        mute.liveness.dialled();
         let early = timeout(SETTLED_AFTER / 2, mute.listener.accept()).await;
         assert!(early.is_err(), "a dial is no answer to a dial");
         sleep(SETTLED_AFTER).await;
-        mute.pulse.beat();
-        mute.pulse.dialled();
+        mute.liveness.on_frame();
+        mute.liveness.dialled();
         let _second = mute.dialled(60).await;
     }
 

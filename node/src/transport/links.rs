@@ -10,33 +10,33 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Hello, Inbox, Introductions, Link, LinkState, Peer, Pulses};
-use crate::single_leader::{Message, NodeId, RequestId};
+use super::{AdvertisedAddresses, Hello, Inbox, Link, LinkState, LivenessTable, Peer};
 use crate::state::Configuration;
+use crate::types::NodeId;
 
 /// What `/metrics` says of the links, by the node that they lead to.
 pub(crate) type LinkStates = Arc<Mutex<BTreeMap<NodeId, Arc<LinkState>>>>;
 
 /// Where other nodes are dialled. The first that knows of a node is right.
 #[derive(Debug)]
-pub(crate) struct Directions {
+pub(crate) struct AddressBook {
     /// `--dial`: there, whoever says otherwise, since a proxy stands between.
     pub(crate) dial: BTreeMap<NodeId, SocketAddr>,
     /// `--peer`: for nodes that nobody has added with an address.
     pub(crate) peers: BTreeMap<NodeId, SocketAddr>,
     /// What nodes have said of themselves when they dialled this one.
-    pub(crate) introductions: Arc<Introductions>,
+    pub(crate) advertised: Arc<AdvertisedAddresses>,
     /// Whether addresses of other machines may be dialled. Hellos and log entries can name any.
     pub(crate) allow_remote: bool,
 }
 
-impl Directions {
+impl AddressBook {
     fn to(&self, node: NodeId, members: &Configuration) -> Option<SocketAddr> {
         let introduced = || {
-            let known = self.introductions.lock().unwrap_or_else(PoisonError::into_inner);
-            known.get(&node).map(|introduction| introduction.peers)
+            let known = self.advertised.lock().unwrap_or_else(PoisonError::into_inner);
+            known.get(&node).map(|advertised| advertised.peers)
         };
-        let added = || members.seat(node).and_then(|seat| seat.address);
+        let added = || members.member(node).and_then(|member| member.address);
         let dial = self.dial.get(&node).copied();
         let address = dial.or_else(added).or_else(|| self.peers.get(&node).copied());
         address
@@ -50,19 +50,24 @@ impl Directions {
 pub(crate) struct Links {
     /// What is said to each, but for its name.
     hello: Hello,
-    directions: Directions,
+    addresses: AddressBook,
     members: Arc<Configuration>,
     open: BTreeMap<NodeId, (SocketAddr, Link)>,
     states: LinkStates,
     inbox: Inbox,
-    pulses: Pulses,
+    liveness: LivenessTable,
 }
 
 impl Links {
     /// None yet.
-    pub(crate) fn new(hello: Hello, directions: Directions, inbox: Inbox, pulses: Pulses) -> Self {
+    pub(crate) fn new(
+        hello: Hello,
+        addresses: AddressBook,
+        inbox: Inbox,
+        liveness: LivenessTable,
+    ) -> Self {
         let (members, states) = (Arc::default(), LinkStates::default());
-        Links { hello, directions, members, open: BTreeMap::new(), states, inbox, pulses }
+        Links { hello, addresses, members, open: BTreeMap::new(), states, inbox, liveness }
     }
 
     /// What `/metrics` reads.
@@ -71,10 +76,10 @@ impl Links {
     }
 
     /// These are the members from here on.
-    pub(crate) fn follow(&mut self, members: Arc<Configuration>) {
+    pub(crate) fn set_members(&mut self, members: Arc<Configuration>) {
         self.members = Arc::clone(&members);
         self.open.retain(|node, (_, link)| {
-            let stays = members.seat(*node).is_some();
+            let stays = members.member(*node).is_some();
             if !stays {
                 link.retire();
                 states(&self.states).remove(node);
@@ -89,20 +94,25 @@ impl Links {
     }
 
     /// Queues a message. Returns the forwards that were dropped, unsent, on this occasion.
-    pub(crate) fn send(&mut self, to: NodeId, message: &Message) -> Vec<RequestId> {
+    pub(crate) fn send(
+        &mut self,
+        to: NodeId,
+        payload: &[u8],
+        replaceable: bool,
+        receipt: Option<u64>,
+    ) -> Vec<u64> {
         if self.open.get(&to).is_none_or(|(_, link)| link.has_ended()) {
             self.dial(to);
         }
-        match (self.open.get(&to), message) {
-            (Some((_, link)), message) => link.send(message),
-            (None, Message::Forward { id, .. }) => vec![*id],
-            (None, _) => Vec::new(),
+        match self.open.get(&to) {
+            Some((_, link)) => link.send(payload, replaceable, receipt),
+            None => receipt.into_iter().collect(),
         }
     }
 
     /// Starts a link, unless there is one to where the node is now.
     fn dial(&mut self, node: NodeId) {
-        let Some(address) = self.directions.to(node, &self.members) else { return };
+        let Some(address) = self.addresses.to(node, &self.members) else { return };
         if let Some((before, link)) = self.open.get(&node) {
             if *before == address && !link.has_retired() {
                 return;
@@ -110,13 +120,13 @@ impl Links {
             link.retire();
         }
         let state = Arc::<LinkState>::default();
-        let is_member = self.members.seat(node).is_some();
+        let is_member = self.members.member(node).is_some();
         if is_member {
             states(&self.states).insert(node, Arc::clone(&state));
         }
-        let hello = self.hello.said_to(node);
-        let (peer, pulse) = (Peer { node, address }, self.pulses.of(node));
-        let link = Link::start(hello, peer, state, self.inbox.clone(), pulse);
+        let hello = self.hello.addressed_to(node);
+        let (peer, liveness) = (Peer { node, address }, self.liveness.of(node));
+        let link = Link::start(hello, peer, state, self.inbox.clone(), liveness);
         if !is_member {
             // One connection, for what is to be said.
             link.retire();
@@ -131,23 +141,23 @@ fn states(of: &LinkStates) -> MutexGuard<'_, BTreeMap<NodeId, Arc<LinkState>>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Introduction;
+    use super::super::Advertised;
     use super::*;
-    use crate::state::Seat;
+    use crate::state::Member;
 
     #[test]
     fn a_remote_address_from_the_network_is_dialled_only_with_allow_remote() {
         let remote = SocketAddr::from(([192, 0, 2, 1], 7102));
         let (introduced, added) = (NodeId(2), NodeId(3));
-        let introduction = Introduction { clients: remote, peers: remote };
-        let seat = Seat { voter: true, address: Some(remote) };
-        let members = Configuration::default().with(added, seat);
+        let advertised = Advertised { clients: remote, peers: remote };
+        let member = Member { voter: true, address: Some(remote) };
+        let members = Configuration::default().with(added, member);
         for allow_remote in [false, true] {
-            let introductions = Arc::new(Mutex::new([(introduced, introduction)].into()));
+            let advertised = Arc::new(Mutex::new([(introduced, advertised)].into()));
             let (dial, peers) = Default::default();
-            let directions = Directions { dial, peers, introductions, allow_remote };
+            let addresses = AddressBook { dial, peers, advertised, allow_remote };
             for node in [introduced, added] {
-                assert_eq!(directions.to(node, &members), allow_remote.then_some(remote));
+                assert_eq!(addresses.to(node, &members), allow_remote.then_some(remote));
             }
         }
     }

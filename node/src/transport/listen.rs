@@ -14,8 +14,8 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::frame::{FRAME_BYTES_MAX, FrameError, HELLO_BYTES_MAX, Hello, decode_hello, read};
-use super::{Delivery, Inbox, Introduction, Introductions, Pulse, Pulses};
-use crate::single_leader::{Input, NodeId};
+use super::{Advertised, AdvertisedAddresses, Event, Inbox, Liveness, LivenessTable};
+use crate::types::NodeId;
 
 /// Who dials must say hello within this time, so that silent strangers cost nothing for long.
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
@@ -38,8 +38,8 @@ struct Listener {
     cluster: u64,
     me: NodeId,
     inbox: Inbox,
-    introductions: Arc<Introductions>,
-    pulses: Pulses,
+    advertised: Arc<AdvertisedAddresses>,
+    liveness: LivenessTable,
     budget: Arc<Semaphore>,
     /// The number of connections of each peer. The core is told when the last one closes.
     open: RefCell<BTreeMap<NodeId, usize>>,
@@ -56,11 +56,11 @@ pub(crate) async fn listen(
     cluster: u64,
     me: NodeId,
     inbox: Inbox,
-    introductions: Arc<Introductions>,
-    pulses: Pulses,
+    advertised: Arc<AdvertisedAddresses>,
+    liveness: LivenessTable,
 ) {
     let (budget, open) = (Arc::new(Semaphore::new(BUDGET_BYTES)), RefCell::default());
-    let listener = Rc::new(Listener { cluster, me, inbox, introductions, pulses, budget, open });
+    let listener = Rc::new(Listener { cluster, me, inbox, advertised, liveness, budget, open });
     let mut connections: Vec<Rc<Connection>> = Vec::new();
     while !listener.inbox.is_closed() {
         let stream = match socket.accept().await {
@@ -98,12 +98,12 @@ impl Listener {
             Ok(Err(FrameError::Io(_))) | Err(_) => return,
             Ok(Err(error)) => return warn!("refused a connection: {error}"),
         };
-        let (from, pulse) = (hello.from, self.register(&hello));
-        pulse.dialled();
+        let (from, liveness) = (hello.from, self.register(&hello));
+        liveness.dialled();
         *self.open.borrow_mut().entry(from).or_default() += 1;
         tokio::select! {
             () = connection.evict.notified() => {}
-            error = self.pass_on(&mut stream, from, &pulse, &connection) => match error {
+            error = self.pass_on(&mut stream, from, &liveness, &connection) => match error {
                 FrameError::Io(_) => {}
                 error => warn!("closed the connection from {from}: {error}"),
             },
@@ -113,7 +113,7 @@ impl Listener {
         if left == 0 {
             self.open.borrow_mut().remove(&from);
             // This fails only when the process is ending.
-            let _ = self.inbox.send(Input::Closed(from).into()).await;
+            let _ = self.inbox.send(Event::Closed(from)).await;
         }
     }
 
@@ -125,14 +125,14 @@ impl Listener {
     }
 
     /// Remembers a peer's addresses. The table is limited, because senders can invent node numbers.
-    fn register(&self, hello: &Hello) -> Arc<Pulse> {
-        let mut known = self.introductions.lock().unwrap_or_else(PoisonError::into_inner);
+    fn register(&self, hello: &Hello) -> Arc<Liveness> {
+        let mut known = self.advertised.lock().unwrap_or_else(PoisonError::into_inner);
         let Hello { from, clients, peers, .. } = *hello;
         if known.len() >= CONNECTIONS_MAX && !known.contains_key(&from) {
             return Arc::default();
         }
-        known.insert(from, Introduction { clients, peers });
-        self.pulses.of(from)
+        known.insert(from, Advertised { clients, peers });
+        self.liveness.of(from)
     }
 
     /// Passes frames on until the connection ends, and returns the reason.
@@ -140,7 +140,7 @@ impl Listener {
         &self,
         stream: &mut BufReader<TcpStream>,
         from: NodeId,
-        pulse: &Pulse,
+        liveness: &Liveness,
         connection: &Connection,
     ) -> FrameError {
         loop {
@@ -148,9 +148,9 @@ impl Listener {
                 Ok(frame) => frame,
                 Err(error) => return error,
             };
-            pulse.beat();
+            liveness.on_frame();
             connection.last_frame.set(Instant::now());
-            let delivery = Delivery { input: Input::Frame { from, payload }, _reserved: reserved };
+            let delivery = Event::Frame { from, payload, _reserved: reserved };
             if self.inbox.send(delivery).await.is_err() {
                 return FrameError::Io(std::io::ErrorKind::BrokenPipe.into());
             }

@@ -9,7 +9,7 @@ mod frame;
 mod link;
 mod links;
 mod listen;
-mod pulse;
+mod liveness;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,11 +18,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 pub(crate) use frame::Hello;
 pub(crate) use link::Link;
-pub(crate) use links::{Directions, LinkStates, Links};
+pub(crate) use links::{AddressBook, LinkStates, Links};
 pub(crate) use listen::listen;
-pub(crate) use pulse::{Pulse, Pulses};
+pub(crate) use liveness::{Liveness, LivenessTable};
 
-use crate::single_leader::{Input, NodeId};
+use crate::types::NodeId;
 
 /// A node to talk to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub(crate) struct LinkState {
 
 /// Where another node says that it can be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Introduction {
+pub(crate) struct Advertised {
     /// By clients.
     pub(crate) clients: SocketAddr,
     /// By nodes.
@@ -56,21 +56,19 @@ pub(crate) struct Introduction {
 }
 
 /// What the nodes that have dialled this one have said of themselves.
-pub(crate) type Introductions = Mutex<BTreeMap<NodeId, Introduction>>;
+pub(crate) type AdvertisedAddresses = Mutex<BTreeMap<NodeId, Advertised>>;
 
 /// Where links put what they received or noticed. The runtime hands it to the core.
-pub(crate) type Inbox = tokio::sync::mpsc::Sender<Delivery>;
+pub(crate) type Inbox = tokio::sync::mpsc::Sender<Event>;
 
-/// An input on its way to the core.
 #[derive(Debug)]
-pub(crate) struct Delivery {
-    pub(crate) input: Input,
-    /// The share of a large frame in the receive budget, released when the core has handled it.
-    _reserved: Option<tokio::sync::OwnedSemaphorePermit>,
-}
-
-impl From<Input> for Delivery {
-    fn from(input: Input) -> Self {
-        Delivery { input, _reserved: None }
-    }
+pub(crate) enum Event {
+    /// A large frame holds its share of the receive budget until the event is dropped.
+    Frame { from: NodeId, payload: Vec<u8>, _reserved: Option<tokio::sync::OwnedSemaphorePermit> },
+    /// The frame with this receipt was dropped before its first byte was sent.
+    Unsent(u64),
+    /// The connection to a peer broke.
+    LinkLost(NodeId),
+    /// The last connection from a peer closed.
+    Closed(NodeId),
 }

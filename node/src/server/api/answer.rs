@@ -5,8 +5,9 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::error::ApiError;
-use crate::single_leader::{Acknowledgement, Gtid, Source};
-use crate::state::{Answer, LeaseView, LockAct};
+use crate::request::{Acknowledgement, RoleName, Source};
+use crate::state::{Answer, LockAction, LockView};
+use crate::types::Gtid;
 
 /// An answer with its source.
 #[derive(Debug, Serialize)]
@@ -14,7 +15,7 @@ pub(super) struct Body {
     #[serde(flatten)]
     content: Content,
     node: String,
-    role: &'static str,
+    role: RoleName,
     epoch: u64,
     index: u64,
     /// The GTID of that entry; `None` before the first.
@@ -26,7 +27,7 @@ pub(super) struct Body {
     lag_ms: Option<u64>,
     /// Only of a write: how it was acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
-    acknowledgement: Option<&'static str>,
+    acknowledgement: Option<Acknowledgement>,
     /// Only if the idempotency key was known: the index of the entry that did it.
     #[serde(skip_serializing_if = "Option::is_none")]
     repeated: Option<u64>,
@@ -68,16 +69,16 @@ struct HeldContent {
 }
 
 impl LockContent {
-    fn new(done: Option<(LockAct, bool)>, held: Option<LeaseView>) -> Self {
+    fn new(done: Option<(LockAction, bool)>, held: Option<LockView>) -> Self {
         let of = |act| done.filter(|(was, _)| *was == act).map(|(_, done)| done);
         LockContent {
-            acquired: of(LockAct::Acquire),
-            renewed: of(LockAct::Renew),
-            released: of(LockAct::Release),
-            holder: held.as_ref().map(|view| Arc::clone(&view.lease.holder)),
-            held: held.map(|LeaseView { lease, left_ms }| HeldContent {
-                token: lease.token,
-                ttl_ms: lease.ttl_ms,
+            acquired: of(LockAction::Acquire),
+            renewed: of(LockAction::Renew),
+            released: of(LockAction::Release),
+            holder: held.as_ref().map(|view| Arc::clone(&view.lock.holder)),
+            held: held.map(|LockView { lock, left_ms }| HeldContent {
+                token: lock.token,
+                ttl_ms: lock.ttl_ms,
                 left_ms,
             }),
         }
@@ -94,14 +95,14 @@ impl Body {
         Ok(Body {
             content: content(answer)?,
             node: source.node.to_string(),
-            role: source.role.name(),
+            role: source.role,
             epoch: source.epoch,
             index: source.index,
             gtid: source.gtid.map(|id| Gtid(id).to_string()),
             leader: source.leader.map(|leader| leader.to_string()),
             lag_entries: source.lag_entries,
             lag_ms: source.lag_ms,
-            acknowledgement: source.acknowledgement.map(Acknowledgement::name),
+            acknowledgement: source.acknowledgement,
             repeated,
         })
     }

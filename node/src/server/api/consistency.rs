@@ -3,8 +3,9 @@
 use serde::Deserialize;
 
 use super::error::ApiError;
-use crate::single_leader::{Gtid, Request};
+use crate::request::Request;
 use crate::state::Query;
+use crate::types::Gtid;
 
 /// The parameters of every read.
 #[derive(Default, Deserialize)]

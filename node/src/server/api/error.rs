@@ -9,15 +9,16 @@ use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
 use super::redirect::LeaderAddress;
-use crate::single_leader::{Failure, FailureKind, NodeId};
+use crate::request::{Failure, FailureKind};
 use crate::state::{LOCKS_MAX, QUOTA_BYTES, RESULTS_BYTES_MAX, Refusal, VALUE_BYTES_MAX};
-use crate::transport::Introductions;
+use crate::transport::AdvertisedAddresses;
+use crate::types::NodeId;
 
 /// A request that did not end well.
 #[derive(Debug)]
 pub(super) struct ApiError {
     status: StatusCode,
-    error: &'static str,
+    error: serde_json::Value,
     message: String,
     /// Whether it certainly did not happen and never will.
     definite: bool,
@@ -32,7 +33,7 @@ impl ApiError {
         let message = message.into().chars().take(1024).collect();
         ApiError {
             status: StatusCode::BAD_REQUEST,
-            error: "bad-request",
+            error: "bad-request".into(),
             message,
             definite: true,
             leader: None,
@@ -44,7 +45,7 @@ impl ApiError {
         let status = StatusCode::SERVICE_UNAVAILABLE;
         ApiError {
             status,
-            error: "overloaded",
+            error: "overloaded".into(),
             message: message.into(),
             definite: true,
             leader: None,
@@ -55,7 +56,7 @@ impl ApiError {
     pub(super) fn timeout(is_write: bool) -> Self {
         let message = "the request timed out before its outcome was known".to_string();
         let status = StatusCode::GATEWAY_TIMEOUT;
-        ApiError { status, error: "timeout", message, definite: !is_write, leader: None }
+        ApiError { status, error: "timeout".into(), message, definite: !is_write, leader: None }
     }
 
     /// The same error for a request that has taken effect, if it is a write.
@@ -67,16 +68,16 @@ impl ApiError {
     pub(super) fn stopping(is_write: bool) -> Self {
         let message = "the node is stopping".to_string();
         let status = StatusCode::SERVICE_UNAVAILABLE;
-        ApiError { status, error: "stopping", message, definite: !is_write, leader: None }
+        ApiError { status, error: "stopping".into(), message, definite: !is_write, leader: None }
     }
 }
 
 impl ApiError {
     /// The core said no, and perhaps who should be asked instead.
-    pub(super) fn failed(failure: Failure, introductions: &Introductions) -> Self {
+    pub(super) fn failed(failure: Failure, advertised: &AdvertisedAddresses) -> Self {
         let address = failure.leader.and_then(|leader| {
-            let known = introductions.lock().unwrap_or_else(PoisonError::into_inner);
-            known.get(&leader).map(|introduction| introduction.clients)
+            let known = advertised.lock().unwrap_or_else(PoisonError::into_inner);
+            known.get(&leader).map(|advertised| advertised.clients)
         });
         let status = match failure.kind {
             FailureKind::NotLeader if address.is_some() => StatusCode::TEMPORARY_REDIRECT,
@@ -96,7 +97,7 @@ impl ApiError {
         };
         ApiError {
             status,
-            error: failure.kind.name(),
+            error: json!(failure.kind),
             message: failure.message.to_string(),
             definite: failure.definite,
             leader: failure.leader.map(|leader| (leader, address)),
@@ -158,7 +159,7 @@ impl From<Refusal> for ApiError {
                 (conflict, "stale-token", message)
             }
         };
-        ApiError { status, error, message, definite: true, leader: None }
+        ApiError { status, error: error.into(), message, definite: true, leader: None }
     }
 }
 
@@ -189,7 +190,7 @@ pub(super) async fn no_such_page() -> ApiError {
         .to_string();
     ApiError {
         status: StatusCode::NOT_FOUND,
-        error: "not-found",
+        error: "not-found".into(),
         message,
         definite: true,
         leader: None,
@@ -200,5 +201,5 @@ pub(super) async fn no_such_page() -> ApiError {
 pub(super) async fn no_such_method() -> ApiError {
     let message = "this path does not support this method; help: see docs/http-api.md".to_string();
     let status = StatusCode::METHOD_NOT_ALLOWED;
-    ApiError { status, error: "method-not-allowed", message, definite: true, leader: None }
+    ApiError { status, error: "method-not-allowed".into(), message, definite: true, leader: None }
 }

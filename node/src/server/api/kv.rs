@@ -17,8 +17,8 @@ use tokio::time::timeout;
 use super::answer::Body;
 use super::consistency::ReadParameters;
 use super::error::ApiError;
-use super::{IN_FLIGHT_MAX, Job, Shared};
-use crate::single_leader::{Outcome, Request, TIMEOUT_MAX};
+use super::{Call, IN_FLIGHT_MAX, Shared};
+use crate::request::{Outcome, Request, TIMEOUT_MAX};
 use crate::state::{Change, Command, IDEMPOTENCY_KEY_BYTES_MAX, Query};
 
 /// The header with a client's deadline, in milliseconds from now.
@@ -137,14 +137,14 @@ pub(super) async fn read(
 /// Hands a request to the core and waits for its outcome, or for the deadline.
 pub(super) async fn ask(shared: &Shared, headers: &HeaderMap, request: Request) -> Answered {
     request.validate().map_err(ApiError::bad_request)?;
-    let patience = patience(headers)?;
+    let time_limit = time_limit(headers)?;
     let is_write = request.is_write();
-    let _place = Place::take(shared)?;
+    let _guard = InFlight::take(shared)?;
     let (outcome, answer) = oneshot::channel();
-    if shared.jobs.send(Job { request, patience, outcome }).is_err() {
+    if shared.calls.send(Call::Request { request, timeout: time_limit, reply: outcome }).is_err() {
         return Err(ApiError::stopping(false));
     }
-    match timeout(patience, answer).await {
+    match timeout(time_limit, answer).await {
         Ok(Ok(Outcome::Done { answer, source })) => {
             let body = serde_json::to_vec(&Body::new(answer, source)?).expect("an answer is JSON");
             let body =
@@ -152,19 +152,19 @@ pub(super) async fn ask(shared: &Shared, headers: &HeaderMap, request: Request) 
             Ok(([(CONTENT_TYPE, HeaderValue::from_static("application/json"))], body)
                 .into_response())
         }
-        Ok(Ok(Outcome::Failed(failure))) => Err(ApiError::failed(failure, &shared.introductions)),
+        Ok(Ok(Outcome::Failed(failure))) => Err(ApiError::failed(failure, &shared.advertised)),
         Ok(Err(_)) => Err(ApiError::stopping(is_write)),
         Err(_) => Err(ApiError::timeout(is_write)),
     }
 }
 
 /// A place among the requests in flight, given back when dropped.
-struct Place<'a>(&'a Shared);
+struct InFlight<'a>(&'a Shared);
 
-impl<'a> Place<'a> {
+impl<'a> InFlight<'a> {
     fn take(shared: &'a Shared) -> Result<Self, ApiError> {
         let before = shared.in_flight.fetch_add(1, Relaxed);
-        let place = Place(shared);
+        let guard = InFlight(shared);
         if before >= IN_FLIGHT_MAX {
             let message = format!(
                 "this node handles at most {IN_FLIGHT_MAX} requests at a time; help: try again \
@@ -172,11 +172,11 @@ impl<'a> Place<'a> {
             );
             return Err(ApiError::overloaded(message));
         }
-        Ok(place)
+        Ok(guard)
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
         self.0.in_flight.fetch_sub(1, Relaxed);
     }
@@ -212,11 +212,11 @@ pub(super) fn parse<T: serde::de::DeserializeOwned>(
     })
 }
 
-fn patience(headers: &HeaderMap) -> Result<Duration, ApiError> {
+fn time_limit(headers: &HeaderMap) -> Result<Duration, ApiError> {
     let Some(header) = headers.get(TIMEOUT_HEADER) else { return Ok(TIMEOUT_DEFAULT) };
     let millis = header.to_str().ok().and_then(|text| text.parse().ok());
     match millis.map(Duration::from_millis) {
-        Some(patience) if !patience.is_zero() && patience <= TIMEOUT_MAX => Ok(patience),
+        Some(time_limit) if !time_limit.is_zero() && time_limit <= TIMEOUT_MAX => Ok(time_limit),
         _ => {
             let most = TIMEOUT_MAX.as_millis();
             let message = format!("{TIMEOUT_HEADER}: expected 1 to {most} milliseconds");

@@ -3,42 +3,23 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::Shared;
 use super::error::ApiError;
 use super::kv::{Answered, ask, parse};
-use crate::single_leader::{ConfigurationChange, NodeId, Request};
+use crate::request::{ConfigurationChange, Request};
+use crate::types::NodeId;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AddBody {
     node: String,
     peer: SocketAddr,
-}
-
-/// `GET /members`: as the asked node knows them, at once and without asking anybody.
-pub(super) async fn look(State(shared): State<Arc<Shared>>) -> Json<Value> {
-    let view = shared.view().clone();
-    let members: Vec<Value> = view
-        .members
-        .members()
-        .map(|(node, seat)| {
-            json!({ "node": node.to_string(), "voter": seat.voter, "peer": seat.address })
-        })
-        .collect();
-    Json(json!({
-        "configuration": view.configuration,
-        "committed": view.configuration <= view.committed,
-        "leader": view.leader.map(|leader| leader.to_string()),
-        "members": members,
-    }))
 }
 
 /// `POST /members`

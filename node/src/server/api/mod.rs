@@ -9,26 +9,27 @@ mod error;
 mod kv;
 mod lock;
 mod members;
-mod metrics;
 mod operations;
 mod redirect;
 mod server;
 mod status;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::middleware::from_fn;
 use axum::routing::{delete, get, post};
-use serde_json::{Map, Value};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::server::clock::Clock;
-use crate::single_leader::{Bugs, Outcome, Request, View};
-use crate::transport::{Introductions, LinkStates};
+use super::clock::Clock;
+use crate::replica::Status;
+use crate::request::{Outcome, Request};
+use crate::settings::{Routing, Settings};
+use crate::transport::{AdvertisedAddresses, LinkStates};
+use crate::types::NodeId;
 
 /// Most requests of clients that this node works on at a time. Beyond it they are turned away,
 /// definitely not done, instead of waiting in memory for a deadline.
@@ -37,54 +38,28 @@ const IN_FLIGHT_MAX: usize = 4096;
 /// Largest body: a value and an expectation of the largest size, every byte escaped.
 const BODY_BYTES_MAX: usize = crate::state::TRANSACTION_BYTES_MAX;
 
-/// A request on its way to the core.
+/// A call from an HTTP handler to the event loop.
 #[derive(Debug)]
-pub(crate) struct Job {
-    /// What is asked.
-    pub(crate) request: Request,
-    /// How long the client waits.
-    pub(crate) patience: Duration,
-    /// Where the outcome goes. Nobody may be there any more.
-    pub(crate) outcome: oneshot::Sender<Outcome>,
+pub(crate) enum Call {
+    Request { request: Request, timeout: Duration, reply: oneshot::Sender<Outcome> },
+    Status(oneshot::Sender<Status>),
 }
 
-/// What the API knows of the node.
+/// The state that the handlers share with the event loop.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// The node's own words on itself, renewed after every batch of inputs.
-    pub(crate) view: Mutex<View>,
-    /// The node's clocks.
-    pub(crate) clock: Arc<Clock>,
-    /// The cluster's name.
+    pub(crate) me: NodeId,
     pub(crate) cluster: String,
-    /// The profile's name, for reports.
     pub(crate) profile: String,
-    /// Every switch with its value.
-    pub(crate) settings: Map<String, Value>,
-    /// What is broken in it on purpose.
-    pub(crate) bugs: Bugs,
-    /// The links from this node.
-    pub(crate) links: LinkStates,
-    /// Batches that the log reported to be on disk.
-    pub(crate) flushes: AtomicU64,
-    /// Entries archived in `lost+found` before this process started.
-    pub(crate) archived_before: u64,
-    /// Where the other nodes say that they can be reached.
-    pub(crate) introductions: Arc<Introductions>,
-    /// Whether a member may be beyond this machine.
+    pub(crate) settings: Settings,
     pub(crate) allow_remote: bool,
-    /// Where requests go.
-    pub(crate) jobs: mpsc::UnboundedSender<Job>,
-    /// Requests that are being worked on.
+    pub(crate) clock: Clock,
+    pub(crate) links: LinkStates,
+    pub(crate) advertised: Arc<AdvertisedAddresses>,
+    pub(crate) calls: mpsc::UnboundedSender<Call>,
+    pub(crate) flushes: AtomicU64,
     pub(crate) in_flight: AtomicUsize,
     pub(crate) budget: server::Budget,
-}
-
-impl Shared {
-    /// The node as of its last batch of inputs.
-    pub(crate) fn view(&self) -> MutexGuard<'_, View> {
-        self.view.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Serves clients until the process ends.
@@ -97,7 +72,7 @@ pub(crate) async fn serve(
 }
 
 fn router(shared: Arc<Shared>) -> Router {
-    let redirects = shared.settings.get("routing").is_some_and(|routing| routing == "redirect");
+    let redirects = shared.settings.routing == Routing::Redirect;
     let router = Router::new()
         .route("/kv", get(kv::list))
         .route("/kv/{*key}", get(kv::get).put(kv::put).delete(kv::delete))
@@ -111,12 +86,12 @@ fn router(shared: Arc<Shared>) -> Router {
             get(lock::look).post(lock::acquire).put(lock::renew).delete(lock::release),
         )
         .route("/resource/{*name}", get(lock::read_resource).put(lock::write_resource))
-        .route("/members", get(members::look).post(members::add))
+        .route("/members", get(status::members).post(members::add))
         .route("/members/{node}", delete(members::remove))
         .route("/promote", post(kv::promote))
         .route("/health", get(async || "ok\n"))
         .route("/status", get(status::status))
-        .route("/metrics", get(metrics::metrics))
+        .route("/metrics", get(status::metrics))
         .fallback(error::no_such_page)
         .method_not_allowed_fallback(error::no_such_method)
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))

@@ -24,7 +24,7 @@ use tracing::warn;
 
 use super::error::ApiError;
 use super::{BODY_BYTES_MAX, IN_FLIGHT_MAX};
-use crate::single_leader::TIMEOUT_MAX;
+use crate::request::TIMEOUT_MAX;
 
 /// Further connections wait in the kernel's queue. There are more than requests in flight, so that
 /// an overloaded node can still say so.

@@ -1,93 +1,78 @@
-//! `GET /status`: what a node says of itself, at once and without asking anybody.
+//! `GET /status`, `GET /members` and `GET /metrics`: the node's own view, without asking others.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, PoisonError};
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
 use serde_json::{Value, json};
+use tokio::sync::oneshot;
 
-use super::Shared;
-use crate::single_leader::NodeId;
+use super::error::ApiError;
+use super::{Call, Shared};
+use crate::replica::{Metric, Status};
+use crate::transport::LinkState;
 
-/// See `docs/http-api.md` for every field.
-pub(super) async fn status(State(shared): State<Arc<Shared>>) -> Json<Value> {
-    let view = shared.view().clone();
-    let gtids = |after, upto| view.lineage.between(after, upto).to_string();
-    let followers: Vec<Value> = view
-        .followers
-        .iter()
-        .map(|follower| {
-            json!({
-                "node": follower.node.to_string(),
-                "upstream": follower.upstream.to_string(),
-                "matched": follower.matched,
-                "lag_entries": follower.lag_entries,
-                "lag_ms": millis(follower.lag),
-                "lacks": gtids(follower.matched, view.received),
-                "voter": follower.voter,
-                "in_sync": follower.in_sync,
-                "silent_ms": millis(follower.silent),
-            })
-        })
-        .collect();
-    Json(json!({
-        "node": view.node.to_string(),
-        "version": env!("CARGO_PKG_VERSION"),
-        "cluster": shared.cluster,
-        "profile": shared.profile,
-        "settings": shared.settings,
-        "bugs": shared.bugs.rows().map(|row| row.name).collect::<Vec<_>>(),
-        "role": view.role.name(),
-        "running_us": shared.clock.now().map_or(Value::Null, |now| json!(micros(now))),
-        "clock": shared.clock.wall().to_string(),
-        "voter": view.voter,
-        "configuration": view.configuration,
-        "members": names(&mut view.members.members().map(|(node, _)| node)),
-        "voters": names(&mut view.members.voters()),
-        "learners": names(&mut view.members.learner().into_iter()),
-        "removed": view.removed,
-        "epoch": view.epoch,
-        "leader": view.leader.map(|leader| leader.to_string()),
-        "upstream": view.upstream.map(|upstream| upstream.to_string()),
-        "received": view.received,
-        "durable": view.durable,
-        "applied": view.applied,
-        "committed": view.committed,
-        "lag_entries": view.received - view.applied,
-        "lag_ms": millis(view.lag),
-        "last_entry": {
-            "epoch": view.last_entry.claim.epoch,
-            "leader": match view.last_entry.index {
-                0 => Value::Null,
-                _ => Value::String(view.last_entry.claim.leader.to_string()),
-            },
-            "index": view.last_entry.index,
-        },
-        "gtid_received": gtids(0, view.received),
-        "gtid_executed": gtids(0, view.applied),
-        "gtid_purged": gtids(0, view.released),
-        "acknowledgement": view.acknowledgement.name(),
-        "snapshot": view.snapshot,
-        "released": view.released,
-        "lease": view.lease.map(|lease| json!({
-            "held": lease.token.is_some(),
-            "token": lease.token,
-            "left_ms": millis(lease.left),
-        })),
-        "followers": followers,
-        "truncated": shared.archived_before + view.counters.truncated,
-    }))
+async fn of_replica(shared: &Shared) -> Result<Status, ApiError> {
+    let (reply, status) = oneshot::channel();
+    // If this fails, `reply` is dropped.
+    let _ = shared.calls.send(Call::Status(reply));
+    status.await.map_err(|_| ApiError::stopping(false))
 }
 
-fn names(nodes: &mut dyn Iterator<Item = NodeId>) -> Vec<String> {
-    nodes.map(|node| node.to_string()).collect()
+pub(super) async fn status(State(shared): State<Arc<Shared>>) -> Result<Json<Value>, ApiError> {
+    let mut status = of_replica(&shared).await?.fields;
+    status["node"] = shared.me.to_string().into();
+    status["version"] = env!("CARGO_PKG_VERSION").into();
+    status["cluster"] = json!(shared.cluster);
+    status["profile"] = json!(shared.profile);
+    status["settings"] = shared.settings.values().into();
+    status["bugs"] = shared.settings.bugs.rows().map(|row| row.name).collect();
+    status["running_us"] = json!(shared.clock.now().ok().map(|now| now.as_micros() as u64));
+    status["clock"] = shared.clock.wall().to_string().into();
+    Ok(Json(status))
 }
 
-fn micros(span: Duration) -> u64 {
-    u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
+pub(super) async fn members(State(shared): State<Arc<Shared>>) -> Result<Json<Value>, ApiError> {
+    Ok(Json(of_replica(&shared).await?.members))
 }
 
-fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+/// The Prometheus text format, version 0.0.4.
+pub(super) async fn metrics(
+    State(shared): State<Arc<Shared>>,
+) -> Result<impl IntoResponse, ApiError> {
+    let mut text = String::new();
+    let metrics = of_replica(&shared).await?.metrics;
+    for Metric { name, help, samples } in metrics.into_iter().chain(server_metrics(&shared)) {
+        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+        text += &format!("# HELP splitbrain_{name} {help}\n# TYPE splitbrain_{name} {kind}\n");
+        for (labels, value) in samples {
+            text += &format!("splitbrain_{name}{labels} {value}\n");
+        }
+    }
+    Ok(([(CONTENT_TYPE, "text/plain; version=0.0.4")], text))
+}
+
+fn server_metrics(shared: &Shared) -> [Metric; 6] {
+    let links = shared.links.lock().unwrap_or_else(PoisonError::into_inner);
+    let per_link = |name, help, read: fn(&LinkState) -> u64| {
+        Metric::per_peer(name, help, links.iter().map(|(peer, link)| (*peer, read(link))))
+    };
+    let (flushes, in_flight) = (shared.flushes.load(Relaxed), shared.in_flight.load(Relaxed));
+    [
+        Metric::single("log_flushes_total", "batches the log has synced to disk", flushes),
+        Metric::single("requests_in_flight", "client requests in progress", in_flight),
+        per_link("link_connected", "whether there is a connection to a peer", |link| {
+            link.connected.load(Relaxed).into()
+        }),
+        per_link("link_connections_total", "connections made to a peer", |link| {
+            link.connections.load(Relaxed)
+        }),
+        per_link("link_sent_total", "messages sent to a peer", |link| link.sent.load(Relaxed)),
+        per_link("link_dropped_total", "messages dropped unsent", |link| {
+            link.dropped.load(Relaxed)
+        }),
+    ]
 }

@@ -1,193 +1,211 @@
-//! Who may lead: suspicion of a silent leader, and what follows from it: `election`.
+//! What a node does when its leader is silent: `election`, `majority`, `unclean-election`.
 //!
-//! A follower that has not heard its leader for a random time, from the one that [`arrivals`]
-//! tolerates to twice that, suspects it. What it does then is
-//! the election's business: in [`raft`] it stands itself, in [`paxos`] it has a majority choose, in
-//! [`ask`] and [`ring`] it finds out who should stand, and [`office`] turns that into a leader, with
-//! votes or without. The rest of the core does not know which.
+//! The method only selects the candidate. With `majority` that candidate then needs votes as in
+//! Raft, which gives an epoch one leader; without it, the candidate just starts the next epoch.
 
-mod arrivals;
-mod ask;
-mod durable_vote;
-pub(super) mod lease;
-mod office;
-pub(super) mod paxos;
+mod candidate;
+mod lock;
+mod paxos;
+mod poll;
 mod raft;
-pub(super) mod ring;
+mod ring;
+mod timer;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+pub(crate) use candidate::Candidate;
+pub(crate) use lock::LeaderLock;
+pub(crate) use ring::Ring;
+pub(crate) use timer::ElectionTimer;
 
-use rand::RngExt;
-
-use super::{Ballot, Claim, Core, EntryId, Message, NodeId, Now, Report, Role};
-use crate::settings::Election;
-use arrivals::Arrivals;
-
-/// When to suspect the leader.
-#[derive(Debug, Default)]
-pub(super) struct Suspicion {
-    /// The end of a follower's patience, or of a candidate's.
-    pub(super) deadline: Now,
-    /// When the leader was last heard, unless its connection was closed since.
-    pub(super) heard: Option<Now>,
-    /// The leader that was suspected and has not been heard since.
-    pub(super) suspected: Option<Claim>,
-    /// Whether a bully has met a lower leader, which it is about to depose.
-    pub(super) insists: bool,
-    /// When a leader was last heard, whatever became of its connection: a promise to it begins.
-    pub(super) promised: Now,
-    /// Whether a leader has been met since the start.
-    pub(super) settled: bool,
-    /// How the leader was heard so far.
-    arrivals: Arrivals,
-}
-
-/// A node that stands for election. What it waits for ends with [`Suspicion::deadline`].
-#[derive(Debug)]
-pub(super) enum Candidate {
-    /// It asks who would vote for it in an epoch. Itself included.
-    PreVote { epoch: u64, granted: BTreeSet<NodeId> },
-    /// It asks for votes in its epoch. It counts itself when its own vote is on disk.
-    Vote { epoch: u64, granted: BTreeSet<NodeId> },
-    /// It asks how far everybody is.
-    Asking {
-        ask: u64,
-        /// How many were asked.
-        asked: usize,
-        /// Its own rank when it asked.
-        mine: (EntryId, u64, NodeId),
-        positions: BTreeMap<NodeId, ask::Position>,
-    },
-    /// It asks for promises to its ballot in the epoch it is in. It counts its own when that is on
-    /// disk.
-    Preparing { ballot: Ballot, promises: BTreeMap<NodeId, paxos::Promised>, insists: bool },
-    /// It proposes who leads in the epoch it is in, and counts who accepted.
-    Proposing { ballot: Ballot, leader: NodeId, by: BTreeSet<NodeId> },
-    /// It has asked for the lock.
-    Locking,
-    /// It has claimed leadership and waits for its disk.
-    Claiming(Claim),
-}
-
-/// A leader's closed connection hastens suspicion to a random moment within this span. All
-/// followers see it at once, so the spread is what keeps them from splitting the vote.
-const HASTE: Duration = Duration::from_millis(50);
+use super::action::Event;
+use super::barrier::AfterSync;
+use super::context::Context;
+use super::message::Message;
+use super::routing::Caller;
+use super::{Core, Role};
+use crate::request::{Failure, FailureKind, Outcome};
+use crate::settings::{Bug, Election};
+use crate::state::Answer;
+use crate::types::{LeaderId, NodeId};
 
 impl Core {
-    /// Time passed.
-    pub(super) fn tick(&mut self) {
-        self.forget_forwards();
-        self.apply_due();
-        self.tick_ring();
-        self.tick_lease();
-        if matches!(self.role, Role::Leader(_)) {
-            return self.tick_leader();
-        }
-        if !self.may_stand() {
-            return self.tick_learner();
-        }
-        if self.now < self.suspicion.deadline {
-            return;
-        }
-        let late = self.now - self.suspicion.deadline;
-        if late > 2 * self.settings.heartbeat {
-            // A timer that fires this late says that this process slept, not that the leader did:
-            // what the leader sent meanwhile waits in the sockets.
-            self.suspicion.deadline = self.now + self.settings.heartbeat;
-            return;
-        }
-        match &self.role {
-            _ if std::mem::take(&mut self.suspicion.insists) => {
-                self.counters.elections_started += 1;
-                self.insist();
-            }
-            Role::Candidate(Candidate::Asking { .. }) if self.rings() => {
-                self.become_follower("its message did not come back around the ring");
-            }
-            Role::Candidate(Candidate::Asking { .. }) => self.close_question(),
-            _ => self.suspect(),
+    pub(crate) fn on_election_timeout(&mut self) {
+        let Context { now, ref settings, .. } = self.cx;
+        if now - self.timer.deadline > 2 * settings.heartbeat {
+            // This process was paused, so the leader's messages may wait in its sockets.
+            self.timer.deadline = now + settings.heartbeat;
+        } else if std::mem::take(&mut self.timer.forces_election) {
+            self.cx.counters.elections_started += 1;
+            self.force_election();
+        } else if !matches!(self.role, Role::Candidate(Candidate::Polling(_))) {
+            self.start_election();
+        } else if settings.election == Election::Ring {
+            self.become_idle("its message did not come back around the ring");
+        } else {
+            self.finish_poll();
         }
     }
 
-    /// When [`Core::step`] must be called with a tick at the latest.
-    pub fn next_timer(&self) -> Now {
-        let due = match &self.role {
-            Role::Leader(leader) => self.leader_timer(leader),
-            _ => self.suspicion.deadline,
-        };
-        let others = [self.ring_timer(), self.lease_timer(), self.relay.timer()];
-        others.into_iter().flatten().fold(due, Now::min)
-    }
-
-    fn rings(&self) -> bool {
-        self.settings.election == Election::Ring
-    }
-
-    fn suspect(&mut self) {
-        let suspected = match &self.role {
-            Role::Follower { upstream, .. } => *upstream,
-            _ => None,
-        };
-        self.give_up_lock();
-        self.suspicion.suspected = suspected.or(self.suspicion.suspected);
-        self.suspicion.heard = None;
-        self.counters.elections_started += 1;
-        self.report(Report::Suspects(suspected));
-        match self.settings.election {
+    fn start_election(&mut self) {
+        let suspected = self.followed();
+        self.release_lock();
+        self.timer.on_suspicion(suspected);
+        self.cx.counters.elections_started += 1;
+        self.cx.report(Event::Suspects(suspected));
+        match self.cx.settings.election {
             Election::Raft | Election::Paxos => self.start_pre_vote(),
-            Election::Lease => self.take_office(0),
-            Election::MostRecent | Election::Seniority | Election::Bully => self.ask_positions(),
+            Election::Lease => self.run_for_leader(0),
+            Election::MostRecent | Election::Seniority | Election::Bully => self.start_poll(),
             Election::Ring => self.start_ring(),
-            Election::Manual => self.resume(),
+            Election::Manual => self.wait_for_operator(),
         }
     }
 
-    /// The upstream has made itself heard.
-    pub(super) fn leader_heard(&mut self, claim: Claim) {
-        if self.suspicion.suspected.take() == Some(claim) {
-            self.counters.false_suspicions += 1;
-        }
-        // Several messages may come before the tick that acts on it.
-        let bullies = self.suspicion.insists || self.bullies(claim);
-        self.suspicion.heard = Some(self.now);
-        self.suspicion.promised = self.now;
-        self.suspicion.settled = true;
-        self.removed = false;
-        self.observe_arrival();
-        self.restart_suspicion();
-        if bullies {
-            self.suspicion.insists = true;
-            self.suspicion.deadline = self.now;
+    /// With `election=manual` only two nodes lead unasked: the last leader after a restart, and the
+    /// lowest node of a new cluster.
+    fn wait_for_operator(&mut self) {
+        let cx = &self.cx;
+        let starts_cluster = cx.hard.leader_id() == LeaderId::NONE
+            && cx.log.last_index() == 0
+            && cx.membership.peers().iter().all(|peer| *peer > cx.me);
+        if starts_cluster || cx.hard.leader_id().node == cx.me {
+            self.run_for_leader(0);
+        } else {
+            self.become_idle("waits for an operator");
         }
     }
 
-    /// A new, random span of patience.
-    pub(super) fn restart_suspicion(&mut self) {
-        self.suspicion.deadline = self.now + self.patience();
-    }
-
-    fn patience(&mut self) -> Duration {
-        let shortest = self.tolerated_silence();
-        shortest + shortest.mul_f64(self.random.random_range(0.0..1.0))
-    }
-
-    /// The last connection from a node was closed.
-    pub(super) fn leader_closed(&mut self, peer: NodeId) {
-        if self.upstream_leader() != Some(peer) {
-            return;
+    /// A method has selected a node. `epoch` is the highest that any node has mentioned.
+    fn nominate(&mut self, best: NodeId, epoch: u64) {
+        if best == self.cx.me {
+            return self.run_for_leader(epoch);
         }
-        self.suspicion.heard = None;
-        let earliest = self.promised_until().unwrap_or(self.now);
-        let soon = earliest + HASTE.mul_f64(self.random.random_range(0.1..1.0));
-        self.suspicion.deadline = self.suspicion.deadline.min(soon);
+        self.cx.send_for_election(best, Message::Nominate { epoch });
+        self.become_idle("a better node should lead");
     }
 
-    /// Says something to all that vote, as traffic of an election.
-    fn ask_everyone(&mut self, message: &Message) {
+    pub(crate) fn on_nominate(&mut self, epoch: u64) {
+        let is_needed = match &self.role {
+            // The sender has followed a later leader, so it can follow this one only in a new epoch.
+            Role::Leader(leader) => epoch >= leader.id.epoch && !leader.is_outranked(),
+            _ => self.recently_heard_leader().is_none(),
+        };
+        if is_needed && self.cx.may_campaign() {
+            self.become_idle("is a candidate in a later epoch");
+            self.run_for_leader(epoch);
+        }
+    }
+
+    fn run_for_leader(&mut self, known_epoch: u64) {
+        if self.cx.settings.majority {
+            return self.start_pre_vote();
+        }
+        // With `resume` the previous leader can return in the next epoch, and must not outrank this.
+        let step = 1 + u64::from(self.cx.settings.resume);
+        self.lead_without_votes(self.cx.hard.epoch().max(known_epoch) + step);
+    }
+
+    fn lead_without_votes(&mut self, epoch: u64) {
+        if self.needs_lock() { self.request_lock() } else { self.start_own_epoch(epoch) }
+    }
+
+    /// With `resume`, a restarted leader leads again before it can hear of another.
+    pub(crate) fn resume_leadership(&mut self) {
+        let cx = &self.cx;
+        if cx.settings.resume && cx.hard.leader_id().node == cx.me && cx.may_campaign() {
+            self.lead_without_votes(cx.hard.epoch() + 1);
+        }
+    }
+
+    /// The epoch is written first. Using it twice would give two entries the same id.
+    fn start_own_epoch(&mut self, epoch: u64) {
+        let leader_id = LeaderId { epoch, node: self.cx.me };
+        self.cx.write_hard(self.cx.hard.recognize(leader_id));
+        self.become_candidate(Candidate::Persisting(leader_id));
+        self.after_sync(AfterSync::Lead(leader_id));
+    }
+
+    pub(crate) fn on_own_epoch_durable(&mut self, leader_id: LeaderId) {
+        if matches!(self.role, Role::Candidate(Candidate::Persisting(own)) if own == leader_id) {
+            self.become_leader(leader_id);
+        }
+    }
+
+    fn become_candidate(&mut self, candidate: Candidate) {
+        self.role = Role::Candidate(candidate);
+        self.reset_timer();
+    }
+
+    /// Campaigns without a pre-vote, even if a leader is alive.
+    fn force_election(&mut self) {
+        self.become_idle("is a candidate against another leader");
+        if let Some(end) = self.read_lease_end() {
+            // Refuse the leader from now on, so that its lease is not renewed.
+            self.observe_epoch(self.cx.hard.epoch() + 1);
+            self.timer.force_election_at(end);
+        } else if self.cx.settings.majority {
+            self.campaign(true);
+        } else {
+            self.run_for_leader(0);
+        }
+    }
+
+    /// An operator's request. Success means that the election has started.
+    pub(crate) fn promote(&mut self, caller: Caller) {
+        if !self.cx.may_campaign() {
+            let message = "it is no voter: it is new, has lost its disk, or has been removed";
+            return self.cx.fail(caller, Failure::definite(FailureKind::Learner, message));
+        }
+        if !self.is_leader() {
+            self.cx.counters.elections_started += 1;
+            self.force_election();
+        }
+        let source = self.source(self.cx.log.last_index());
+        self.cx.reply(caller, Outcome::Done { answer: Answer::Written, source });
+    }
+
+    pub(crate) fn on_timeout_now(&mut self, from: NodeId, leader_id: LeaderId) {
+        if self.follows(from) && self.cx.hard.leader_id() == leader_id && self.cx.may_campaign() {
+            self.cx.counters.elections_started += 1;
+            self.force_election();
+        }
+    }
+
+    /// Runs an action that depends on a vote, a promise or an acceptance.
+    fn after_vote_is_durable(&mut self, action: AfterSync) {
+        if self.cx.settings.durable_vote { self.after_sync(action) } else { self.on_synced(action) }
+    }
+
+    /// Sends a request to all other voters, once this node's own vote is on disk.
+    fn request_votes(&mut self, message: &Message) {
+        for voter in self.cx.other_voters() {
+            self.cx.counters.election_messages += 1;
+            self.after_vote_is_durable(AfterSync::Send(voter, message.clone()));
+        }
+    }
+}
+
+impl Context {
+    /// The votes that make a leader, including its own. A clean election with an in-sync set needs
+    /// enough to intersect every set that could acknowledge: `votes + min-in-sync > voters`
+    /// (Howard, Malkhi and Spiegelman, "Flexible Paxos", 2016).
+    fn votes_needed(&self) -> usize {
+        let (voters, majority) = (self.membership.voters(), self.membership.majority());
+        if self.has_bug(Bug::ElectByHalf) {
+            voters / 2
+        } else if self.settings.has_in_sync_set() && !self.settings.unclean_election {
+            majority.max(voters.saturating_sub(self.settings.min_in_sync.into()) + 1)
+        } else {
+            majority
+        }
+    }
+
+    fn other_voters(&self) -> Vec<NodeId> {
+        self.membership.configuration().voters().filter(|node| *node != self.me).collect()
+    }
+
+    fn send_to_voters(&mut self, message: &Message) {
         for voter in self.other_voters() {
-            self.counters.election_messages += 1;
-            self.send(voter, message.clone());
+            self.send_for_election(voter, message.clone());
         }
     }
 }

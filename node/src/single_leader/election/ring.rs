@@ -1,140 +1,107 @@
-//! Election by a round: a message goes round the ring of all nodes, gathers who is there, and who
-//! began it lets the best of them stand: `election=ring`.
+//! `election=ring`: a token collects the live nodes in the order of their numbers, and its origin
+//! nominates the best (Le Lann, 1977; Chang and Roberts, 1979).
 //!
-//! The ring is the order of node numbers. A node confirms the message to whoever sent it; a
-//! successor that does not is skipped. Of several rounds those that lower nodes began are dropped
-//! by a higher one whose own is under way, so messages grow with the number of nodes and not with
-//! its square (Le Lann, 1977; Chang and Roberts, 1979). If the ring is broken in two and
-//! `majority` is off, each part has its leader.
+//! A successor that does not acknowledge the token is skipped. A node whose own token is under way
+//! drops those of lower nodes, so the number of messages is linear.
 
 use std::collections::BTreeMap;
 
-use rand::RngExt;
-
-use super::super::{Claim, Core, EntryId, Message, NodeId, Now, Role};
 use super::Candidate;
+use super::poll::Poll;
+use crate::single_leader::message::{Message, RingToken};
+use crate::single_leader::{Core, Role};
+use crate::types::{NodeId, Now};
 
-/// The messages that this node has passed on and whose receipt is not confirmed, by who began.
-pub(in super::super) type Passing = BTreeMap<NodeId, Passed>;
+/// The unacknowledged tokens by origin, each with its receiver and the time to skip that node.
+#[derive(Debug, Default)]
+pub(crate) struct Ring(BTreeMap<NodeId, (RingToken, NodeId, Now)>);
 
-/// A message on its way to a successor.
-#[derive(Debug)]
-pub(in super::super) struct Passed {
-    round: Round,
-    to: NodeId,
-    /// When the successor is taken for dead.
-    until: Now,
-}
+impl Ring {
+    pub(crate) fn on_ack(&mut self, origin: NodeId, poll: u64) {
+        if self.0.get(&origin).is_some_and(|(token, ..)| token.poll == poll) {
+            self.0.remove(&origin);
+        }
+    }
 
-/// What goes round.
-#[derive(Clone, Debug)]
-pub(in super::super) struct Round {
-    pub(in super::super) origin: NodeId,
-    pub(in super::super) ask: u64,
-    pub(in super::super) seen: Vec<(NodeId, EntryId)>,
-    pub(in super::super) epoch: u64,
-    pub(in super::super) alive: Option<Claim>,
+    pub(crate) fn next_timer(&self) -> Option<Now> {
+        self.0.values().map(|(.., deadline)| *deadline).min()
+    }
 }
 
 impl Core {
     pub(super) fn start_ring(&mut self) {
-        let ask = self.random.random_range(0..u64::MAX);
-        let (mine, positions) = ((EntryId::ORIGIN, 0, self.me), BTreeMap::new());
-        self.role = Role::Candidate(Candidate::Asking { ask, asked: 0, mine, positions });
-        // Long enough to skip all others.
-        let nodes = self.configured.voters as u32;
-        self.suspicion.deadline = self.now + self.settings.ask_window * nodes;
-        let round = Round { origin: self.me, ask, seen: Vec::new(), epoch: 0, alive: None };
-        self.pass_on(round);
+        let cx = &mut self.cx;
+        let poll = Poll::new(cx, 0);
+        let token =
+            RingToken { origin: cx.me, poll: poll.id, seen: Vec::new(), epoch: 0, alive: None };
+        self.role = Role::Candidate(Candidate::Polling(poll));
+        // This is long enough to skip all other nodes.
+        self.timer.deadline = cx.now + cx.settings.ask_window * cx.membership.voters() as u32;
+        self.join_and_pass(token);
     }
 
-    /// Adds this node to a round and sends it to the next one.
-    fn pass_on(&mut self, mut round: Round) {
-        if self.may_stand() {
-            round.seen.push((self.me, self.entries.last()));
+    fn join_and_pass(&mut self, mut token: RingToken) {
+        if self.cx.may_campaign() {
+            token.seen.push((self.cx.me, self.cx.log.last()));
         }
-        round.epoch = round.epoch.max(self.hard.epoch());
-        round.alive = round.alive.max(self.hears_leader(self.tolerated_silence() / 2));
-        let to = self.successor(self.me);
-        self.pass_to(to, round);
+        token.epoch = token.epoch.max(self.cx.hard.epoch());
+        token.alive = token.alive.max(self.recently_heard_leader());
+        self.pass_token(self.ring_successor(self.cx.me), token);
     }
 
-    fn pass_to(&mut self, to: NodeId, round: Round) {
-        if to == self.me {
-            return self.close_round(round);
+    fn pass_token(&mut self, to: NodeId, token: RingToken) {
+        if to == self.cx.me {
+            return self.finish_ring(&token);
         }
-        let Round { origin, ask, seen, epoch, alive } = round.clone();
-        self.counters.election_messages += 1;
-        self.send(to, Message::Round { origin, ask, seen, epoch, alive });
-        let until = self.now + self.settings.ask_window / 2;
-        self.passing.insert(origin, Passed { round, to, until });
+        self.cx.send_for_election(to, Message::RingToken(token.clone()));
+        let deadline = self.cx.now + self.cx.settings.ask_window / 2;
+        self.ring.0.insert(token.origin, (token, to, deadline));
     }
 
-    fn successor(&self, node: NodeId) -> NodeId {
-        let all = || self.other_voters().into_iter().chain([self.me]);
-        all().filter(|other| *other > node).min().or_else(|| all().min()).unwrap_or(self.me)
+    fn ring_successor(&self, node: NodeId) -> NodeId {
+        let ring = self.cx.other_voters().into_iter().chain([self.cx.me]);
+        ring.min_by_key(|other| (*other <= node, *other)).unwrap_or(self.cx.me)
     }
 
-    pub(in super::super) fn on_round(&mut self, from: NodeId, round: Round) {
-        let Round { origin, ask, .. } = round;
-        if origin != self.me && self.successor(self.me) == self.me {
-            // It knows of nobody to pass it on to, as one that lost its disk and waits to be told
-            // who the members are. Whoever does not hear of it takes the next one.
+    pub(crate) fn on_ring_token(&mut self, from: NodeId, token: RingToken) {
+        let (me, RingToken { origin, poll, .. }) = (self.cx.me, &token);
+        if *origin != me && self.ring_successor(me) == me {
+            // This node does not know the members yet. Without an acknowledgement it is skipped.
             return;
         }
-        self.counters.election_messages += 1;
-        self.send(from, Message::RoundTaken { origin, ask });
-        if origin == self.me {
-            return self.close_round(round);
+        self.cx.send_for_election(from, Message::RingAck { origin: *origin, poll: *poll });
+        if *origin == me {
+            return self.finish_ring(&token);
         }
-        let own_is_under_way = matches!(self.role, Role::Candidate(Candidate::Asking { .. }));
-        let dropped = own_is_under_way && origin < self.me;
-        if !dropped && round.seen.iter().all(|(node, _)| *node != self.me) {
-            self.pass_on(round);
-        }
-    }
-
-    pub(in super::super) fn on_round_taken(&mut self, origin: NodeId, ask: u64) {
-        if self.passing.get(&origin).is_some_and(|passed| passed.round.ask == ask) {
-            self.passing.remove(&origin);
+        let is_outranked =
+            *origin < me && matches!(self.role, Role::Candidate(Candidate::Polling(_)));
+        if !is_outranked && token.seen.iter().all(|(node, _)| *node != me) {
+            self.join_and_pass(token);
         }
     }
 
-    /// Time passed: successors that did not confirm are skipped. If that leads back to who began,
-    /// and it is somebody else, the round ends here and will be begun again.
-    pub(super) fn tick_ring(&mut self) {
-        let now = self.now;
-        let due: Vec<NodeId> = self
-            .passing
-            .iter()
-            .filter(|(_, passed)| passed.until <= now)
-            .map(|(origin, _)| *origin)
-            .collect();
-        for origin in due {
-            let Some(Passed { round, to, .. }) = self.passing.remove(&origin) else { continue };
-            let next = self.successor(to);
-            if to != origin && (next != self.me || origin == self.me) {
-                self.pass_to(next, round);
+    /// Skips the successors that have timed out. A token whose origin is silent is dropped.
+    pub(crate) fn tick_ring(&mut self) {
+        let (me, now) = (self.cx.me, self.cx.now);
+        let due: Vec<_> =
+            self.ring.0.extract_if(.., |_, (.., deadline)| *deadline <= now).collect();
+        for (origin, (token, silent, _)) in due {
+            let next = self.ring_successor(silent);
+            if silent != origin && (next != me || origin == me) {
+                self.pass_token(next, token);
             }
         }
     }
 
-    /// When the next successor is taken for dead.
-    pub(super) fn ring_timer(&self) -> Option<Now> {
-        self.passing.values().map(|passed| passed.until).min()
-    }
-
-    /// The round that this node began has come back.
-    fn close_round(&mut self, round: Round) {
-        let Role::Candidate(Candidate::Asking { ask, .. }) = &self.role else { return };
-        if *ask != round.ask {
+    fn finish_ring(&mut self, token: &RingToken) {
+        if !matches!(&self.role, Role::Candidate(Candidate::Polling(poll)) if poll.id == token.poll)
+        {
             return;
         }
-        if round.alive.is_some_and(|claim| claim >= self.hard.claim()) {
-            return self.become_follower("a leader is alive");
+        if token.alive.is_some_and(|leader| leader >= self.cx.hard.leader_id()) {
+            return self.become_idle("a leader is alive");
         }
-        let ranks = round.seen.iter().map(|(node, last)| self.rank(*node, *last, 0));
-        let best = ranks.max().map_or(self.me, |(_, _, node)| node);
-        self.put_up(best, round.epoch);
+        let ranks = token.seen.iter().map(|(node, last)| self.cx.rank(*node, *last, 0));
+        self.nominate(ranks.max().map_or(self.cx.me, |(.., node)| node), token.epoch);
     }
 }

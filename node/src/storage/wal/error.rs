@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 /// What keeps a folder from being opened as this node's log. Nothing was changed on disk.
 #[derive(Debug, thiserror::Error)]
-pub enum LogError {
+pub(crate) enum LogError {
     /// The operating system refused something.
     #[error(
         "cannot {action} {path}: {problem}; help: check that the directory exists and belongs to \

@@ -92,7 +92,7 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 
-use crate::single_leader::{Bug, Bugs};
+use crate::settings::{Bug, Bugs, Fsync};
 use splitbrain_disk::{Disk, parent};
 
 #[cfg(test)]
@@ -108,8 +108,8 @@ mod segment;
 mod tests;
 mod writer;
 
-pub use error::LogError;
-pub use writer::{Token, Writer};
+pub(crate) use error::LogError;
+pub(crate) use writer::{Token, Writer};
 
 use first::First;
 use frame::{FRAME_HEADER, Place, RECORD_HEADER};
@@ -117,16 +117,16 @@ use recovery::Tail;
 use segment::Segment;
 
 /// The version of the layout above. Another version is refused, never guessed at.
-pub const FORMAT_VERSION: u32 = 2;
+pub(crate) const FORMAT_VERSION: u32 = 2;
 /// The largest payload of a record in bytes, in segments that have room for it. Far above what a
 /// client may send; a longer one is a bug, and a damaged length cannot ask for much memory.
-pub const MAX_PAYLOAD_BYTES: usize = 4 << 20;
+pub(crate) const MAX_PAYLOAD_BYTES: usize = 4 << 20;
 /// Unit of segment sizes, and the size of the header, which so shares no page with a frame.
-pub const PAGE_BYTES: u64 = 4096;
+pub(crate) const PAGE_BYTES: u64 = 4096;
 /// The smallest segment: a header and one page of frames.
-pub const MIN_SEGMENT_BYTES: u64 = 2 * PAGE_BYTES;
+pub(crate) const MIN_SEGMENT_BYTES: u64 = 2 * PAGE_BYTES;
 /// The largest segment: recovery holds a whole one in memory.
-pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
+pub(crate) const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 
 /// A frame is closed when it holds this many bytes: enough to make the cost of a sync small, little
 /// enough that a reader of the first token of a batch does not wait for megabytes.
@@ -136,45 +136,33 @@ const MAX_FRAME_BODY: usize = MAX_PAYLOAD_BYTES + RECORD_HEADER;
 const _: () = assert!(BATCH_BYTES <= MAX_FRAME_BODY);
 
 /// One entry of the log: bytes with a kind, both chosen by the caller.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Record {
     /// What the payload is; any value.
-    pub kind: u8,
+    pub(crate) kind: u8,
     /// The content, at most [`Log::max_payload_bytes`] long; it may be empty.
-    pub payload: Vec<u8>,
+    pub(crate) payload: Vec<u8>,
 }
 
 /// Whose log it is. It is written into every segment; the log of somebody else is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Identity {
+pub(crate) struct Identity {
     /// The number of the cluster.
-    pub cluster: u64,
+    pub(crate) cluster: u64,
     /// The number of the node in the cluster.
-    pub node: u16,
-}
-
-/// Whether [`Log::sync`] waits for the disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fsync {
-    /// It does: what was synced survives a loss of power.
-    Always,
-    /// It does so once in this time, and otherwise returns at once: what was written so long ago
-    /// survives a loss of power.
-    Interval(Duration),
-    /// It does not: what was written survives the death of the process, and nothing more.
-    Never,
+    pub(crate) node: u16,
 }
 
 /// How to write a log. Each setting may differ from one [`open`] to the next.
 #[derive(Clone, Copy, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// The size of new segments in bytes: a multiple of [`PAGE_BYTES`] within
     /// [`MIN_SEGMENT_BYTES`] and [`MAX_SEGMENT_BYTES`].
-    pub segment_bytes: u64,
+    pub(crate) segment_bytes: u64,
     /// Whether to wait for the disk.
-    pub fsync: Fsync,
+    pub(crate) fsync: Fsync,
     /// Mistakes seeded on purpose.
-    pub bugs: Bugs,
+    pub(crate) bugs: Bugs,
 }
 
 impl Default for Options {
@@ -186,20 +174,20 @@ impl Default for Options {
 
 /// What was found on disk.
 #[derive(Debug)]
-pub struct Recovered {
+pub(crate) struct Recovered {
     /// All records, oldest first.
-    pub records: Vec<Record>,
+    pub(crate) records: Vec<Record>,
     /// The length in bytes of the torn tail that was cut; 0 when there was none.
-    pub torn_bytes: u64,
+    pub(crate) torn_bytes: u64,
     /// The file and the offset in it where the torn tail began.
-    pub torn_at: Option<(PathBuf, u64)>,
+    pub(crate) torn_at: Option<(PathBuf, u64)>,
     /// Where more than a torn frame was cut: the files that hold what was. Empty otherwise, and with
     /// [`Fsync::Always`] always.
-    pub loose: Vec<PathBuf>,
+    pub(crate) loose: Vec<PathBuf>,
     /// How many segments were read.
-    pub segments: usize,
+    pub(crate) segments: usize,
     /// Whether records before these were let go.
-    pub purged: bool,
+    pub(crate) purged: bool,
 }
 
 /// Opens the log in a folder, which is created when it is missing, and reads all of it.
@@ -209,7 +197,7 @@ pub struct Recovered {
 /// # Errors
 ///
 /// See [`LogError`]. The folder's records are unchanged then.
-pub fn open(
+pub(crate) fn open(
     dir: &Path,
     identity: Identity,
     options: &Options,
@@ -277,7 +265,7 @@ pub(crate) fn open_on(
 /// # Errors
 ///
 /// See [`LogError`]; also when the folder is not there.
-pub fn read(dir: &Path, identity: Identity) -> Result<Recovered, LogError> {
+pub(crate) fn read(dir: &Path, identity: Identity) -> Result<Recovered, LogError> {
     // Looked at first, since taking the lock of a folder creates it.
     fs::metadata(dir).map_err(LogError::io("open", dir))?;
     let disk = Disk::default();
@@ -287,7 +275,7 @@ pub fn read(dir: &Path, identity: Identity) -> Result<Recovered, LogError> {
 
 /// The end of the log, where records are appended. Dropping it is like a crash: nothing is synced.
 #[derive(Debug)]
-pub struct Log {
+pub(crate) struct Log {
     disk: Disk,
     dir: PathBuf,
     identity: Identity,
@@ -344,7 +332,7 @@ impl Log {
     ///
     /// `InvalidInput` when a payload is too long; nothing was written then. Any other error is
     /// final: what is on disk is unknown, and every later call fails.
-    pub fn append(&mut self, records: &[Record]) -> io::Result<()> {
+    pub(crate) fn append(&mut self, records: &[Record]) -> io::Result<()> {
         self.stage(records)?;
         self.write()
     }
@@ -355,7 +343,7 @@ impl Log {
     /// # Errors
     ///
     /// Any error is final: what is on disk is unknown, and every later call fails.
-    pub fn sync(&mut self) -> io::Result<()> {
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
         self.check()?;
         if !self.unsynced {
             return Ok(());
@@ -375,7 +363,7 @@ impl Log {
 
     /// How long until [`Log::sync`] must be called although nothing is appended; `None` when
     /// everything is synced.
-    pub fn sync_due(&self) -> Option<Duration> {
+    pub(crate) fn sync_due(&self) -> Option<Duration> {
         match self.options.fsync {
             Fsync::Interval(span) if self.unsynced => {
                 Some(span.saturating_sub(self.synced_at.elapsed()))
@@ -391,7 +379,7 @@ impl Log {
     /// # Errors
     ///
     /// Any error is final: which segments are left is unknown, and every later call fails.
-    pub fn purge(&mut self, records: u64) -> io::Result<()> {
+    pub(crate) fn purge(&mut self, records: u64) -> io::Result<()> {
         self.check()?;
         let count = self.closed.partition_point(|closed| closed.records <= records);
         let Some(last) = count.checked_sub(1).map(|last| &self.closed[last]) else {
@@ -409,7 +397,7 @@ impl Log {
 
     /// The longest payload that a record may have, in bytes: [`MAX_PAYLOAD_BYTES`], or less when
     /// the segments are small.
-    pub fn max_payload_bytes(&self) -> usize {
+    pub(crate) fn max_payload_bytes(&self) -> usize {
         self.max_body_bytes() - RECORD_HEADER
     }
 

@@ -9,7 +9,7 @@ use super::first::{self, First};
 use super::frame::{self, Flaw, Place};
 use super::segment::{self, Segment, damaged};
 use super::{Closed, Fsync, Identity, LogError, MAX_SEGMENT_BYTES, PAGE_BYTES, Record, Recovered};
-use crate::single_leader::{Bug, Bugs};
+use crate::settings::{Bug, Bugs};
 use splitbrain_disk::Disk;
 
 /// Where writing goes on.

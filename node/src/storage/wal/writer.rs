@@ -15,13 +15,25 @@ use splitbrain_disk::EXIT_DISK_FAILED;
 const BATCH_TOKENS: usize = 4096;
 
 /// The caller's name for a submission. The log attaches no meaning to the number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Token(pub u64);
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Default,
+    serde::Serialize,
+    serde::Deserialize,
+)]
+pub(crate) struct Token(pub(crate) u64);
 
 /// A log with a thread that writes it. Dropping it writes and syncs what was submitted, reports
 /// it, and waits for the thread.
 #[derive(Debug)]
-pub struct Writer {
+pub(crate) struct Writer {
     sender: Option<Sender<Work>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -42,7 +54,7 @@ impl Writer {
     /// # Panics
     ///
     /// When the system cannot start a thread.
-    pub fn spawn(log: Log, flushed: impl FnMut(Token) + Send + 'static) -> Writer {
+    pub(crate) fn spawn(log: Log, flushed: impl FnMut(Token) + Send + 'static) -> Writer {
         Writer::spawn_with(log, flushed, end_process)
     }
 
@@ -54,7 +66,7 @@ impl Writer {
     /// # Panics
     ///
     /// When the system cannot start a thread.
-    pub fn spawn_with(
+    pub(crate) fn spawn_with(
         mut log: Log,
         mut flushed: impl FnMut(Token) + Send + 'static,
         on_error: impl FnOnce(io::Error) + Send + 'static,
@@ -84,7 +96,7 @@ impl Writer {
     ///
     /// When the thread has ended, because `on_error` returned or `flushed` panicked: a node
     /// without a log must not go on.
-    pub fn submit(&self, records: Vec<Record>, token: Token) {
+    pub(crate) fn submit(&self, records: Vec<Record>, token: Token) {
         self.send(Work::Write { records, token });
     }
 
@@ -94,7 +106,7 @@ impl Writer {
     /// # Panics
     ///
     /// As [`Writer::submit`].
-    pub fn purge(&self, records: u64) {
+    pub(crate) fn purge(&self, records: u64) {
         self.send(Work::Purge { records });
     }
 

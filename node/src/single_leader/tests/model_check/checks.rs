@@ -6,7 +6,7 @@ use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 use super::{Budget, Cluster, Promise};
 use crate::settings::Settings;
-use crate::single_leader::{Bug, Bugs};
+use crate::single_leader::tests::*;
 
 /// What came of a check.
 struct Checked {

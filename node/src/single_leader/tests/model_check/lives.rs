@@ -14,10 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::settings::Settings;
-use crate::single_leader::{
-    Claim, ConfigurationChange, Core, Effect, EntryId, Input, Member, Message, NodeId, Note, Now,
-    Remembered, Request, Role, Saved, Token,
-};
+use crate::single_leader::tests::*;
 use crate::state::{Command, Configuration};
 
 /// Number of a state of one node.
@@ -69,7 +66,7 @@ pub(super) enum Fed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Seen {
     /// As whom it leads.
-    pub(super) leads: Option<Claim>,
+    pub(super) leads: Option<LeaderId>,
     /// The epoch it is in.
     pub(super) epoch: u64,
     /// Its whole log.
@@ -79,14 +76,14 @@ pub(super) struct Seen {
     /// How many notes are on their way to its disk.
     pub(super) unflushed: usize,
     /// Whom it counts as the cluster, and under whose leadership that was appended.
-    pub(super) members: (Arc<Configuration>, Claim),
+    pub(super) members: (Arc<Configuration>, LeaderId),
 }
 
 /// What came of feeding a node something.
 #[derive(Clone, Debug)]
 pub(super) struct After {
     /// The state it is in then.
-    pub(super) life: LifeId,
+    pub(super) boot_id: LifeId,
     /// What it sent.
     pub(super) sent: Vec<Mail>,
 }
@@ -133,8 +130,8 @@ impl Lives {
         self.number(node, Vec::new(), &machine)
     }
 
-    pub(super) fn seen(&self, life: LifeId) -> &Seen {
-        &self.lives[life as usize].seen
+    pub(super) fn seen(&self, boot_id: LifeId) -> &Seen {
+        &self.lives[boot_id as usize].seen
     }
 
     /// A message, with its sender and its receiver.
@@ -148,11 +145,11 @@ impl Lives {
     }
 
     /// Feeds a node something.
-    pub(super) fn feed(&mut self, life: LifeId, fed: Fed) -> After {
-        if let Some(after) = self.after.get(&(life, fed)) {
+    pub(super) fn feed(&mut self, boot_id: LifeId, fed: Fed) -> After {
+        if let Some(after) = self.after.get(&(boot_id, fed)) {
             return after.clone();
         }
-        let Life { node, fed: before, .. } = &self.lives[life as usize];
+        let Life { node, fed: before, .. } = &self.lives[boot_id as usize];
         let (node, mut inputs) = (*node, before.clone());
         let mut machine = Machine::new(node, self.founders, &self.settings, self.prompt);
         for input in &inputs {
@@ -163,8 +160,8 @@ impl Lives {
         inputs.push(fed);
         let sent = std::mem::take(&mut machine.sent);
         let sent = sent.into_iter().map(|(to, message)| self.mail(node, to, message)).collect();
-        let after = After { life: self.number(node, inputs, &machine), sent };
-        self.after.insert((life, fed), after.clone());
+        let after = After { boot_id: self.number(node, inputs, &machine), sent };
+        self.after.insert((boot_id, fed), after.clone());
         after
     }
 
@@ -202,9 +199,9 @@ struct Machine {
     founding: Option<Vec<NodeId>>,
     core: Core,
     now: Now,
-    disk: Vec<Note>,
+    disk: Vec<WalRecord>,
     /// Batches on their way to disk.
-    pending: VecDeque<(Token, Vec<Note>)>,
+    pending: VecDeque<(Token, Vec<WalRecord>)>,
     sent: Vec<(NodeId, Message)>,
     requests: u64,
     /// How often it was started.
@@ -214,7 +211,8 @@ struct Machine {
 impl Machine {
     fn new(me: NodeId, founders: u16, settings: &Settings, prompt: bool) -> Self {
         let founds = me.0 <= founders;
-        let disk: Vec<Note> = founds.then(|| Note::Member(Member::founder())).into_iter().collect();
+        let disk: Vec<WalRecord> =
+            founds.then(|| WalRecord::Disk(DiskIdentity::bootstrapped())).into_iter().collect();
         let peers = (1..=founders).map(NodeId).filter(|peer| *peer != me);
         let founding = founds.then(|| peers.collect());
         Machine {
@@ -235,7 +233,7 @@ impl Machine {
         match fed {
             Fed::Mail(mail) => {
                 let (from, _, message) = &messages[mail.message as usize];
-                self.step(Input::Message { from: *from, message: message.clone() });
+                self.step(frame(*from, message.clone()));
             }
             Fed::Timer => {
                 self.now = self.now.max(self.core.next_timer());
@@ -258,8 +256,8 @@ impl Machine {
             }
             Fed::Flushed => self.flush(),
             Fed::Crash(kept) => {
-                let notes = self.pending.drain(..).flat_map(|(_, notes)| notes);
-                self.disk.extend(notes.take(kept));
+                let records = self.pending.drain(..).flat_map(|(_, records)| records);
+                self.disk.extend(records.take(kept));
                 let (me, founding) = (self.core.me, self.founding.clone());
                 self.starts += 1;
                 self.core = start(me, founding, &self.settings, &self.disk, self.starts);
@@ -277,8 +275,8 @@ impl Machine {
     }
 
     fn flush(&mut self) {
-        if let Some((token, notes)) = self.pending.pop_front() {
-            self.disk.extend(notes);
+        if let Some((token, records)) = self.pending.pop_front() {
+            self.disk.extend(records);
             self.step(Input::Flushed(token));
         }
     }
@@ -287,22 +285,19 @@ impl Machine {
         self.core.step(self.now, input);
         for effect in self.core.finish(self.now) {
             match effect {
-                Effect::Send { to, message } => self.sent.push((to, message)),
-                Effect::Persist { notes, token } => self.pending.push_back((token, notes)),
+                Action::Send { to, message } => self.sent.push((to, message)),
+                Action::Persist { records, token } => self.pending.push_back((token, records)),
                 // Evidence, answers and lines for people change nothing in the cluster; links to
                 // members are there before they are dialled.
-                Effect::Archive { .. }
-                | Effect::Free(_)
-                | Effect::Reply { .. }
-                | Effect::Members(_)
-                | Effect::Report(_) => {}
-                Effect::Save { .. }
-                | Effect::Purge { .. }
-                | Effect::Encode(_)
-                | Effect::Decode { .. } => {
+                Action::Archive { .. }
+                | Action::Compute { number: None, .. }
+                | Action::Reply { .. }
+                | Action::Members(_)
+                | Action::Report(_) => {}
+                Action::Save { .. } | Action::Purge { .. } | Action::Compute { .. } => {
                     unreachable!("so few writes make no snapshot")
                 }
-                Effect::Lock { .. } => unreachable!("leaders are elected by votes"),
+                Action::Lock { .. } => unreachable!("leaders are elected by votes"),
             }
         }
     }
@@ -310,52 +305,21 @@ impl Machine {
     /// All that decides what the node does from now on, as a number. Whoever adds a field to the
     /// core decides here whether it belongs to that.
     fn fingerprint(&self) -> u64 {
-        let Core {
-            random,
-            dice,
-            now,
-            wall,
-            born,
-            life,
-            hard,
-            hard_token,
-            entries,
-            durable,
-            committed,
-            state,
-            snapshots,
-            relay,
-            role,
-            place,
-            freshness,
-            sessions,
-            membership,
-            configured,
-            removed,
-            suspicion,
-            passing,
-            lease,
-            forwards,
-            compared,
+        let Core { role, cx, timer, ring, lock, requests } = &self.core;
+        #[rustfmt::skip]
+        let Context {
+            boot_id, now, started_at, wall, rng, statement_rng, hard, hard_token, membership, disk,
+            log, durable, committed, delayed, state, snapshots, chain, freshness, early_answers,
             barrier,
-            // They are the same in every state of a node, or follow from its configuration.
-            me: _,
-            peers: _,
-            founders: _,
-            promised: _,
-            settings: _,
-            limits: _,
-            listed: _,
-            // They were carried out.
-            effects: _,
-            // They are for people, and decide nothing.
+            // These are constant, follow from the configuration, or are empty between batches.
+            me: _, settings: _, invariants: _, limits: _, actions: _, jobs: _, listed: _,
+            // These decide nothing.
             counters: _,
-        } = &self.core;
-        let time = (random, dice, now, wall, born, life, suspicion, freshness);
-        let log = (hard, hard_token, entries, durable, committed, barrier);
-        let data = (state, snapshots, relay, compared, sessions);
-        let members = (membership, configured, removed);
-        let others = (role, place, members, passing, lease, forwards);
+        } = cx;
+        let time = (rng, statement_rng, now, wall, started_at, boot_id, timer, freshness);
+        let log = (hard, hard_token, log, durable, committed, barrier);
+        let data = (state, snapshots, delayed, early_answers);
+        let others = (role, chain, membership, disk, ring, lock, requests);
         let here = (self.now, &self.disk, &self.pending, self.requests, self.starts);
         let mut hasher = DefaultHasher::new();
         format!("{time:?}{log:?}{data:?}{others:?}{here:?}").hash(&mut hasher);
@@ -366,14 +330,14 @@ impl Machine {
         let core = &self.core;
         Seen {
             leads: match &core.role {
-                Role::Leader(leader) => Some(leader.claim),
+                Role::Leader(leader) => Some(leader.id),
                 _ => None,
             },
             epoch: core.epoch(),
-            log: core.entries.after(0).map(|entry| entry.id).collect(),
+            log: core.log.after(0).map(|entry| entry.id).collect(),
             committed: usize::try_from(core.committed).expect("a short log"),
-            unflushed: self.pending.iter().map(|(_, notes)| notes.len()).sum(),
-            members: (Arc::clone(&core.configured.members), core.configured.id.claim),
+            unflushed: self.pending.iter().map(|(_, records)| records.len()).sum(),
+            members: (Arc::clone(core.membership.configuration()), core.membership.id().leader_id),
         }
     }
 }
@@ -386,15 +350,12 @@ fn start(
     me: NodeId,
     founding: Option<Vec<NodeId>>,
     settings: &Settings,
-    disk: &[Note],
+    disk: &[WalRecord],
     starts: u64,
 ) -> Core {
-    let remembered = Remembered::replay(Saved::default(), false, disk.iter().cloned());
-    let remembered = remembered.expect("a disk replays");
+    let recovered = RecoveredState::replay(Saved::default(), false, disk.iter().cloned());
+    let recovered = recovered.expect("a disk replays");
     // Every process has entropy of its own.
-    let entropy = starts << 16 | u64::from(me.0);
-    let joins = founding.is_none();
-    let peers = founding.unwrap_or_default();
-    let core = Core::new(me, peers, settings.clone(), remembered, entropy, Now::ZERO);
-    if joins { core.joining() } else { core }
+    let seed = starts << 16 | u64::from(me.0);
+    Core::new(me, founding, settings.clone(), recovered, seed, Now::ZERO)
 }

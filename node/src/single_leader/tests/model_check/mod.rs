@@ -22,7 +22,7 @@ use std::sync::{Mutex, MutexGuard};
 use stateright::{Model, Property};
 
 use crate::settings::Settings;
-use crate::single_leader::{Claim, EntryId, NodeId};
+use crate::single_leader::tests::*;
 use crate::state::Configuration;
 use lives::{Fed, LifeId, Lives, Mail, Seen};
 
@@ -63,7 +63,7 @@ struct State {
     network: Vec<Mail>,
     left: Budget,
     /// Who has led, sorted.
-    led: Vec<Claim>,
+    led: Vec<LeaderId>,
     /// What was committed, in log order, with the epoch in which it first was.
     committed: Vec<(EntryId, u64)>,
     broken: Option<Promise>,
@@ -108,7 +108,7 @@ impl Cluster {
     /// Whether somebody was elected by members who are not the founders, but these.
     fn is_led_among(&self, state: &State, these: fn(&Cluster, &Configuration) -> bool) -> bool {
         let lives = self.lives();
-        state.nodes.iter().map(|life| lives.seen(*life)).any(|seen| {
+        state.nodes.iter().map(|boot_id| lives.seen(*boot_id)).any(|seen| {
             let (members, appended) = &seen.members;
             seen.leads.is_some_and(|led| led.epoch > appended.epoch) && these(self, members)
         })
@@ -137,10 +137,10 @@ impl State {
     /// promise.
     fn look(&mut self, node: usize, lives: &Lives) {
         let seen = lives.seen(self.nodes[node]);
-        if let Some(claim) = seen.leads
-            && let Err(at) = self.led.binary_search(&claim)
+        if let Some(leader_id) = seen.leads
+            && let Err(at) = self.led.binary_search(&leader_id)
         {
-            self.led.insert(at, claim);
+            self.led.insert(at, leader_id);
         }
         let mut apart = false;
         for (at, id) in seen.log[..seen.committed].iter().enumerate() {
@@ -149,7 +149,7 @@ impl State {
                 None => self.committed.push((*id, seen.epoch)),
             }
         }
-        let others = || self.nodes.iter().map(|life| lives.seen(*life));
+        let others = || self.nodes.iter().map(|boot_id| lives.seen(*boot_id));
         let broken = [
             (Promise::ElectionSafety, self.led.windows(2).any(|led| led[0].epoch == led[1].epoch)),
             (Promise::StateMachineSafety, apart),
@@ -162,9 +162,9 @@ impl State {
 
     /// Whether a node leads without something that was committed in an earlier epoch.
     fn lacks_committed(&self, seen: &Seen) -> bool {
-        let Some(claim) = seen.leads else { return false };
+        let Some(leader_id) = seen.leads else { return false };
         let mut earlier = self.committed.iter().enumerate();
-        earlier.any(|(at, (id, epoch))| *epoch < claim.epoch && seen.log.get(at) != Some(id))
+        earlier.any(|(at, (id, epoch))| *epoch < leader_id.epoch && seen.log.get(at) != Some(id))
     }
 }
 
@@ -201,8 +201,8 @@ impl Model for Cluster {
             }
         }
         let lives = self.lives();
-        for (node, life) in state.nodes.iter().enumerate() {
-            let seen = lives.seen(*life);
+        for (node, boot_id) in state.nodes.iter().enumerate() {
+            let seen = lives.seen(*boot_id);
             let leads = seen.leads.is_some();
             let timers = if leads { state.left.heartbeats } else { state.left.suspicions };
             if timers > 0 {
@@ -211,7 +211,7 @@ impl Model for Cluster {
             if leads && state.left.writes > 0 {
                 actions.push(Action::Feed(node, Fed::Write));
             }
-            let is_member = |other: &NodeId| seen.members.0.seat(*other).is_some();
+            let is_member = |other: &NodeId| seen.members.0.member(*other).is_some();
             if leads && state.left.adds > 0 {
                 let others = self.nodes().filter(|other| !is_member(other));
                 actions.extend(others.map(|other| Action::Feed(node, Fed::Add(other))));
@@ -271,8 +271,8 @@ impl Model for Cluster {
             let behind = next.network.partition_point(|before| before.link <= mail.link);
             next.network.insert(behind, mail);
         }
-        if after.life != last.nodes[node] {
-            next.nodes[node] = after.life;
+        if after.boot_id != last.nodes[node] {
+            next.nodes[node] = after.boot_id;
             next.look(node, &lives);
         }
         Some(next)
@@ -309,7 +309,7 @@ impl Model for Cluster {
         if self.budget.removals > 0 {
             properties.push(Property::sometimes(REMOVED, |cluster: &Cluster, state| {
                 cluster.is_led_among(state, |cluster, members| {
-                    (1..=cluster.founders).any(|founder| members.seat(NodeId(founder)).is_none())
+                    (1..=cluster.founders).any(|founder| members.member(NodeId(founder)).is_none())
                 })
             }));
         }

@@ -64,7 +64,14 @@ struct Ours {
 impl Ours {
     fn new(founders: u16, settings: &Settings) -> Self {
         let others = (2..=founders).map(NodeId).collect();
-        let core = Core::new(ME, others, settings.clone(), Remembered::founder(), 1, Now::ZERO);
+        let core = Core::new(
+            ME,
+            Some(others),
+            settings.clone(),
+            RecoveredState::bootstrapped(),
+            1,
+            Now::ZERO,
+        );
         Ours { core, now: Now::ZERO, requests: 0, outcome: None }
     }
 
@@ -74,8 +81,8 @@ impl Ours {
             self.core.step(self.now, input);
             for effect in self.core.finish(self.now) {
                 match effect {
-                    Effect::Persist { token, .. } => inputs.push(Input::Flushed(token)),
-                    Effect::Reply { outcome, .. } => self.outcome = Some(outcome),
+                    Action::Persist { token, .. } => inputs.push(Input::Flushed(token)),
+                    Action::Reply { outcome, .. } => self.outcome = Some(outcome),
                     _ => {}
                 }
             }
@@ -95,7 +102,7 @@ impl Ours {
 
     fn change(&mut self, node: NodeId) {
         let address = SocketAddr::from(([127, 0, 0, 1], node.0));
-        let change = match self.core.configured.members.seat(node) {
+        let change = match self.core.membership.configuration().member(node) {
             Some(_) => ConfigurationChange::Remove { node },
             None => ConfigurationChange::Add { node, address },
         };
@@ -110,28 +117,34 @@ impl Ours {
 
     fn confirm(&mut self, from: NodeId, upto: u64) {
         let Role::Leader(leader) = &self.core.role else { return };
-        let upto = self.core.entries.id_at(upto).expect("it is in the log");
-        let message = Message::Matched { claim: leader.claim, round: 1, life: 1, upto };
-        self.feed(Input::Message { from, message });
+        let upto = self.core.log.id_at(upto).expect("it is in the log");
+        let message = Message::Matched { leader_id: leader.id, round: 1, boot_id: 1, upto };
+        self.feed(frame(from, message));
     }
 
     fn stand(&mut self) {
-        self.core.observe(self.core.hard.epoch() + 1);
+        self.core.observe_epoch(self.core.hard.epoch() + 1);
         self.ask(Request::Promote);
     }
 
     fn vote(&mut self, from: NodeId) {
         let message = Message::VoteReply { epoch: self.core.hard.epoch(), granted: true };
-        self.feed(Input::Message { from, message });
+        self.feed(frame(from, message));
     }
 
     fn look(&self) -> Standing {
         Standing {
             leads: matches!(self.core.role, Role::Leader(_)),
             epoch: self.core.hard.epoch(),
-            last: self.core.entries.last_index(),
+            last: self.core.log.last_index(),
             committed: self.core.committed,
-            voters: self.core.configured.members.voters().map(|node| node.0.into()).collect(),
+            voters: self
+                .core
+                .membership
+                .configuration()
+                .voters()
+                .map(|node| node.0.into())
+                .collect(),
         }
     }
 }
@@ -273,8 +286,8 @@ impl Pair {
     /// had to in one only.
     fn change(&mut self, node: NodeId, other: NodeId, tally: &mut Tally) -> Result<(), String> {
         self.everybody_confirms();
-        let before = self.ours.core.configured.voters;
-        let adds = self.ours.core.configured.members.seat(node).is_none();
+        let before = self.ours.core.membership.voters();
+        let adds = self.ours.core.membership.configuration().member(node).is_none();
         self.ours.change(node);
         if self.ours.look().last == self.theirs.look().last {
             // It would leave nobody, or is another that this core refuses for good.

@@ -26,7 +26,7 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 
 use crate::long_tests::cases;
-use crate::single_leader::*;
+use crate::single_leader::tests::*;
 use crate::state::Command;
 
 const ME: NodeId = NodeId(1);
@@ -37,17 +37,17 @@ fn leader_of(epoch: u64) -> NodeId {
     OTHERS[(epoch / 2 % 2) as usize]
 }
 
-fn claim_of(epoch: u64) -> Claim {
+fn claim_of(epoch: u64) -> LeaderId {
     match epoch {
-        0 => Claim::NONE,
-        epoch => Claim { epoch, leader: leader_of(epoch) },
+        0 => LeaderId::NONE,
+        epoch => LeaderId { epoch, node: leader_of(epoch) },
     }
 }
 
 /// The identity of an entry by index, in a log that is given by the epochs of its entries.
 fn id_at(log: &[u64], index: usize) -> EntryId {
     let epoch = index.checked_sub(1).map_or(0, |at| log[at]);
-    EntryId { claim: claim_of(epoch), index: index as u64 }
+    EntryId { leader_id: claim_of(epoch), index: index as u64 }
 }
 
 fn entry_at(log: &[u64], index: usize) -> Entry {
@@ -135,7 +135,7 @@ impl Situation {
                 last.index += random.random_range(1..3);
             }
             let epoch = (now.epoch + random.random_range(0..4)).saturating_sub(1);
-            let epoch = epoch.max(last.claim.epoch).max(1);
+            let epoch = epoch.max(last.leader_id.epoch).max(1);
             return Told::Vote { from: OTHERS[random.random_range(0..2)], epoch, last };
         }
         let length = self.leaders_log.len();
@@ -154,15 +154,17 @@ struct Ours {
 impl Ours {
     fn new(situation: &Situation, settings: &Settings) -> Self {
         let Situation { log, epoch, voted_for, .. } = situation;
-        let claim = id_at(log, log.len()).claim;
-        let hard = HardState::default().recognize(claim).enter(*epoch);
+        let leader_id = id_at(log, log.len()).leader_id;
+        let hard = HardState::default().recognize(leader_id).enter(*epoch);
         let hard = voted_for.map_or(hard, |node| hard.vote(*epoch, node));
-        let entries = (1..=log.len()).map(|index| Note::Entry(entry_at(log, index)));
-        let notes = [Note::Member(Member::founder()), Note::Hard(hard)].into_iter().chain(entries);
-        let remembered = Remembered::replay(Saved::default(), false, notes);
-        let remembered = remembered.expect("a situation makes sense");
+        let entries = (1..=log.len()).map(|index| WalRecord::Entry(entry_at(log, index)));
+        let records = [WalRecord::Disk(DiskIdentity::bootstrapped()), WalRecord::Hard(hard)]
+            .into_iter()
+            .chain(entries);
+        let recovered = RecoveredState::replay(Saved::default(), false, records);
+        let recovered = recovered.expect("a situation makes sense");
         let now = Duration::ZERO;
-        Ours { core: Core::new(ME, OTHERS.into(), settings.clone(), remembered, 1, now), now }
+        Ours { core: Core::new(ME, Some(OTHERS.into()), settings.clone(), recovered, 1, now), now }
     }
 
     fn look(&self, granted: bool, matched: Option<u64>) -> Answered {
@@ -172,7 +174,7 @@ impl Ours {
             matched,
             epoch: core.hard.epoch(),
             voted_for: core.hard.voted_for(),
-            log: core.entries.after(0).map(|entry| entry.id.claim.epoch).collect(),
+            log: core.log.after(0).map(|entry| entry.id.leader_id.epoch).collect(),
             committed: core.committed,
         }
     }
@@ -184,30 +186,30 @@ impl Ours {
             }
             Told::Append { prev, count, committed } => {
                 let log = &situation.leaders_log;
-                let claim = claim_of(situation.leaders_epoch);
+                let leader_id = claim_of(situation.leaders_epoch);
                 let entries = (prev + 1..=prev + count).map(|index| entry_at(log, index));
                 let message = Message::Append {
-                    claim,
+                    leader_id,
                     round: 1,
                     prev: id_at(log, *prev),
                     entries: entries.collect(),
                     committed: *committed as u64,
-                    vouched: Vouched::default(),
+                    confirmed: RoundId::default(),
                 };
-                (claim.leader, message)
+                (leader_id.node, message)
             }
         };
         let (mut granted, mut matched) = (false, None);
-        let mut inputs = vec![Input::Message { from, message }];
+        let mut inputs = vec![frame(from, message)];
         while let Some(input) = inputs.pop() {
             self.core.step(self.now, input);
             for effect in self.core.finish(self.now) {
                 match effect {
-                    Effect::Persist { token, .. } => inputs.push(Input::Flushed(token)),
-                    Effect::Send { message: Message::VoteReply { granted: is, .. }, .. } => {
+                    Action::Persist { token, .. } => inputs.push(Input::Flushed(token)),
+                    Action::Send { message: Message::VoteReply { granted: is, .. }, .. } => {
                         granted = is;
                     }
-                    Effect::Send { message: Message::Matched { upto, .. }, .. } => {
+                    Action::Send { message: Message::Matched { upto, .. }, .. } => {
                         matched = Some(upto.index);
                     }
                     _ => {}
@@ -246,7 +248,7 @@ impl Theirs {
             Told::Vote { from, epoch, last } => {
                 message.set_msg_type(MessageType::MsgRequestVote);
                 (message.from, message.term) = (from.0.into(), *epoch);
-                (message.index, message.log_term) = (last.index, last.claim.epoch);
+                (message.index, message.log_term) = (last.index, last.leader_id.epoch);
             }
             Told::Append { prev, count, committed } => {
                 let log = &situation.leaders_log;
@@ -254,7 +256,7 @@ impl Theirs {
                 let epoch = situation.leaders_epoch;
                 (message.from, message.term) = (leader_of(epoch).0.into(), epoch);
                 let prev_id = id_at(log, *prev);
-                (message.index, message.log_term) = (prev_id.index, prev_id.claim.epoch);
+                (message.index, message.log_term) = (prev_id.index, prev_id.leader_id.epoch);
                 message.commit = *committed as u64;
                 let entries = (prev + 1..=prev + count).map(|index| their_entry(log, index));
                 message.set_entries(entries.collect::<Vec<_>>().into());

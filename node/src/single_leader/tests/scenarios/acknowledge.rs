@@ -1,10 +1,6 @@
 //! Written-out acknowledgements: who must confirm, what happens when nobody does, what is visible.
 
-use std::time::Duration;
-
-use super::{Bench, N1, N2, N3};
-use crate::single_leader::*;
-use crate::state::Query;
+use super::*;
 
 /// What the answer to a write said of itself.
 fn acknowledgement(bench: &Bench, id: RequestId) -> Option<Acknowledgement> {
@@ -58,7 +54,7 @@ fn a_semi_synchronous_leader_that_overslept_hears_its_followers_before_it_goes_a
     bench.settle(&all);
     bench.put(N1, 1);
     let (from, to, message) = bench.take(N1, N2);
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     bench.flush(N2);
     // Both disks have it, and n1 sleeps before it hears so.
     bench.now += Duration::from_secs(10);
@@ -174,7 +170,8 @@ fn with_level_applied_followers_rejoin_an_in_sync_set_that_is_too_small_to_commi
         bench.step(N1, Input::Tick);
     };
     (0..4).for_each(|_| beat(&mut bench));
-    assert!(bench.cores[&N1].lacks_in_sync());
+    bench.put(N1, 2);
+    assert!(matches!(bench.replies[&2], Outcome::Failed(_)), "the set is too small");
     for _ in 0..6 {
         bench.settle(&all);
         beat(&mut bench);

@@ -13,7 +13,7 @@ fn an_entry_carries_the_clock_of_its_leader_to_every_node_and_a_clock_may_step_b
         bench.settle(&[N1, N2, N3]);
     }
     for core in bench.cores.values() {
-        let written: Vec<WallTime> = core.entries.after(1).map(|entry| entry.written).collect();
+        let written: Vec<WallTime> = core.log.after(1).map(|entry| entry.written).collect();
         assert_eq!(written, [WallTime(2_000), WallTime(1_000)], "{}", core.me);
     }
 }

@@ -1,11 +1,7 @@
 //! Written-out changes of the members: what counts when, who disturbs whom, and the two mistakes
 //! that are known of it.
 
-use std::net::SocketAddr;
-use std::time::Duration;
-
-use super::{Bench, N1, N2, N3};
-use crate::single_leader::*;
+use super::*;
 
 const N4: NodeId = NodeId(4);
 const ALL: [NodeId; 3] = [N1, N2, N3];
@@ -15,8 +11,8 @@ impl Bench {
     /// A process with an empty disk that waits to be added.
     fn join(&mut self, node: NodeId) {
         let settings = self.cores[&N1].settings.clone();
-        let core = Core::new(node, vec![], settings, Remembered::default(), 99, self.now);
-        self.cores.insert(node, core.joining());
+        let core = Core::new(node, None, settings, RecoveredState::default(), 99, self.now);
+        self.cores.insert(node, core);
     }
 
     fn add(&mut self, leader: NodeId, id: RequestId, node: NodeId) {
@@ -47,7 +43,7 @@ impl Bench {
     }
 
     fn voters(&self, node: NodeId) -> Vec<u16> {
-        self.cores[&node].configured.members.voters().map(|node| node.0).collect()
+        self.cores[&node].membership.configuration().voters().map(|node| node.0).collect()
     }
 
     fn led(nodes: u16, overrides: &[&str]) -> Self {
@@ -68,17 +64,21 @@ fn a_new_node_learns_while_writes_go_on_and_then_votes() {
         bench.join(N4);
         bench.now += Duration::from_millis(500);
         bench.step(N4, Input::Tick);
-        assert_eq!(bench.cores[&N4].view().members.members().count(), 0, "it founds nothing");
+        assert_eq!(
+            bench.cores[&N4].membership.configuration().members().count(),
+            0,
+            "it founds nothing"
+        );
         bench.add(N1, 2, N4);
         bench.settle(&ALL);
         assert!(bench.is_done(2), "{overrides:?}: nobody waits for it");
-        assert_eq!((bench.voters(N2), bench.cores[&N2].view().configuration), (vec![1, 2, 3], 3));
+        assert_eq!((bench.voters(N2), bench.cores[&N2].membership.id().index), (vec![1, 2, 3], 3));
         bench.put(N1, 3);
         bench.settle(&ALL);
         assert!(bench.is_done(3), "{overrides:?}: writes go on");
         bench.go_on(N1, &FOUR);
         assert_eq!(bench.voters(N1), [1, 2, 3, 4], "{overrides:?}");
-        assert!(bench.cores[&N4].may_stand() && bench.voters(N4) == [1, 2, 3, 4]);
+        assert!(bench.cores[&N4].may_campaign() && bench.voters(N4) == [1, 2, 3, 4]);
         assert_eq!(bench.cores[&N4].state, bench.cores[&N1].state);
         bench.elect(N4, &FOUR);
         assert_eq!(bench.role(N4), RoleName::Leader, "{overrides:?}: it may lead");
@@ -105,7 +105,7 @@ fn a_configuration_counts_as_soon_as_it_is_in_the_log_and_is_cut_with_it() {
     assert_eq!(bench.role(N3), RoleName::Leader);
     bench.go_on(N3, &FOUR);
     assert_eq!(bench.voters(N1), [1, 2, 3, 4], "nobody else ever had it");
-    assert_eq!(bench.cores[&N1].view().configuration, 0);
+    assert_eq!(bench.cores[&N1].membership.id().index, 0);
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn a_leader_that_removes_itself_serves_until_that_is_committed_and_hands_over() 
     let successor = [N2, N3].into_iter().find(|node| bench.role(*node) == RoleName::Leader);
     let successor = successor.expect("without a silence, since it was told to stand");
     assert_eq!(bench.voters(successor), [2, 3]);
-    assert!(bench.cores[&N1].view().removed && !bench.cores[&N1].view().voter);
+    assert!(bench.cores[&N1].is_removed() && !bench.cores[&N1].is_voter());
 }
 
 /// n1 alone has the entry that removes it, so n2 cannot be elected, and n1 is no voter by its log.
@@ -198,8 +198,8 @@ fn a_proposer_that_counts_by_an_earlier_configuration_is_promised_nothing() {
     bench.elect(N3, &[N2, N3]);
     bench.elect(N3, &[N2, N3]);
     assert_ne!(bench.role(N3), RoleName::Leader);
-    let claim = bench.cores[&N2].hard.claim();
-    assert_eq!(claim.leader, N1, "n2 follows nobody whom a majority of three has elected");
+    let leader_id = bench.cores[&N2].hard.leader_id();
+    assert_eq!(leader_id.node, N1, "n2 follows nobody whom a majority of three has elected");
 }
 
 #[test]
@@ -216,15 +216,15 @@ fn a_removed_node_disturbs_nobody_and_is_told() {
         bench.wires.clear();
         bench.go_on(leader, &[leader, stays]);
         let epoch = bench.cores[&leader].hard.epoch();
-        assert!(!bench.cores[&leaves].view().removed, "{method}: it was cut off");
+        assert!(!bench.cores[&leaves].is_removed(), "{method}: it was cut off");
         for _ in 0..5 {
             bench.elect(leaves, &[leaves]);
             bench.go_on(leader, &ALL);
         }
         assert_eq!(bench.role(leader), RoleName::Leader, "{method}");
         assert_eq!(bench.cores[&leader].hard.epoch(), epoch, "{method}");
-        let view = bench.cores[&leaves].view();
-        assert!(view.removed && !view.voter, "{method}: {view:?}");
+        let core = &bench.cores[&leaves];
+        assert!(core.is_removed() && !core.is_voter(), "{method}");
         bench.request(leaves, 9, Request::Promote);
         assert_eq!(bench.refusal(9).0, FailureKind::Learner, "{method}");
     }
@@ -243,7 +243,7 @@ fn a_removed_node_that_is_added_again_catches_up_and_votes() {
     bench.go_on(N1, &ALL);
     assert!(bench.is_done(4));
     assert_eq!(bench.voters(N3), [1, 2, 3]);
-    assert!(bench.cores[&N3].may_stand());
+    assert!(bench.cores[&N3].may_campaign());
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn two_leaders_change_the_same_configuration(bugs: &[Bug]) -> Bench {
         let at = bench.wires.iter().position(|(a, b, _)| others.contains(a) && others.contains(b));
         let Some(at) = at else { continue };
         let (from, to, message) = bench.wires.remove(at).expect("it was found");
-        bench.step(to, Input::Message { from, message });
+        bench.step(to, frame(from, message));
     }
     assert_eq!(bench.role(N2), RoleName::Leader);
     // N4 alone hears it.

@@ -1,10 +1,6 @@
 //! How long a leader goes on that has met a later one: `demote`; and whether a restart ends it: `resume`.
 
-use std::time::Duration;
-
-use super::{Bench, N1, N2, N3};
-use crate::settings::Settings;
-use crate::single_leader::{Core, Input, NodeId, Remembered, Request, RoleName};
+use super::*;
 
 /// n1 leads and hears nothing while an operator makes n2 the leader of n3; then it hears n2.
 fn an_old_leader_meets_a_later_one(demote: &str) -> Bench {
@@ -55,18 +51,18 @@ fn a_leader_gives_way_on_contact_or_after_a_while_or_never() {
 fn restart(bench: &mut Bench, node: NodeId, meanwhile: impl FnOnce(&mut Bench)) {
     assert_eq!(bench.role(node), RoleName::Leader);
     let old = &bench.cores[&node];
-    let (hard, entries) = (old.durable_hard(), old.entries.clone());
-    let (peers, settings) = (old.peers.clone(), old.settings.clone());
+    let (hard, entries) = (old.durable_hard(), old.log.clone());
+    let (peers, settings) = (old.membership.peers().to_vec(), old.settings.clone());
     meanwhile(bench);
-    let remembered = Remembered { hard, entries, ..Remembered::founder() };
-    let again = Core::new(node, peers, settings, remembered, 1, bench.now);
+    let recovered = RecoveredState { hard, log: entries, ..RecoveredState::bootstrapped() };
+    let again = Core::new(node, Some(peers), settings, recovered, 1, bench.now);
     bench.cores.insert(node, again);
     bench.unflushed.retain(|(owner, _)| *owner != node);
     bench.step(node, Input::Tick);
     // Others are heard before its claim is on disk.
     while let Some(at) = bench.wires.iter().position(|(_, to, _)| *to == node) {
         let (from, to, message) = bench.wires.remove(at).expect("it was found");
-        bench.step(to, Input::Message { from, message });
+        bench.step(to, frame(from, message));
     }
     bench.settle(&[node]);
 }

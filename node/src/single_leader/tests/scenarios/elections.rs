@@ -1,9 +1,6 @@
 //! Written-out elections: messages counted, an operator's promotion, a bully that comes back.
 
-use std::time::Duration;
-
-use super::{Bench, N1, N2, N3};
-use crate::single_leader::*;
+use super::*;
 
 /// Election messages until one node leads, when the highest node is gone and all others miss it
 /// at once: the worst case of a bully.
@@ -11,12 +8,12 @@ fn election_messages(nodes: u16, method: &str) -> u64 {
     let mut bench = Bench::new(nodes, &[method, "completeness=off"]);
     let left: Vec<NodeId> = (1..nodes).map(NodeId).collect();
     for node in &left {
-        let patience = bench.cores[node].settings.election_timeout_max();
-        bench.now = bench.now.max(patience);
+        let timeout = bench.cores[node].settings.election_timeout_max();
+        bench.now = bench.now.max(timeout);
     }
     for node in &left {
         let now = bench.now;
-        bench.cores.get_mut(node).expect("it exists").suspicion.deadline = now;
+        bench.cores.get_mut(node).expect("it exists").timer.deadline = now;
         bench.step(*node, Input::Tick);
     }
     for _ in 0..200 {
@@ -98,14 +95,14 @@ fn a_bully_that_comes_back_erases_what_it_missed_unless_logs_are_compared() {
         assert!(bench.is_done(2));
         bench.wires.clear();
         // It comes back as a process that was restarted on its log.
-        bench.step(N3, Input::Message { from: N2, message: bench_refusal(&bench) });
-        bench.cores.get_mut(&N3).expect("it exists").suspicion.settled = false;
+        bench.step(N3, frame(N2, bench_refusal(&bench)));
+        bench.cores.get_mut(&N3).expect("it exists").timer.has_met_leader = false;
         bench.now += Duration::from_millis(50);
         bench.step(N2, Input::Tick);
         let (from, to, message) = bench.take(N2, N3);
         for message in [message.clone(), message] {
             // Two messages may be handled before the tick.
-            bench.step(to, Input::Message { from, message });
+            bench.step(to, frame(from, message));
         }
         bench.step(N3, Input::Tick);
         bench.settle(&all);
@@ -119,6 +116,6 @@ fn a_bully_that_comes_back_erases_what_it_missed_unless_logs_are_compared() {
 
 /// What the successor of n3 answers when n3 speaks as a leader.
 fn bench_refusal(bench: &Bench) -> Message {
-    let claim = bench.cores[&N2].hard.claim();
-    Message::Refused { epoch: claim.epoch, claim }
+    let leader_id = bench.cores[&N2].hard.leader_id();
+    Message::Refused { epoch: leader_id.epoch, leader_id }
 }

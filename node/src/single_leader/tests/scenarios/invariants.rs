@@ -1,8 +1,6 @@
 //! Messages that no correct node sends: the receiver rejects them and keeps working.
 
 use super::*;
-use crate::codec;
-use crate::state::{Configuration, Transaction};
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
@@ -19,16 +17,16 @@ fn working_cluster(overrides: &[&str]) -> Bench {
     bench
 }
 
-fn append(claim: Claim, prev: EntryId, index: u64, change: Vec<u8>) -> Message {
-    let (id, change) = (EntryId { claim, index }, Encoded(change.into()));
+fn append(leader_id: LeaderId, prev: EntryId, index: u64, change: Vec<u8>) -> Message {
+    let (id, change) = (EntryId { leader_id, index }, Encoded(change.into()));
     let entries = vec![Entry { id, written: WallTime::default(), change }];
     Message::Append {
-        claim,
+        leader_id,
         round: 1,
         prev,
         entries,
         committed: index,
-        vouched: Vouched::default(),
+        confirmed: RoundId::default(),
     }
 }
 
@@ -37,30 +35,30 @@ fn encoded(command: Command) -> Vec<u8> {
 }
 
 fn forward(command: Command) -> Message {
-    Message::Forward { id: 1, request: Request::Write(command.into()), patience_ms: 1000 }
+    Message::Forward { id: 1, request: Request::Write(command.into()), timeout_ms: 1000 }
 }
 
 #[test]
 fn invalid_frames_are_rejected_and_change_nothing() {
     let mut bench = working_cluster(&[]);
-    let (claim, last) = (bench.cores[&N1].hard.claim(), bench.cores[&N1].entries.last());
+    let (leader_id, last) = (bench.cores[&N1].hard.leader_id(), bench.cores[&N1].log.last());
     let huge = || Command::Put { key: "k".into(), value: "v".repeat(5 << 20).into() };
     let nobody = || Command::Configuration(Configuration::default());
     let get = crate::state::Operation::Get { key: "".into() };
     let long =
         Transaction { compare: Vec::new(), success: vec![get; 300_000], failure: Vec::new() };
     let messages = [
-        (N2, N1, Message::Refused { epoch: u64::MAX, claim }),
+        (N2, N1, Message::Refused { epoch: u64::MAX, leader_id }),
         (NodeId(77), N1, Message::Vote { epoch: u64::MAX, last }),
-        (N1, N2, append(claim, last, 3, vec![0xff; 9])),
-        (N1, N2, append(claim, last, 9, encoded(Command::Noop))),
-        (N1, N2, append(claim, last, 3, encoded(huge()))),
-        (N1, N2, append(claim, last, 3, encoded(nobody()))),
-        (N2, N3, append(Claim { leader: N2, ..claim }, last, 3, encoded(Command::Noop))),
+        (N1, N2, append(leader_id, last, 3, vec![0xff; 9])),
+        (N1, N2, append(leader_id, last, 9, encoded(Command::Noop))),
+        (N1, N2, append(leader_id, last, 3, encoded(huge()))),
+        (N1, N2, append(leader_id, last, 3, encoded(nobody()))),
+        (N2, N3, append(LeaderId { node: N2, ..leader_id }, last, 3, encoded(Command::Noop))),
         (N2, N1, forward(nobody())),
         (N2, N1, forward(huge())),
         (N2, N1, forward(Command::Transaction(long))),
-        (N2, N1, Message::Alive { claim, round: u64::MAX, life: 0 }),
+        (N2, N1, Message::Alive { leader_id, round: u64::MAX, boot_id: 0 }),
     ];
     let mut frames =
         messages.map(|(from, to, message)| (from, to, codec::encode(&message))).to_vec();
@@ -71,10 +69,15 @@ fn invalid_frames_are_rejected_and_change_nothing() {
     let head = codec::encode(&Message::Forwarded { id: 0, outcome })[..3].to_vec();
     frames.push((N1, N2, [head, level.repeat(1_000_000)].concat()));
     for (number, (from, to, payload)) in frames.into_iter().enumerate() {
-        let mut expected = bench.cores[&to].view();
-        expected.counters.messages_rejected += 1;
+        let (before, rejected) =
+            (bench.cores[&to].view(), bench.cores[&to].counters.messages_rejected);
         bench.step(to, Input::Frame { from, payload });
-        assert_eq!(bench.cores[&to].view(), expected, "frame {number}");
+        let core = &bench.cores[&to];
+        assert_eq!(
+            (core.view(), core.counters.messages_rejected),
+            (before, rejected + 1),
+            "frame {number}"
+        );
     }
     bench.put(N2, 2);
     bench.settle(&ALL);
@@ -95,20 +98,20 @@ fn the_largest_valid_messages_are_decoded() {
 #[test]
 fn an_unknown_node_cannot_disturb_a_cluster_that_has_a_leader() {
     let mut bench = working_cluster(&[]);
-    let (from, last) = (NodeId(77), bench.cores[&N1].entries.last());
-    let claim = Claim { epoch: 9, leader: from };
+    let (from, last) = (NodeId(77), bench.cores[&N1].log.last());
+    let leader_id = LeaderId { epoch: 9, node: from };
     for to in ALL {
         for message in [
-            Message::Refused { epoch: 9, claim },
+            Message::Refused { epoch: 9, leader_id },
             Message::VoteReply { epoch: 9, granted: false },
             Message::Vote { epoch: 9, last },
             Message::Removed { index: 9 },
-            append(claim, last, 3, encoded(Command::Noop)),
+            append(leader_id, last, 3, encoded(Command::Noop)),
             forward(Command::Delete { key: "k".into() }),
         ] {
             let before = bench.cores[&to].view();
-            bench.step(to, Input::Message { from, message: message.clone() });
-            let after = View { counters: before.counters, ..bench.cores[&to].view() };
+            bench.step(to, frame(from, message.clone()));
+            let after = bench.cores[&to].view();
             assert_eq!(after, before, "{message:?}");
         }
     }
@@ -116,18 +119,18 @@ fn an_unknown_node_cannot_disturb_a_cluster_that_has_a_leader() {
 
 #[test]
 fn a_cluster_elects_a_leader_again_after_forged_epochs_and_ballots() {
-    let claim = Claim::NONE;
+    let leader_id = LeaderId::NONE;
     let ballot = Ballot { number: u64::MAX, proposer: NodeId(u16::MAX) };
     for election in ["election=raft", "election=paxos"] {
         let mut bench = working_cluster(&[election]);
         for (from, to, count) in [(N2, N1, 3), (N1, N2, 1)] {
             for _ in 0..count {
-                let message = Message::Refused { epoch: 1 << 62, claim };
-                bench.step(to, Input::Message { from, message });
+                let message = Message::Refused { epoch: 1 << 62, leader_id };
+                bench.step(to, frame(from, message));
             }
         }
-        let message = Message::Outbid { epoch: bench.cores[&N1].hard.epoch(), ballot };
-        bench.step(N1, Input::Message { from: N2, message });
+        let message = Message::Nack { epoch: bench.cores[&N1].hard.epoch(), ballot };
+        bench.step(N1, frame(N2, message));
         for node in [N3, N2].repeat(4).into_iter().chain([N1, N1]) {
             bench.elect(node, &ALL);
         }
@@ -142,9 +145,9 @@ fn a_cluster_elects_a_leader_again_after_forged_epochs_and_ballots() {
 /// messages n3 rejected and how many entries it truncated.
 fn overwrite_a_committed_entry(overrides: &[&str], epoch: u64) -> (u64, u64) {
     let mut bench = working_cluster(overrides);
-    let prev = bench.cores[&N3].entries.id_at(1).expect("it is there");
-    let message = append(Claim { epoch, leader: N2 }, prev, 2, encoded(Command::Noop));
-    bench.step(N3, Input::Message { from: N2, message });
+    let prev = bench.cores[&N3].log.id_at(1).expect("it is there");
+    let message = append(LeaderId { epoch, node: N2 }, prev, 2, encoded(Command::Noop));
+    bench.step(N3, frame(N2, message));
     let counters = bench.cores[&N3].counters;
     (counters.messages_rejected, counters.truncated)
 }
@@ -169,7 +172,7 @@ fn without_fencing_a_candidate_that_follows_the_old_leader_keeps_its_vote() {
     bench.request(N2, 2, Request::Promote);
     bench.put(N1, 3);
     let (from, to, message) = bench.take(N1, N2);
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     let core = &bench.cores[&N2];
     assert_eq!((core.leader(), core.hard.epoch(), core.hard.voted_for()), (Some(N1), 2, Some(N2)));
 }

@@ -1,7 +1,6 @@
 //! The memory of a node stays bounded when a disk hangs or followers are missing.
 
 use super::*;
-use crate::state::VALUE_BYTES_MAX;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 const LIMIT: u64 = 1 << 20;
@@ -41,7 +40,7 @@ impl Bench {
     /// Delivers all messages, while only some disks work.
     fn deliver_all(&mut self, disks: &[NodeId]) {
         while let Some((from, to, message)) = self.wires.pop_front() {
-            self.step(to, Input::Message { from, message });
+            self.step(to, frame(from, message));
             disks.iter().for_each(|node| self.flush(*node));
         }
     }
@@ -58,7 +57,7 @@ fn a_leader_whose_disk_hangs_refuses_writes_although_its_followers_commit_them()
     let mut bench = led_by_n1(&raft(&[]));
     let accepted = bench.fill(&large(), "the disk", |bench| bench.deliver_all(&[N2, N3]));
     assert_eq!(accepted, LIMIT / VALUE_BYTES_MAX as u64);
-    assert_eq!(bench.cores[&N1].committed, bench.cores[&N1].entries.last_index());
+    assert_eq!(bench.cores[&N1].committed, bench.cores[&N1].log.last_index());
     bench.flush(N1);
     assert!(bench.accepts_a_write());
 }
@@ -86,7 +85,8 @@ fn answers_that_wait_for_a_standby_are_limited_in_bytes_and_expire() {
         bench.step(N1, Input::Tick);
         bench.settle(&[N1, N2]);
     }
-    assert_eq!((bench.role(N1), bench.cores[&N1].overload()), (RoleName::Leader, None));
+    bench.put(N1, 3);
+    assert!(!bench.replies.contains_key(&3), "it is accepted and waits");
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn reads_at_a_leader_that_never_commits_are_limited_and_expire() {
     let mut bench = led_by_n1(&Settings::profile("postgres-sync").expect("it exists"));
     bench.request(N2, 0, Request::Promote);
     bench.settle(&[N2, N3]);
-    let most = backpressure::WAITING_READS_MAX;
+    let most = backpressure::WAITING_MAX;
     (1..=most as u64 + 1).for_each(|id| bench.read(N2, id));
     let waiting = |bench: &Bench| match &bench.cores[&N2].role {
         Role::Leader(leader) => leader.reads.len(),
@@ -124,7 +124,7 @@ fn a_follower_whose_disk_hangs_holds_a_limited_number_of_responses() {
     bench.put(N1, 1);
     let (from, to, message) = bench.take(N1, N2);
     for _ in 0..40_000 {
-        bench.step(to, Input::Message { from, message: message.clone() });
+        bench.step(to, frame(from, message.clone()));
     }
     let barrier = &bench.cores[&N2].barrier;
     assert!(barrier.is_full() && barrier.held() < 66_000, "{}", barrier.held());
@@ -134,12 +134,12 @@ fn a_follower_whose_disk_hangs_holds_a_limited_number_of_responses() {
 fn a_follower_whose_disk_hangs_stops_taking_entries() {
     let mut bench = led_by_n1(&raft(&[]));
     for _ in 0..100 {
-        let prev = bench.cores[&N2].entries.last();
+        let prev = bench.cores[&N2].log.last();
         let id = EntryId { index: prev.index + 1, ..prev };
         let entries =
             vec![Entry { id, written: WallTime(0), change: Encoded::new(&large().into()) }];
-        let message = Message::Relayed { claim: prev.claim, prev, entries, committed: 0 };
-        bench.step(N2, Input::Message { from: N1, message });
+        let message = Message::Relayed { leader_id: prev.leader_id, prev, entries, committed: 0 };
+        bench.step(N2, frame(N1, message));
     }
     assert_eq!(bench.cores[&N2].counters.appended, 1 + 2 * LIMIT / VALUE_BYTES_MAX as u64);
 }
@@ -155,8 +155,8 @@ fn one_batch_builds_a_limited_amount_of_lists() {
             let request = Request::ReadLocal(Query::List { prefix: "".into() });
             core.step(now, Input::Request { id, request, deadline: now });
         }
-        let done = |effect: &&Effect| {
-            matches!(effect, Effect::Reply { outcome: Outcome::Done { .. }, .. })
+        let done = |effect: &&Action| {
+            matches!(effect, Action::Reply { outcome: Outcome::Done { .. }, .. })
         };
         core.finish(now).iter().filter(done).count()
     };

@@ -9,12 +9,13 @@ impl Bench {
     /// The node's process dies, and the next one finds the log up to an entry.
     fn restart_with(&mut self, node: NodeId, upto: u64) {
         let old = &self.cores[&node];
-        let (peers, settings, hard) = (old.peers.clone(), old.settings.clone(), old.hard);
-        let mut entries = old.entries.clone();
-        drop(entries.cut_after(upto));
-        let remembered = Remembered { hard, entries, ..Remembered::founder() };
-        let entropy = 1000 + self.now.as_millis() as u64;
-        let core = Core::new(node, peers, settings, remembered, entropy, self.now);
+        let (peers, settings, hard) =
+            (old.membership.peers().to_vec(), old.settings.clone(), old.hard);
+        let mut entries = old.log.clone();
+        drop(entries.truncate_after(upto));
+        let recovered = RecoveredState { hard, log: entries, ..RecoveredState::bootstrapped() };
+        let seed = 1000 + self.now.as_millis() as u64;
+        let core = Core::new(node, Some(peers), settings, recovered, seed, self.now);
         self.cores.insert(node, core);
         self.unflushed.retain(|(owner, _)| *owner != node);
         self.wires.retain(|(_, to, _)| *to != node);
@@ -46,11 +47,11 @@ fn n3_loses_its_tail(overrides: &[&str]) -> Bench {
 fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_leader() {
     for overrides in [&["fsync=never"][..], &["fsync=interval 1s", "topology=chain"], &[]] {
         let mut bench = n3_loses_its_tail(overrides);
-        let claim = bench.cores[&N1].hard.claim();
+        let leader_id = bench.cores[&N1].hard.leader_id();
         // The first message finds out, the next ones bring what is missing.
         bench.beats(N1, 5);
         assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state, "{overrides:?}");
-        assert_eq!(bench.cores[&N1].hard.claim(), claim, "under the same leader");
+        assert_eq!(bench.cores[&N1].hard.leader_id(), leader_id, "under the same leader");
         bench.put(N1, 11);
         bench.settle(&[N1, N3]);
         assert!(bench.is_done(11), "{overrides:?}: it confirms again");
@@ -61,11 +62,11 @@ fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_leader()
 #[test]
 fn a_late_confirmation_by_the_dead_process_keeps_its_successor_from_nothing() {
     let mut bench = n3_loses_its_tail(&["fsync=never"]);
-    let (claim, upto) = (bench.cores[&N1].hard.claim(), bench.cores[&N1].entries.last());
+    let (leader_id, upto) = (bench.cores[&N1].hard.leader_id(), bench.cores[&N1].log.last());
     let round = 1;
-    let late = Message::Matched { claim, round, life: N3.0.into(), upto };
+    let late = Message::Matched { leader_id, round, boot_id: N3.0.into(), upto };
     bench.beats(N1, 1);
-    bench.step(N1, Input::Message { from: N3, message: late });
+    bench.step(N1, frame(N3, late));
     bench.beats(N1, 5);
     assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state);
 }
@@ -73,8 +74,8 @@ fn a_late_confirmation_by_the_dead_process_keeps_its_successor_from_nothing() {
 /// A crash came between a snapshot and the log that begins anew behind it, or the log was not synced.
 #[test]
 fn a_node_whose_snapshot_is_ahead_of_its_log_starts_again_and_again() {
-    let claim = Claim { epoch: 1, leader: N1 };
-    let id = |index| EntryId { claim, index };
+    let leader_id = LeaderId { epoch: 1, node: N1 };
+    let id = |index| EntryId { leader_id, index };
     let entry = |index| {
         let change = Encoded::new(&Command::Noop.into());
         Entry { id: id(index), written: WallTime(index), change }
@@ -83,20 +84,21 @@ fn a_node_whose_snapshot_is_ahead_of_its_log_starts_again_and_again() {
     (1..=7).for_each(|index| drop(state.apply(index, Command::Noop.into())));
     let snapshot = Snapshot { last: id(7), state, ..Snapshot::default() };
     let saved = Saved { snapshot: Arc::new(snapshot), received: true };
-    let mut disk: Vec<Note> = vec![Note::Member(Member::founder())];
-    disk.extend((1..=5).map(|index| Note::Entry(entry(index))));
+    let mut disk: Vec<WalRecord> = vec![WalRecord::Disk(DiskIdentity::bootstrapped())];
+    disk.extend((1..=5).map(|index| WalRecord::Entry(entry(index))));
     for next in 8..=10 {
-        let remembered = Remembered::replay(saved.clone(), false, disk.clone()).expect("it starts");
-        assert_eq!(remembered.last_index(), next - 1);
+        let recovered =
+            RecoveredState::replay(saved.clone(), false, disk.clone()).expect("it starts");
+        assert_eq!(recovered.log.last_index(), next - 1);
         let settings = Settings::resolve("raft", &[]).expect("the settings make sense");
-        let mut core = Core::new(N2, vec![N1, N3], settings, remembered, next, Duration::ZERO);
+        let mut core = Core::new(N2, Some(vec![N1, N3]), settings, recovered, next, Duration::ZERO);
         let (prev, entries) = (id(next - 1), vec![entry(next)]);
-        let (committed, vouched) = (7, Vouched::default());
-        let message = Message::Append { claim, round: 1, prev, entries, committed, vouched };
-        core.step(Duration::ZERO, Input::Message { from: N1, message });
+        let (committed, confirmed) = (7, RoundId::default());
+        let message = Message::Append { leader_id, round: 1, prev, entries, committed, confirmed };
+        core.step(Duration::ZERO, frame(N1, message));
         for effect in core.finish(Duration::ZERO) {
-            if let Effect::Persist { notes, .. } = effect {
-                disk.extend(notes);
+            if let Action::Persist { records, .. } = effect {
+                disk.extend(records);
             }
         }
     }
@@ -109,10 +111,10 @@ fn a_late_mismatch_takes_back_nothing_that_was_confirmed_since() {
     bench.elect(N1, &ALL);
     bench.put(N1, 1);
     bench.settle(&ALL);
-    let before = bench.cores[&N1].view().followers;
-    let (claim, last) = (bench.cores[&N1].hard.claim(), bench.cores[&N1].entries.last());
+    let before = bench.cores[&N1].view()["followers"].clone();
+    let (leader_id, last) = (bench.cores[&N1].hard.leader_id(), bench.cores[&N1].log.last());
     let hint = EntryId::ORIGIN;
-    let late = Message::Mismatch { claim, round: 1, prev: last.index, hint };
-    bench.step(N1, Input::Message { from: N3, message: late });
-    assert_eq!(bench.cores[&N1].view().followers, before);
+    let late = Message::Mismatch { leader_id, round: 1, prev: last.index, hint };
+    bench.step(N1, frame(N3, late));
+    assert_eq!(bench.cores[&N1].view()["followers"].clone(), before);
 }

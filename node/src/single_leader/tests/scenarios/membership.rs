@@ -1,9 +1,6 @@
 //! Written-out losses of a disk: who counts, who may vote, and when again.
 
-use std::time::Duration;
-
-use super::{Bench, N1, N2, N3};
-use crate::single_leader::*;
+use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
@@ -11,11 +8,11 @@ impl Bench {
     /// The node's process dies with its disk, and a new one begins with an empty one.
     fn wipe(&mut self, node: NodeId) {
         let old = &self.cores[&node];
-        let (peers, settings) = (old.peers.clone(), old.settings.clone());
-        let fresh = Remembered::default();
+        let (peers, settings) = (old.membership.peers().to_vec(), old.settings.clone());
+        let fresh = RecoveredState::default();
         // No two disks of a node are alike.
-        let entropy = 1000 * (1 + self.now.as_millis() as u64) + u64::from(node.0);
-        self.cores.insert(node, Core::new(node, peers, settings, fresh, entropy, self.now));
+        let seed = 1000 * (1 + self.now.as_millis() as u64) + u64::from(node.0);
+        self.cores.insert(node, Core::new(node, Some(peers), settings, fresh, seed, self.now));
         self.unflushed.retain(|(owner, _)| *owner != node);
         self.unsaved.retain(|(owner, _)| *owner != node);
         self.wires.retain(|(_, to, _)| *to != node);
@@ -27,8 +24,12 @@ impl Bench {
     }
 
     fn counts(&self, leader: NodeId, node: NodeId) -> bool {
-        let followers = self.cores[&leader].view().followers;
-        followers.iter().any(|follower| follower.node == node && follower.voter)
+        let followers = self.cores[&leader].view()["followers"].clone();
+        followers
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|one| one["node"] == node.to_string() && one["voter"] == true)
     }
 }
 
@@ -45,7 +46,7 @@ fn a_follower_that_lost_its_disk_gets_everything_again_from_the_same_leader() {
         bench.beat(N1);
         bench.settle(&ALL);
         assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state, "{profile}");
-        assert!(bench.counts(N1, N3) && bench.cores[&N3].votes(), "{profile}");
+        assert!(bench.counts(N1, N3) && bench.cores[&N3].disk.votes(), "{profile}");
     }
 }
 
@@ -73,7 +74,7 @@ fn a_node_that_lost_its_disk_helps_nobody_to_lead_who_lacks_what_it_had() {
         bench.settle(&ALL);
     }
     assert!(ALL.iter().all(|node| bench.cores[node].state == bench.cores[&N1].state));
-    assert!(bench.cores[&N3].votes());
+    assert!(bench.cores[&N3].disk.votes());
 }
 
 /// n3 has voted for n2, which does not know it yet, and loses its disk: it has forgotten that it
@@ -88,8 +89,7 @@ fn what_a_new_disk_confirms_does_not_count_before_a_majority_without_it_holds_th
     bench.put(N1, 1);
     bench.beat(N1);
     bench.settle(&[N1, N3]);
-    let behind = |bench: &Bench| bench.cores[&N1].view().followers;
-    assert!(behind(&bench).iter().any(|follower| follower.node == N3 && follower.matched >= 2));
+    assert!(bench.cores[&N1].view()["followers"][1]["matched"].as_u64() >= Some(2));
     assert!(!bench.is_done(1) && !bench.counts(N1, N3), "n2 has not confirmed the mark");
     bench.beat(N1);
     bench.settle(&ALL);
@@ -105,7 +105,7 @@ fn a_late_word_of_the_old_disk_counts_for_nothing_once_the_new_one_was_heard() {
     bench.lose(|_, to| to == N2);
     bench.settle(&[N3]);
     let (from, to, message) = bench.take(N1, N3);
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     bench.flush(N3);
     let late = bench.take(N3, N1);
     bench.flush(N1);
@@ -113,7 +113,7 @@ fn a_late_word_of_the_old_disk_counts_for_nothing_once_the_new_one_was_heard() {
     bench.beat(N1);
     bench.settle(&[N1, N3]);
     let (from, to, message) = late;
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     assert!(!bench.is_done(1), "the disk that confirmed it is gone");
     bench.beat(N1);
     bench.settle(&ALL);
@@ -133,7 +133,7 @@ fn a_cluster_is_founded_by_all_its_nodes_and_by_no_fewer() {
         }
         bench.settle(among);
         bench.wires.clear();
-        assert!(among.iter().all(|node| bench.cores[node].votes() == votes), "{among:?}");
+        assert!(among.iter().all(|node| bench.cores[node].disk.votes() == votes), "{among:?}");
     }
     bench.wipe(N2);
     for _ in 0..3 {
@@ -141,7 +141,7 @@ fn a_cluster_is_founded_by_all_its_nodes_and_by_no_fewer() {
         bench.step(N2, Input::Tick);
         bench.settle(&ALL);
     }
-    assert!(!bench.cores[&N2].votes(), "the others remember");
+    assert!(!bench.cores[&N2].disk.votes(), "the others remember");
 }
 
 #[test]

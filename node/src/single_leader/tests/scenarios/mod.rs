@@ -20,10 +20,12 @@ mod suspicion;
 mod topology;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::single_leader::*;
-use crate::state::{Answer, Command, Query};
+use crate::codec;
+use crate::single_leader::tests::*;
+use crate::state::{Answer, Command, Configuration, Query, Transaction, VALUE_BYTES_MAX};
 
 /// Cores on a bench: every message and every flush happens when the test says so.
 struct Bench {
@@ -35,7 +37,7 @@ struct Bench {
     /// How many snapshots were encoded or decoded beside a core.
     beside: usize,
     /// What was asked of the lock service.
-    locks: Vec<(NodeId, u64, LockAsk)>,
+    locks: Vec<(NodeId, u64, LockRequest)>,
     replies: BTreeMap<RequestId, Outcome>,
     now: Now,
 }
@@ -55,8 +57,8 @@ impl Bench {
         let all = || (1..=nodes).map(NodeId);
         let core = |me: NodeId| {
             let peers = all().filter(|peer| *peer != me).collect();
-            let remembered = Remembered::founder();
-            Core::new(me, peers, settings.clone(), remembered, me.0.into(), Duration::ZERO)
+            let recovered = RecoveredState::bootstrapped();
+            Core::new(me, Some(peers), settings.clone(), recovered, me.0.into(), Duration::ZERO)
         };
         Bench {
             cores: all().map(|me| (me, core(me))).collect(),
@@ -76,17 +78,19 @@ impl Bench {
         let mut done = Vec::new();
         for effect in core.finish(self.now) {
             match effect {
-                Effect::Send { to, message } => self.wires.push_back((node, to, message)),
-                Effect::Persist { token, .. } => self.unflushed.push_back((node, token)),
-                Effect::Reply { id, outcome } => drop(self.replies.insert(id, outcome)),
-                Effect::Save { number, .. } => self.unsaved.push_back((node, number)),
-                Effect::Lock { number, ask } => self.locks.push((node, number, ask)),
-                Effect::Encode(_) | Effect::Decode { .. } => done.extend(effect.done_beside()),
-                Effect::Archive { .. }
-                | Effect::Purge { .. }
-                | Effect::Free(_)
-                | Effect::Members(_)
-                | Effect::Report(_) => {}
+                Action::Send { to, message } => self.wires.push_back((node, to, message)),
+                Action::Persist { token, .. } => self.unflushed.push_back((node, token)),
+                Action::Reply { id, outcome } => drop(self.replies.insert(id, outcome)),
+                Action::Save { number, .. } => self.unsaved.push_back((node, number)),
+                Action::Lock { number, request: ask } => self.locks.push((node, number, ask)),
+                Action::Compute { number, job } => {
+                    job.run();
+                    done.extend(number.map(|number| Input::Computed { number }));
+                }
+                Action::Archive { .. }
+                | Action::Purge { .. }
+                | Action::Members(_)
+                | Action::Report(_) => {}
             }
         }
         for input in done {
@@ -114,7 +118,7 @@ impl Bench {
             let at = self.wires.iter().position(|(a, b, _)| among.contains(a) && among.contains(b));
             let Some(at) = at else { return };
             let (from, to, message) = self.wires.remove(at).expect("it was found");
-            self.step(to, Input::Message { from, message });
+            self.step(to, frame(from, message));
         }
     }
 
@@ -130,9 +134,9 @@ impl Bench {
 
     /// Lets a node lose patience and stand for election among some nodes.
     fn elect(&mut self, node: NodeId, among: &[NodeId]) {
-        let patience = self.cores[&node].settings.election_timeout_max();
-        self.now = (self.now + patience).max(self.cores[&node].next_timer());
-        self.cores.get_mut(&node).expect("it exists").suspicion.deadline = self.now;
+        let timeout = self.cores[&node].settings.election_timeout_max();
+        self.now = (self.now + timeout).max(self.cores[&node].next_timer());
+        self.cores.get_mut(&node).expect("it exists").timer.deadline = self.now;
         self.step(node, Input::Tick);
         self.settle(among);
     }
@@ -141,7 +145,7 @@ impl Bench {
     /// it then says is still on the wires.
     fn win(&mut self, node: NodeId, voter: NodeId) {
         self.now += self.cores[&node].settings.election_timeout_max();
-        self.cores.get_mut(&node).expect("it exists").suspicion.deadline = self.now;
+        self.cores.get_mut(&node).expect("it exists").timer.deadline = self.now;
         self.step(node, Input::Tick);
         let both = [node, voter];
         for _ in 0..20 {
@@ -153,7 +157,7 @@ impl Bench {
             let at = self.wires.iter().position(|(a, b, _)| both.contains(a) && both.contains(b));
             let (from, to, message) =
                 at.and_then(|at| self.wires.remove(at)).expect("an election goes on");
-            self.step(to, Input::Message { from, message });
+            self.step(to, frame(from, message));
         }
         panic!("{node} does not win");
     }
@@ -263,9 +267,9 @@ fn without_commit_own_epoch_what_was_counted_is_erased() {
 fn what_was_counted_is_erased(settings: &Settings) {
     let (n4, n5) = (NodeId(4), NodeId(5));
     let mut bench = figure_8(settings);
-    let counted = bench.cores[&N1].entries.last();
+    let counted = bench.cores[&N1].log.last();
     let epoch = bench.cores[&N1].epoch();
-    assert!(counted.claim.epoch < epoch, "without an entry of its own");
+    assert!(counted.leader_id.epoch < epoch, "without an entry of its own");
     assert_eq!(bench.cores[&N1].committed, counted.index, "the old entry was counted");
     bench.wires.clear();
     for _ in 0..5 {
@@ -274,7 +278,7 @@ fn what_was_counted_is_erased(settings: &Settings) {
         }
     }
     assert!(bench.role(n5) == RoleName::Leader && bench.cores[&n5].epoch() > epoch);
-    assert!(!bench.cores[&N2].entries.contains(counted), "a committed entry is gone");
+    assert!(!bench.cores[&N2].log.contains(counted), "a committed entry is gone");
 }
 
 #[test]
@@ -284,18 +288,18 @@ fn an_entry_of_an_earlier_epoch_is_committed_only_together_with_one_of_the_leade
     bench.put(N1, 1);
     bench.lose(|_, to| to == N3);
     let (from, to, message) = bench.wires.pop_front().expect("n2 is sent the entry");
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     bench.flush(N2);
     bench.wires.clear();
     bench.win(N2, N3);
     bench.wires.clear();
-    let (claim, before) = (bench.cores[&N2].hard.claim(), bench.cores[&N2].committed);
-    let own = bench.cores[&N2].entries.last();
-    let old = bench.cores[&N2].entries.id_at(own.index - 1).expect("the entry of n1");
-    assert!(old.claim < claim && own.claim == claim && before < old.index);
+    let (leader_id, before) = (bench.cores[&N2].hard.leader_id(), bench.cores[&N2].committed);
+    let own = bench.cores[&N2].log.last();
+    let old = bench.cores[&N2].log.id_at(own.index - 1).expect("the entry of n1");
+    assert!(old.leader_id < leader_id && own.leader_id == leader_id && before < old.index);
     for (upto, committed) in [(old, before), (own, own.index)] {
-        let message = Message::Matched { claim, round: 1, life: 0, upto };
-        bench.step(N2, Input::Message { from: N3, message });
+        let message = Message::Matched { leader_id, round: 1, boot_id: 0, upto };
+        bench.step(N2, frame(N3, message));
         bench.flush(N2);
         assert_eq!(bench.cores[&N2].committed, committed);
     }
@@ -305,7 +309,7 @@ fn an_entry_of_an_earlier_epoch_is_committed_only_together_with_one_of_the_leade
 fn a_vote_is_given_when_it_is_on_disk_and_not_before() {
     let mut bench = Bench::new(3, &[]);
     let vote = Message::Vote { epoch: 7, last: EntryId::ORIGIN };
-    bench.step(N2, Input::Message { from: N1, message: vote });
+    bench.step(N2, frame(N1, vote));
     assert!(bench.wires.is_empty(), "the vote waits for the disk");
     bench.flush(N2);
     let granted = Message::VoteReply { epoch: 7, granted: true };
@@ -319,7 +323,7 @@ fn an_acknowledgement_waits_for_the_disk_and_the_leader_counts_its_own_disk_too(
     bench.put(N1, 1);
     bench.lose(|_, to| to == N3);
     let (from, to, message) = bench.wires.pop_front().expect("n2 is sent the entry at once");
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     let acks = |bench: &Bench| {
         bench.wires.iter().filter(|(_, _, m)| matches!(m, Message::Matched { .. })).count()
     };
@@ -327,7 +331,7 @@ fn an_acknowledgement_waits_for_the_disk_and_the_leader_counts_its_own_disk_too(
     bench.flush(N2);
     assert_eq!(acks(&bench), 1);
     let (from, to, message) = bench.wires.pop_back().expect("the acknowledgement");
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     assert!(!bench.is_done(1), "one disk is no majority");
     bench.flush(N1);
     assert!(bench.is_done(1));
@@ -342,10 +346,10 @@ fn a_late_short_message_cuts_nothing_that_is_present() {
     bench.settle(&[N1, N2, N3]);
     bench.put(N1, 2);
     bench.settle(&[N1, N2, N3]);
-    let last = bench.cores[&N2].entries.last();
+    let last = bench.cores[&N2].log.last();
     let (from, to, message) = late;
-    bench.step(to, Input::Message { from, message });
-    assert_eq!(bench.cores[&N2].entries.last(), last);
+    bench.step(to, frame(from, message));
+    assert_eq!(bench.cores[&N2].log.last(), last);
     assert_eq!(bench.cores[&N2].counters.truncated, 0);
 }
 
@@ -356,20 +360,20 @@ fn an_acknowledgement_of_an_earlier_leadership_moves_nothing() {
     bench.put(N1, 1);
     bench.settle(&[N1, N2]);
     bench.wires.clear();
-    let claim = bench.cores[&N1].hard.claim();
-    let upto = bench.cores[&N1].entries.last();
+    let leader_id = bench.cores[&N1].hard.leader_id();
+    let upto = bench.cores[&N1].log.last();
     bench.elect(N2, &[N1, N2, N3]);
     bench.elect(N1, &[N1, N2, N3]);
     assert_eq!(bench.role(N1), RoleName::Leader);
     bench.wires.clear();
     bench.put(N1, 2);
-    let before = bench.cores[&N1].view().followers;
+    let before = bench.cores[&N1].view()["followers"].clone();
     let later = EntryId { index: upto.index + 50, ..upto };
     for upto in [upto, later] {
-        let message = Message::Matched { claim, round: u64::MAX, life: 0, upto };
-        bench.step(N1, Input::Message { from: N3, message });
+        let message = Message::Matched { leader_id, round: u64::MAX, boot_id: 0, upto };
+        bench.step(N1, frame(N3, message));
     }
-    assert_eq!(bench.cores[&N1].view().followers, before);
+    assert_eq!(bench.cores[&N1].view()["followers"].clone(), before);
 }
 
 #[test]
@@ -382,10 +386,10 @@ fn a_round_confirms_only_the_reads_that_arrived_before_it_was_sent() {
     bench.lose(|_, to| to == N3);
     // The round of the first read is answered, and the answer is slow.
     let (from, to, message) = bench.wires.pop_front().expect("a round began");
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     bench.read(N1, 11);
     let (from, to, message) = bench.wires.pop_front().expect("the round's answer");
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     assert_eq!(bench.value(10).as_deref(), Some("1"));
     assert!(!bench.is_done(11), "its leader was confirmed before it arrived");
     bench.settle(&[N1, N2, N3]);

@@ -1,9 +1,6 @@
 //! Written-out agreements on who leads: what binds a proposer, what a crash must not undo.
 
-use std::time::Duration;
-
-use super::{Bench, N1, N2, N3};
-use crate::single_leader::*;
+use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
@@ -12,7 +9,7 @@ impl Bench {
     /// on the wires.
     fn prepares(&mut self, node: NodeId, content: NodeId) {
         self.now += self.cores[&node].settings.election_timeout_max();
-        self.cores.get_mut(&node).expect("it exists").suspicion.deadline = self.now;
+        self.cores.get_mut(&node).expect("it exists").timer.deadline = self.now;
         self.step(node, Input::Tick);
         let asked = self.take(node, content);
         self.lose(|_, _| true);
@@ -23,7 +20,7 @@ impl Bench {
 
     fn pass(&mut self, from: NodeId, to: NodeId) {
         let (_, _, message) = self.take(from, to);
-        self.step(to, Input::Message { from, message });
+        self.step(to, frame(from, message));
         self.flush(to);
     }
 
@@ -31,10 +28,10 @@ impl Bench {
     fn restart(&mut self, node: NodeId) {
         let core = &self.cores[&node];
         let hard = core.durable_hard();
-        let remembered =
-            Remembered { hard, entries: core.entries.clone(), ..Remembered::founder() };
-        let (peers, settings) = (core.peers.clone(), core.settings.clone());
-        let core = Core::new(node, peers, settings, remembered, node.0.into(), self.now);
+        let recovered =
+            RecoveredState { hard, log: core.log.clone(), ..RecoveredState::bootstrapped() };
+        let (peers, settings) = (core.membership.peers().to_vec(), core.settings.clone());
+        let core = Core::new(node, Some(peers), settings, recovered, node.0.into(), self.now);
         self.cores.insert(node, core);
         self.unflushed.retain(|(owner, _)| *owner != node);
     }
@@ -91,7 +88,7 @@ fn a_promise_and_an_acceptance_are_given_when_they_are_on_disk_and_not_before() 
         Message::Accept { epoch: 7, ballot, leader: N1 },
     ];
     for message in messages {
-        bench.step(N2, Input::Message { from: N1, message });
+        bench.step(N2, frame(N1, message));
         assert!(bench.wires.is_empty(), "the answer waits for the disk");
         bench.flush(N2);
         assert_eq!(bench.wires.drain(..).count(), 1);
@@ -155,7 +152,7 @@ fn who_is_told_to_lead_and_knows_too_little_goes_on_to_the_first_epoch_that_is_n
     bench.lose(|_, _| true);
     bench.restart(N3);
     let settled = bench.cores[&N2].epoch();
-    assert!(bench.cores[&N3].hard.claim().epoch < settled, "n3 has missed it");
+    assert!(bench.cores[&N3].hard.leader_id().epoch < settled, "n3 has missed it");
     bench.request(N3, 1, Request::Promote);
     for _ in 0..3 {
         bench.settle(&[N2, N3]);
@@ -170,10 +167,10 @@ fn who_is_told_to_lead_and_knows_too_little_goes_on_to_the_first_epoch_that_is_n
 fn who_has_led_in_an_epoch_does_not_lead_in_it_again_after_a_crash() {
     let mut bench = Bench::new(3, &["election=paxos"]);
     bench.elect(N1, &ALL);
-    let claim = bench.cores[&N1].hard.claim();
-    assert_eq!(claim.leader, N1);
+    let leader_id = bench.cores[&N1].hard.leader_id();
+    assert_eq!(leader_id.node, N1);
     bench.restart(N1);
-    bench.step(N1, Input::Message { from: N2, message: Message::Chosen { claim } });
+    bench.step(N1, frame(N2, Message::Chosen { leader_id }));
     bench.flush(N1);
     assert_eq!(bench.role(N1), RoleName::Follower);
 }

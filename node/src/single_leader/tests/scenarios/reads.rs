@@ -87,10 +87,10 @@ fn a_follower_answers_within_a_bound_while_it_hears_its_leader_and_else_passes_o
     bench.now += Duration::from_millis(250);
     bench.read_bounded(N2, 2, 200);
     let forward = bench.wires.back();
-    let Some((N2, N1, Message::Forward { patience_ms, .. })) = forward else {
+    let Some((N2, N1, Message::Forward { timeout_ms, .. })) = forward else {
         panic!("expected a forward, got {forward:?}");
     };
-    assert_eq!(*patience_ms, 1000, "the leader has as long as the client");
+    assert_eq!(*timeout_ms, 1000, "the leader has as long as the client");
 }
 
 #[test]
@@ -126,14 +126,14 @@ fn what_a_process_had_answered_before_it_was_restarted_does_not_make_its_success
         bench.settle(&ALL);
     }
     let core = &bench.cores[&N2];
-    let notes = core.entries.after(0).map(|entry| Note::Entry(entry.clone()));
-    let notes = notes.chain([Note::Hard(core.durable_hard())]);
-    let remembered = Remembered::replay(Saved::default(), false, notes).expect("a log");
-    let (peers, settings) = (core.peers.clone(), core.settings.clone());
+    let records = core.log.after(0).map(|entry| WalRecord::Entry(entry.clone()));
+    let records = records.chain([WalRecord::Hard(core.durable_hard())]);
+    let recovered = RecoveredState::replay(Saved::default(), false, records).expect("a log");
+    let (peers, settings) = (core.membership.peers().to_vec(), core.settings.clone());
     bench.now += Duration::from_secs(60);
-    bench.cores.insert(N2, Core::new(N2, peers, settings, remembered, 99, bench.now));
+    bench.cores.insert(N2, Core::new(N2, Some(peers), settings, recovered, 99, bench.now));
     for message in sent {
-        bench.step(N2, Input::Message { from: N1, message });
+        bench.step(N2, frame(N1, message));
     }
     assert_eq!(bench.cores[&N2].committed, 1, "what it was sent can be joined to its log");
     bench.read_bounded(N2, 1, 10_000);

@@ -1,9 +1,6 @@
 //! Written-out delays: when a follower applies, and what a winner makes of what it has not applied.
 
-use std::time::Duration;
-
-use super::{Bench, N1, N2, N3};
-use crate::single_leader::*;
+use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
@@ -22,8 +19,7 @@ impl Bench {
     }
 
     fn positions(&self, node: NodeId) -> (u64, u64) {
-        let view = self.cores[&node].view();
-        (view.committed, view.applied)
+        (self.cores[&node].committed, self.cores[&node].state.applied())
     }
 }
 
@@ -45,13 +41,13 @@ fn a_delayed_follower_has_received_what_it_applies_only_when_it_is_old_enough() 
     let (committed, applied) = bench.positions(N2);
     assert!(bench.is_done(1) && bench.positions(N1) == (committed, committed));
     assert!(applied < committed, "{applied} of {committed}");
-    let lag = bench.cores[&N2].view().lag;
+    let lag = Duration::from_millis(bench.cores[&N2].view()["lag_ms"].as_u64().unwrap());
     assert!(lag > Duration::ZERO && lag < Duration::from_millis(200), "{lag:?}");
     for _ in 0..4 {
         bench.let_pass(Duration::from_millis(50));
     }
     assert_eq!(bench.positions(N2), (committed, committed));
-    assert_eq!(bench.cores[&N2].view().lag, Duration::ZERO);
+    assert_eq!(bench.cores[&N2].view()["lag_ms"], 0);
 }
 
 #[test]
@@ -64,9 +60,9 @@ fn a_leader_measures_the_lag_of_a_silent_follower_by_what_it_lacks() {
     bench.now += Duration::from_millis(40);
     let millis = bench.now.as_millis() as u64;
     bench.clock(N1, millis);
-    let followers = bench.cores[&N1].view().followers;
-    let lags: Vec<_> = followers.iter().map(|one| (one.lag_entries, one.lag.as_millis())).collect();
-    assert_eq!(lags, [(0, 0), (1, 40)]);
+    let followers = bench.cores[&N1].view()["followers"].clone();
+    assert_eq!([0, 1].map(|at| &followers[at]["lag_entries"]), [0, 1]);
+    assert_eq!([0, 1].map(|at| &followers[at]["lag_ms"]), [0, 40]);
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn a_read_after_its_round_was_answered(bug: Option<Bug>) -> Bench {
     bench.read(N1, 10);
     bench.lose(|_, to| to == N2);
     let (from, to, round) = bench.take(N1, N3);
-    bench.step(to, Input::Message { from, message: round });
+    bench.step(to, frame(from, round));
     let slow = bench.take(N3, N1);
     bench.win(N2, N3);
     bench.put(N2, 2);
@@ -31,7 +31,7 @@ fn a_read_after_its_round_was_answered(bug: Option<Bug>) -> Bench {
     assert!(bench.is_done(2), "n2 leads with n3");
     bench.read(N1, 11);
     let (from, to, message) = slow;
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     bench
 }
 
@@ -49,29 +49,29 @@ fn a_vote_that_was_not_written_down_is_given_again_after_a_restart() {
     for (bugs, again) in [(Bugs::NONE, false), (Bugs::NONE.with(Bug::VoteNotPersisted), true)] {
         let mut settings = Settings::profile("raft").expect("it exists");
         settings.bugs = bugs;
-        let mut disk = vec![Note::Member(Member::founder())];
+        let mut disk = vec![WalRecord::Disk(DiskIdentity::bootstrapped())];
         let mut granted = Vec::new();
         for candidate in [N1, N3] {
-            let remembered = Remembered::replay(Saved::default(), false, disk.iter().cloned());
-            let remembered = remembered.expect("its disk replays");
+            let recovered = RecoveredState::replay(Saved::default(), false, disk.iter().cloned());
+            let recovered = recovered.expect("its disk replays");
             let mut core =
-                Core::new(N2, vec![N1, N3], settings.clone(), remembered, 2, Duration::ZERO);
+                Core::new(N2, Some(vec![N1, N3]), settings.clone(), recovered, 2, Duration::ZERO);
             let message = Message::Vote { epoch: 7, last: EntryId::ORIGIN };
-            core.step(Duration::ZERO, Input::Message { from: candidate, message });
+            core.step(Duration::ZERO, frame(candidate, message));
             let effects = core.finish(Duration::ZERO);
             for effect in effects {
                 match effect {
-                    Effect::Persist { notes, token } => {
-                        disk.extend(notes);
+                    Action::Persist { records, token } => {
+                        disk.extend(records);
                         core.step(Duration::ZERO, Input::Flushed(token));
                     }
-                    Effect::Send { to, message } => granted.push((to, message)),
+                    Action::Send { to, message } => granted.push((to, message)),
                     _ => {}
                 }
             }
             granted.extend(core.finish(Duration::ZERO).into_iter().filter_map(
                 |effect| match effect {
-                    Effect::Send { to, message } => Some((to, message)),
+                    Action::Send { to, message } => Some((to, message)),
                     _ => None,
                 },
             ));

@@ -1,7 +1,6 @@
 //! Snapshots of a state that is large: no step of the core is taken for every key.
 
 use super::*;
-use crate::state::State;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
@@ -32,7 +31,7 @@ fn a_snapshot_that_is_taken_copies_no_key() {
     // The last of these entries is the one after which a snapshot is taken, and nothing has changed
     // since.
     (2..=1000).for_each(|number| bench.put_key(number, number, &[N1]));
-    assert_eq!(bench.cores[&N1].view().snapshot, 1000);
+    assert_eq!(bench.cores[&N1].snapshots.newest.last.index, 1000);
     assert_eq!(copies(&bench.cores[&N1].state, "k0500"), 1);
 }
 
@@ -44,7 +43,7 @@ fn a_snapshot_that_is_sent_is_encoded_and_decoded_beside_the_core_and_installed_
     // After the last of these entries the third snapshot is taken, and nothing changes behind it.
     (2..=900).for_each(|number| bench.put_key(number, number % 200, &[N1, N2]));
     bench.wires.clear();
-    assert!(bench.cores[&N1].view().released > 0, "n3 needs a snapshot");
+    assert!(bench.cores[&N1].log.base().index > 0, "n3 needs a snapshot");
     assert_eq!(bench.beside, 0);
     for _ in 0..5 {
         bench.now += bench.cores[&N1].settings.heartbeat;

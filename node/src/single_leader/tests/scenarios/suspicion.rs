@@ -1,9 +1,6 @@
 //! Written-out silences: a leader that is slow and alive, and one that has died.
 
-use std::time::Duration;
-
-use super::{Bench, N1, N2, N3};
-use crate::single_leader::*;
+use super::*;
 
 /// Milliseconds from one heartbeat of a slow leader to the next.
 const SLOW: [u64; 4] = [350, 700, 450, 550];
@@ -22,12 +19,12 @@ impl Bench {
     }
 
     fn n2_hears_n1(&mut self) {
-        let claim = self.cores[&N1].hard.claim();
-        let prev = self.cores[&N2].entries.last();
+        let leader_id = self.cores[&N1].hard.leader_id();
+        let prev = self.cores[&N2].log.last();
         let (round, entries, committed) = (1, Vec::new(), 0);
-        let vouched = Vouched::default();
-        let message = Message::Append { claim, round, prev, entries, committed, vouched };
-        self.step(N2, Input::Message { from: N1, message });
+        let confirmed = RoundId::default();
+        let message = Message::Append { leader_id, round, prev, entries, committed, confirmed };
+        self.step(N2, frame(N1, message));
     }
 
     fn counts_of_n2(&self) -> Counters {
@@ -91,8 +88,8 @@ fn a_leader_that_was_regular_and_died_is_suspected_as_soon_as_with_fixed_suspici
 fn who_tolerates_the_silence_of_a_slow_leader_does_not_help_to_depose_it() {
     let mut bench = a_follower_of_a_slow_leader(&["suspicion=adaptive"]);
     bench.pass_time_at_n2(Duration::from_millis(500));
-    let (epoch, last) = (bench.cores[&N2].hard.epoch() + 1, bench.cores[&N2].entries.last());
-    bench.step(N2, Input::Message { from: N3, message: Message::PreVote { epoch, last } });
+    let (epoch, last) = (bench.cores[&N2].hard.epoch() + 1, bench.cores[&N2].log.last());
+    bench.step(N2, frame(N3, Message::PreVote { epoch, last }));
     let (_, _, answer) = bench.take(N2, N3);
     assert!(matches!(answer, Message::PreVoteReply { granted: false, .. }), "{answer:?}");
 }

@@ -1,10 +1,6 @@
 //! Written-out chains: which way entries travel, and what happens when a link of it is gone.
 
-use std::time::Duration;
-
-use super::{Bench, N1, N2, N3};
-use crate::single_leader::*;
-use crate::state::Command;
+use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
@@ -18,15 +14,15 @@ impl Bench {
     }
 
     fn upstream(&self, node: NodeId) -> Option<NodeId> {
-        self.cores[&node].view().upstream
+        self.cores[&node].view()["upstream"].as_str()?.parse().ok()
     }
 
     fn received(&self, node: NodeId) -> u64 {
-        self.cores[&node].view().received
+        self.cores[&node].log.last_index()
     }
 
     fn relayed(&self, node: NodeId) -> u64 {
-        self.cores[&node].view().counters.relayed
+        self.cores[&node].counters.relayed
     }
 }
 
@@ -43,9 +39,8 @@ fn chain_of_three() -> Bench {
 fn entries_go_down_the_chain_and_every_follower_confirms_to_the_leader_itself() {
     let mut bench = chain_of_three();
     assert_eq!(ALL.map(|node| bench.upstream(node)), [None, Some(N1), Some(N2)]);
-    let followers = bench.cores[&N1].view().followers;
-    let upstreams: Vec<NodeId> = followers.iter().map(|follower| follower.upstream).collect();
-    assert_eq!(upstreams, [N1, N2]);
+    let followers = bench.cores[&N1].view()["followers"].clone();
+    assert_eq!([0, 1].map(|at| &followers[at]["upstream"]), ["n1", "n2"]);
     bench.put(N1, 1);
     let sent = |to| bench.wires.iter().filter(|(_, receiver, _)| *receiver == to).count();
     assert_eq!((sent(N2), sent(N3)), (1, 0), "the leader sends the entry once");
@@ -53,7 +48,7 @@ fn entries_go_down_the_chain_and_every_follower_confirms_to_the_leader_itself() 
     let (from, to, message) = bench.take(N2, N3);
     bench.wires.clear();
     assert!(matches!(message, Message::Relayed { .. }), "{message:?}");
-    bench.step(to, Input::Message { from, message });
+    bench.step(to, frame(from, message));
     bench.flush(N3);
     let (_, _, answer) = bench.take(N3, N1);
     assert!(matches!(answer, Message::Matched { .. }), "{answer:?}");
@@ -114,16 +109,16 @@ fn another_leader_has_another_chain() {
 #[test]
 fn what_is_handed_on_is_taken_from_those_before_and_for_the_leader_that_is_followed_only() {
     let mut bench = chain_of_three();
-    let prev = bench.cores[&N3].entries.last();
-    let own = prev.claim;
-    let later = Claim { epoch: own.epoch + 1, ..own };
-    for (from, to, claim) in [(N2, N3, later), (N3, N2, own)] {
-        let id = EntryId { claim, index: prev.index + 1 };
+    let prev = bench.cores[&N3].log.last();
+    let own = prev.leader_id;
+    let later = LeaderId { epoch: own.epoch + 1, ..own };
+    for (from, to, leader_id) in [(N2, N3, later), (N3, N2, own)] {
+        let id = EntryId { leader_id, index: prev.index + 1 };
         let change = Encoded::new(&Command::Noop.into());
         let entries = vec![Entry { id, written: WallTime::default(), change }];
-        let message = Message::Relayed { claim, prev, entries, committed: id.index };
-        bench.step(to, Input::Message { from, message });
+        let message = Message::Relayed { leader_id, prev, entries, committed: id.index };
+        bench.step(to, frame(from, message));
         assert_eq!(bench.received(to), prev.index);
-        assert_eq!(bench.cores[&to].hard.claim(), own);
+        assert_eq!(bench.cores[&to].hard.leader_id(), own);
     }
 }

@@ -10,8 +10,9 @@ use super::referee::Kind;
 use super::schedules;
 use super::world::{Shape, Wipes, World};
 use crate::settings::{
-    Demote, Election, Fsync, PROFILES, Replication, SWITCHES, Settings, Switch, predict,
+    Anomaly, Demote, Election, Fsync, PROFILES, Replication, SWITCHES, Settings, Switch, predict,
 };
+use crate::single_leader::tests::*;
 
 /// The values to try for a switch. Those of a switch that takes words come from its own table.
 fn values(switch: &Switch) -> Vec<&'static str> {
@@ -81,7 +82,8 @@ fn is_allowed(kind: Kind, settings: &Settings, shape: Shape) -> bool {
     let predicted: Vec<_> = sizes.flat_map(|nodes| predict(settings, nodes)).collect();
     let predicts = |anomaly| predicted.iter().any(|found| found.anomaly == anomaly);
     // The referee knows one committed log. Once logs fork, each of its checks can fail.
-    let forks = predicts("lost-write") || predicts("lost-update") || !settings.log_matching;
+    let forks =
+        predicts(Anomaly::LostWrite) || predicts(Anomaly::LostUpdate) || !settings.log_matching;
     let visible_early = predicted.iter().any(|found| found.switches == ["wait-point"]);
     match kind {
         Kind::Panic | Kind::Rejected => false,
@@ -101,9 +103,9 @@ fn is_allowed(kind: Kind, settings: &Settings, shape: Shape) -> bool {
             settings.election == Election::Manual || settings.demote == Demote::Never || forks
         }
         Kind::LostWrite | Kind::WrongLog => forks || visible_early,
-        Kind::StaleRead => forks || predicts("stale-read"),
-        Kind::Duplicate => forks || predicts("duplicate"),
-        Kind::Divergence => forks || predicts("divergence"),
+        Kind::StaleRead => forks || predicts(Anomaly::StaleRead),
+        Kind::Duplicate => forks || predicts(Anomaly::Duplicate),
+        Kind::Divergence => forks || predicts(Anomaly::Divergence),
     }
 }
 
@@ -155,11 +157,11 @@ fn forged_frames_cause_no_panic_in_any_role() {
     // A tag is a kind of message if some bytes that start with it decode.
     let decodes = |tag: u8, zeros| {
         let payload = [vec![tag], vec![0; zeros]].concat();
-        crate::codec::decode::<crate::single_leader::Message>(&payload).is_some()
+        crate::codec::decode::<Message>(&payload).is_some()
     };
     for tag in (0..128).filter(|tag| (0..30).any(|zeros| decodes(*tag, zeros))) {
-        for role in ["follower", "candidate", "leader"] {
-            assert!(forged.contains(&(role, tag)), "no {role} got a message with tag {tag}");
+        for role in [RoleName::Follower, RoleName::Candidate, RoleName::Leader] {
+            assert!(forged.contains(&(role, tag)), "no {role:?} got a message with tag {tag}");
         }
     }
 }

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::single_leader::{Claim, Core, Entry, EntryId, GtidSet, NodeId, Now, Role};
-use crate::state::{Answer, Change, Command, Lease, Query, State};
+use crate::single_leader::tests::*;
+use crate::state::{Answer, Change, Command, Lock, Query, State};
 
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -149,9 +149,9 @@ impl Referee {
     /// Looks at a node after a step.
     pub(super) fn inspect(&mut self, core: &Core) -> Result<(), Violation> {
         if let Role::Leader(leader) = &core.role {
-            self.one_leader_per_epoch(leader.claim)?;
+            self.one_leader_per_epoch(leader.id)?;
         }
-        let now = (core.entries.last(), core.committed);
+        let now = (core.log.last(), core.committed);
         if self.seen.insert(core.me, now) == Some(now) {
             return Ok(());
         }
@@ -159,11 +159,11 @@ impl Referee {
         self.same_commits(core)
     }
 
-    fn one_leader_per_epoch(&mut self, claim: Claim) -> Result<(), Violation> {
-        match self.leaders.insert(claim.epoch, claim.leader) {
-            Some(other) if other != claim.leader => Err(Kind::TwoLeaders.of(format!(
+    fn one_leader_per_epoch(&mut self, leader_id: LeaderId) -> Result<(), Violation> {
+        match self.leaders.insert(leader_id.epoch, leader_id.node) {
+            Some(other) if other != leader_id.node => Err(Kind::TwoLeaders.of(format!(
                 "election safety: {other} and {} lead epoch {}",
-                claim.leader, claim.epoch
+                leader_id.node, leader_id.epoch
             ))),
             _ => Ok(()),
         }
@@ -171,8 +171,8 @@ impl Referee {
 
     /// If the same entry always follows the same entry, logs that share one share all before it.
     fn logs_match(&mut self, core: &Core) -> Result<(), Violation> {
-        let mut before = core.entries.base();
-        for entry in core.entries.after(0) {
+        let mut before = core.log.base();
+        for entry in core.log.after(0) {
             let known = *self.before.entry(entry.id).or_insert(before);
             if known != before {
                 return Err(Kind::WrongLog
@@ -184,14 +184,14 @@ impl Referee {
     }
 
     fn same_commits(&mut self, core: &Core) -> Result<(), Violation> {
-        let base = core.entries.base();
+        let base = core.log.base();
         if base != EntryId::ORIGIN && !self.has_committed(base) {
             return Err(
                 Kind::WrongLog.of(format!("{} let go of {base}, which was not committed", core.me))
             );
         }
         let mut result = Ok(());
-        for entry in core.entries.after(0).take_while(|entry| entry.id.index <= core.committed) {
+        for entry in core.log.after(0).take_while(|entry| entry.id.index <= core.committed) {
             let at = entry.id.index as usize - 1;
             match self.committed.get(at) {
                 Some((known, _)) if known.id != entry.id => {
@@ -247,16 +247,16 @@ impl Referee {
     }
 
     /// A node begins to lead: it must hold what was committed in earlier epochs.
-    pub(super) fn leads(&self, core: &Core, claim: Claim) -> Result<(), Violation> {
+    pub(super) fn leads(&self, core: &Core, leader_id: LeaderId) -> Result<(), Violation> {
         let missing = self
             .committed
             .iter()
-            .filter(|(entry, _)| entry.id.index > core.entries.base().index)
-            .find(|(entry, epoch)| *epoch < claim.epoch && !core.entries.contains(entry.id));
+            .filter(|(entry, _)| entry.id.index > core.log.base().index)
+            .find(|(entry, epoch)| *epoch < leader_id.epoch && !core.log.contains(entry.id));
         match missing {
             Some((entry, _)) => Err(Kind::LostWrite.of(format!(
                 "leader completeness: {} leads epoch {} without {}, committed: lost",
-                claim.leader, claim.epoch, entry.id
+                leader_id.node, leader_id.epoch, entry.id
             ))),
             None => Ok(()),
         }
@@ -382,22 +382,22 @@ impl Referee {
     pub(super) fn granted(
         &mut self,
         name: &Arc<str>,
-        lease: &Lease,
+        lock: &Lock,
         begun: Now,
         now: Now,
     ) -> Result<(), Violation> {
-        let until = begun + lease.ttl();
-        let grant = self.grants.entry((Arc::clone(name), lease.token)).or_insert(Grant {
-            holder: Arc::clone(&lease.holder),
+        let until = begun + lock.ttl();
+        let grant = self.grants.entry((Arc::clone(name), lock.token)).or_insert(Grant {
+            holder: Arc::clone(&lock.holder),
             told: now,
             until,
             given_up: false,
         });
         grant.until = grant.until.max(until);
-        if grant.holder != lease.holder {
-            let (one, other) = (&grant.holder, &lease.holder);
+        if grant.holder != lock.holder {
+            let (one, other) = (&grant.holder, &lock.holder);
             return Err(Kind::WrongLog
-                .of(format!("token {} of {name} is {one}'s and {other}'s", lease.token)));
+                .of(format!("token {} of {name} is {one}'s and {other}'s", lock.token)));
         }
         let all = (Arc::clone(name), 0)..=(Arc::clone(name), u64::MAX);
         let grants: Vec<(&u64, &Grant)> =
@@ -458,11 +458,10 @@ impl Referee {
 
     /// Whether a node says that it executed exactly what was committed, whatever it let go of.
     pub(super) fn executed(&self, core: &Core) -> Result<(), Violation> {
-        let mut expected = GtidSet::default();
-        for (entry, _) in self.committed.iter().take(core.state.applied() as usize) {
-            expected.insert(entry.id.claim, entry.id.index, entry.id.index);
-        }
-        let executed = core.entries.lineage().between(0, core.state.applied());
+        let mut expected = EpochCache::default();
+        self.committed.iter().for_each(|(entry, _)| expected.push(entry.id));
+        let [expected, executed] =
+            [&expected, core.log.epochs()].map(|epochs| epochs.gtids(0, core.state.applied()));
         if executed != expected {
             return Err(Kind::WrongLog
                 .of(format!("{}: expected to have executed {expected}, got {executed}", core.me)));
@@ -473,14 +472,14 @@ impl Referee {
     /// The acknowledged writes that a log does not hold.
     pub(super) fn lost(&self, core: &Core) -> Vec<u64> {
         let held = |index| {
-            let entry = core.entries.get(index)?;
+            let entry = core.log.get(index)?;
             Some(entry.change.decode().command.as_asked().into_owned())
         };
         let lost = self
             .acknowledged
             .iter()
             // What was let go was committed: that is checked whenever it happens.
-            .filter(|(index, _)| *index > core.entries.base().index)
+            .filter(|(index, _)| *index > core.log.base().index)
             .filter(|(index, command)| held(*index).as_ref() != Some(command));
         lost.map(|(index, _)| *index).collect()
     }

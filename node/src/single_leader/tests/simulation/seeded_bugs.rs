@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::{Shape, Wipes, World, quiet_and_drifting, settings, slow_leases};
 use crate::settings::Settings;
-use crate::single_leader::{Bug, Bugs};
+use crate::single_leader::tests::*;
 
 /// Looks for the first schedule that shows a bug. The same settings without it keep every promise
 /// in all of these schedules: that is what the other tests of this folder hold.
@@ -107,8 +107,8 @@ fn a_read_before_the_leader_has_committed_is_found() {
 
 #[test]
 fn a_lease_that_lasts_too_long_is_found() {
-    let (bug, leases) = (Bug::LeaseWithoutMargin, slow_leases("200ms"));
-    is_found_among(bug, leases, quiet_and_drifting, 4000, "stale read");
+    let (bug, locks) = (Bug::LeaseWithoutMargin, slow_leases("200ms"));
+    is_found_among(bug, locks, quiet_and_drifting, 4000, "stale read");
 }
 
 #[test]

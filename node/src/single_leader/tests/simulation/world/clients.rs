@@ -7,7 +7,7 @@ use rand::RngExt;
 
 use super::super::referee::{Asked, ONCE, Violation};
 use super::{CLIENT_PATIENCE, CLOCK, Event, LOAD, RETRIES_MAX, World};
-use crate::single_leader::{Input, Outcome, Request, RoleName};
+use crate::single_leader::tests::*;
 use crate::state::{Change, Command, Query};
 
 impl World {

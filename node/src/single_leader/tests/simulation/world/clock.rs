@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::single_leader::Now;
+use crate::single_leader::tests::*;
 
 /// One node's clock. It never stands still and never goes back.
 #[derive(Clone, Copy, Debug)]

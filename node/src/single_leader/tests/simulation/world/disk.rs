@@ -14,17 +14,17 @@ use rand::RngExt;
 use super::super::referee::{Kind, Violation};
 use super::{Event, World};
 use crate::settings::Fsync;
-use crate::single_leader::{Input, NodeId, Note, Saved, Snapshot, Token};
+use crate::single_leader::tests::*;
 
 impl World {
-    pub(super) fn persist(&mut self, id: NodeId, notes: Vec<Note>, token: Token) {
+    pub(super) fn persist(&mut self, id: NodeId, records: Vec<WalRecord>, token: Token) {
         let flush_max = self.shape.flush_max.as_micros() as u64;
         let takes = Duration::from_micros(self.random.random_range(50..=flush_max));
         let Some(node) = self.nodes.get_mut(&id) else { return };
-        node.pending.push_back((token, notes));
+        node.pending.push_back((token, records));
         node.disk_busy_until = node.disk_busy_until.max(self.now) + takes;
-        let (at, life) = (node.disk_busy_until, node.life);
-        self.at(at, Event::Flushed { node: id, life, token });
+        let (at, boot_id) = (node.disk_busy_until, node.boot_id);
+        self.at(at, Event::Flushed { node: id, boot_id, token });
     }
 
     pub(super) fn save(
@@ -32,7 +32,7 @@ impl World {
         id: NodeId,
         number: u64,
         saved: Saved,
-        at_once: bool,
+        blocks_log: bool,
     ) -> Result<(), Violation> {
         let image = saved.snapshot.encode();
         let again = Snapshot::decode(&image);
@@ -42,7 +42,7 @@ impl World {
         }
         let takes = Duration::from_micros(self.random.random_range(100..200_000));
         let Some(node) = self.nodes.get_mut(&id) else { return Ok(()) };
-        if at_once {
+        if blocks_log {
             // What was on its way before is on disk before, and nobody waits for it.
             node.saves_at = self.now;
             node.saved = saved;
@@ -50,20 +50,20 @@ impl World {
             return Ok(());
         }
         node.saves_at = node.saves_at.max(self.now) + takes;
-        let (at, life) = (node.saves_at, node.life);
-        self.at(at, Event::Written { node: id, life, number, saved });
+        let (at, boot_id) = (node.saves_at, node.boot_id);
+        self.at(at, Event::Written { node: id, boot_id, number, saved });
         Ok(())
     }
 
     pub(super) fn written(
         &mut self,
         id: NodeId,
-        life: u32,
+        boot_id: u32,
         number: u64,
         saved: Saved,
     ) -> Result<(), Violation> {
         let Some(node) = self.nodes.get_mut(&id) else { return Ok(()) };
-        if node.life != life || number < node.overtaken {
+        if node.boot_id != boot_id || number < node.overtaken {
             return Ok(());
         }
         node.saved = saved;
@@ -78,7 +78,7 @@ impl World {
         if self.settings.fsync == Fsync::Always {
             return;
         }
-        let last_other = node.disk.iter().rposition(|note| !matches!(note, Note::Entry(_)));
+        let last_other = node.disk.iter().rposition(|note| !matches!(note, WalRecord::Entry(_)));
         let least = last_other.map_or(0, |last| last + 1);
         let kept = self.random.random_range(least..=node.disk.len());
         let lost = node.disk.len() - kept;
@@ -94,17 +94,17 @@ impl World {
         let Some(node) = self.nodes.get_mut(&id) else { return };
         // The log writes what was submitted before it lets go of anything.
         let pending = std::mem::take(&mut node.pending);
-        for (token, notes) in pending {
-            node.disk.extend(notes);
+        for (token, records) in pending {
+            node.disk.extend(records);
             node.pending.push_back((token, Vec::new()));
         }
         let gone = node.disk.iter().position(|note| match note {
-            Note::Entry(entry) => entry.id.index > upto,
+            WalRecord::Entry(entry) => entry.id.index > upto,
             _ => false,
         });
         let gone = gone.unwrap_or(node.disk.len());
-        let last_hard = node.disk.iter().rposition(|note| matches!(note, Note::Hard(_)));
-        let last_member = node.disk.iter().rposition(|note| matches!(note, Note::Member(_)));
+        let last_hard = node.disk.iter().rposition(|note| matches!(note, WalRecord::Hard(_)));
+        let last_member = node.disk.iter().rposition(|note| matches!(note, WalRecord::Disk(_)));
         let gone = gone.min(last_hard.unwrap_or(0)).min(last_member.unwrap_or(0));
         let gone = self.random.random_range(0..=gone);
         if gone > 0 {
@@ -113,9 +113,14 @@ impl World {
         }
     }
 
-    pub(super) fn flushed(&mut self, id: NodeId, life: u32, token: Token) -> Result<(), Violation> {
+    pub(super) fn flushed(
+        &mut self,
+        id: NodeId,
+        boot_id: u32,
+        token: Token,
+    ) -> Result<(), Violation> {
         let Some(node) = self.nodes.get_mut(&id) else { return Ok(()) };
-        if node.life != life {
+        if node.boot_id != boot_id {
             return Ok(());
         }
         if self.shape.failing_syncs && !self.faults_over && self.random.random_range(0..100) == 0 {
@@ -126,8 +131,8 @@ impl World {
         }
         let Some(node) = self.nodes.get_mut(&id) else { return Ok(()) };
         while node.pending.front().is_some_and(|(pending, _)| *pending <= token) {
-            let Some((_, notes)) = node.pending.pop_front() else { break };
-            node.disk.extend(notes);
+            let Some((_, records)) = node.pending.pop_front() else { break };
+            node.disk.extend(records);
         }
         self.step(id, Input::Flushed(token))
     }

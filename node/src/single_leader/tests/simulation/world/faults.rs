@@ -9,7 +9,7 @@ use super::super::referee::Violation;
 use super::lock_service::SERVICE;
 use super::{Event, Wipes, World};
 use crate::settings::Election;
-use crate::single_leader::{Member, NodeId, Note, Saved};
+use crate::single_leader::tests::*;
 use crate::state::Configuration;
 
 impl World {
@@ -63,7 +63,7 @@ impl World {
         if !self.nodes.keys().all(|id| self.survives_without(victim, *id)) {
             return;
         }
-        let votes = self.nodes[&victim].remembers().member.votes();
+        let votes = self.nodes[&victim].remembers().disk.votes();
         self.crash(victim);
         self.note(|| format!("{victim} LOSES ITS DISK"));
         self.wiped += 1;
@@ -72,7 +72,7 @@ impl World {
         let Some(node) = self.nodes.get_mut(&victim) else { return };
         node.disk.clear();
         if unnoticed {
-            node.disk.push(Note::Member(Member::founder()));
+            node.disk.push(WalRecord::Disk(DiskIdentity::bootstrapped()));
         }
         (node.saved, node.purged) = (Saved::default(), false);
     }
@@ -93,10 +93,10 @@ impl World {
     /// The configuration in a node's log: in memory, or of a node that is down on its disk.
     fn configuration_of(&self, id: NodeId) -> Arc<Configuration> {
         match &self.nodes[&id].core {
-            Some(core) => Arc::clone(&core.configured.members),
+            Some(core) => Arc::clone(core.membership.configuration()),
             None => {
                 let node = &self.nodes[&id];
-                Arc::clone(&self.begin(id, node, 0).configured.members)
+                Arc::clone(self.begin(id, node, 0).membership.configuration())
             }
         }
     }

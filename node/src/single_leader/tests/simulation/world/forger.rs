@@ -11,8 +11,8 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use super::super::referee::Violation;
 use super::{Event, LOAD, World};
 use crate::codec;
-use crate::single_leader::*;
-use crate::state::{Answer, Change, Command, Configuration, LockCommand, Query, Seat};
+use crate::single_leader::tests::*;
+use crate::state::{Answer, Change, Command, Configuration, LockCommand, Member, Query};
 
 impl World {
     /// Adds the attacker. Forged messages can destroy data, so only panics count as violations.
@@ -36,7 +36,7 @@ impl World {
         let (from, message) = forger.message();
         let payload = forger.damage(codec::encode(&message));
         if let (Some(forged), Some(tag)) = (&mut self.forged, payload.first()) {
-            forged.insert((core.role_name().name(), *tag));
+            forged.insert((core.role_name(), *tag));
         }
         self.note(|| format!("FORGED {from}->{to} {:.400?}", codec::decode::<Message>(&payload)));
         self.step(to, Input::Frame { from, payload })
@@ -69,20 +69,20 @@ impl Forger<'_> {
         NodeId([0, 1, 1, 2, 2, 3, 3, 4, 5, 99, u16::MAX][self.random.random_range(0..11)])
     }
 
-    fn claim(&mut self) -> Claim {
+    fn leader_id(&mut self) -> LeaderId {
         match self.one_in(3) {
-            true => Claim { epoch: self.near(self.core.hard.epoch()), leader: self.node() },
-            false => self.core.hard.claim(),
+            true => LeaderId { epoch: self.near(self.core.hard.epoch()), node: self.node() },
+            false => self.core.hard.leader_id(),
         }
     }
 
     fn id(&mut self) -> EntryId {
-        let entries = &self.core.entries;
+        let entries = &self.core.log;
         let around = [entries.base().index, self.core.committed, entries.last_index()];
         let around = around[self.random.random_range(0..3)];
         let index = self.near(around);
         let held = entries.id_at(index).filter(|_| !self.one_in(4));
-        held.unwrap_or_else(|| EntryId { claim: self.claim(), index })
+        held.unwrap_or_else(|| EntryId { leader_id: self.leader_id(), index })
     }
 
     fn change(&mut self) -> Change {
@@ -92,8 +92,8 @@ impl Forger<'_> {
             1 => {
                 let mut members = Configuration::default();
                 for _ in 0..self.random.random_range(0..6) {
-                    let seat = Seat { voter: !self.one_in(3), address: None };
-                    members = members.with(self.node(), seat);
+                    let member = Member { voter: !self.one_in(3), address: None };
+                    members = members.with(self.node(), member);
                 }
                 Command::Configuration(members)
             }
@@ -108,11 +108,11 @@ impl Forger<'_> {
         Change { command, key: self.one_in(4).then(|| "key".into()) }
     }
 
-    fn entries(&mut self, claim: Claim, prev: EntryId) -> Vec<Entry> {
+    fn entries(&mut self, leader_id: LeaderId, prev: EntryId) -> Vec<Entry> {
         let count = self.random.random_range(0..4);
         let entry = |offset| {
             let index = prev.index.wrapping_add(offset);
-            let id = if self.one_in(8) { self.id() } else { EntryId { claim, index } };
+            let id = if self.one_in(8) { self.id() } else { EntryId { leader_id, index } };
             let written = WallTime(self.near(self.core.wall.0));
             Entry { id, written, change: Encoded::new(&self.change()) }
         };
@@ -120,15 +120,15 @@ impl Forger<'_> {
     }
 
     /// The image of a snapshot with a correct checksum, and sometimes with damaged contents.
-    fn image(&mut self, claim: Claim) -> (EntryId, Vec<u8>) {
+    fn image(&mut self, leader_id: LeaderId) -> (EntryId, Vec<u8>) {
         let mut state = self.core.state.clone();
         for _ in 0..self.random.random_range(0..12) {
             state.apply(state.applied() + 1, self.change());
         }
-        let last = EntryId { claim, index: state.applied() };
-        let mut lineage = self.core.entries.lineage().upto(last.index.saturating_sub(1));
-        lineage.push(if self.one_in(8) { self.id() } else { last });
-        let mut image = Snapshot { last, written: self.core.wall, lineage, state }.encode();
+        let last = EntryId { leader_id, index: state.applied() };
+        let mut epochs = self.core.log.epochs().upto(last.index.saturating_sub(1));
+        epochs.push(if self.one_in(8) { self.id() } else { last });
+        let mut image = Snapshot { last, written: self.core.wall, epochs, state }.encode();
         let body = self.damage(image.split_off(5));
         image[1..].copy_from_slice(&crc32c::crc32c(&body).to_le_bytes());
         (last, [image, body].concat())
@@ -150,45 +150,52 @@ impl Forger<'_> {
     }
 
     fn message(&mut self) -> (NodeId, Message) {
-        let (claim, last, other) = (self.claim(), self.id(), self.id());
-        let as_leader = claim.leader != self.core.me && !self.one_in(4);
-        let from = if as_leader { claim.leader } else { self.node() };
+        let (leader_id, last, other) = (self.leader_id(), self.id(), self.id());
+        let as_leader = leader_id.node != self.core.me && !self.one_in(4);
+        let from = if as_leader { leader_id.node } else { self.node() };
         let (epoch, node, flag) = (self.near(self.core.hard.epoch()), self.node(), self.one_in(2));
         let promised = self.core.hard.acceptor(epoch).promised;
         let proposer = if flag { promised.proposer } else { from };
         let ballot = Ballot { number: self.near(promised.number), proposer };
-        let (round, ask) = match &self.core.role {
+        let (round, poll) = match &self.core.role {
             Role::Leader(leader) => (leader.round, 0),
-            Role::Follower { round, .. } => (*round, 0),
-            Role::Candidate(Candidate::Asking { ask, .. }) => (0, *ask),
-            Role::Candidate(_) => (0, 0),
+            Role::Follower(follower) => (follower.round, 0),
+            Role::Candidate(Candidate::Polling(poll)) => (0, poll.id),
+            Role::Candidate(_) | Role::Idle => (0, 0),
         };
-        let (round, life, number) = (self.near(round), self.near(self.core.life), self.near(1));
-        let (committed, alive) = (self.id().index, self.one_in(4).then_some(claim));
+        let (round, boot_id, number) =
+            (self.near(round), self.near(self.core.boot_id), self.near(1));
+        let (committed, alive) = (self.id().index, self.one_in(4).then_some(leader_id));
         let message = match self.random.random_range(0..42) {
             0 => Message::PreVote { epoch, last },
             1 => Message::PreVoteReply { asked: epoch.wrapping_add(1), epoch, granted: flag },
             2 => Message::Vote { epoch, last },
             3 => Message::VoteReply { epoch, granted: flag },
-            4 => Message::Ask { ask, last },
-            5 => Message::Position { ask, epoch, last, served: number, alive },
-            6 => {
-                Message::Round { origin: node, ask, seen: vec![(self.node(), last)], epoch, alive }
-            }
-            7 => Message::RoundTaken { origin: node, ask },
+            4 => Message::PositionRequest { poll, last },
+            5 => Message::Position(Position { poll, epoch, last, uptime_ms: number, alive }),
+            6 => Message::RingToken(RingToken {
+                origin: node,
+                poll,
+                seen: vec![(self.node(), last)],
+                epoch,
+                alive,
+            }),
+            7 => Message::RingAck { origin: node, poll },
             8 => Message::Nominate { epoch },
-            9 => Message::Alive { claim, round, life },
-            10 | 11 => Message::Matched { claim, round, life, upto: last },
-            12 => Message::Received { claim, upto: last },
-            13 => Message::Applied { claim, upto: last },
-            14 | 15 => Message::Mismatch { claim, round, prev: other.index, hint: last },
-            16 => Message::SnapshotGot { claim, round, last, upto: number },
-            17 => Message::Refused { epoch, claim },
-            18 | 19 => Message::Forward { id: life, request: self.request(), patience_ms: number },
+            9 => Message::Alive { leader_id, round, boot_id },
+            10 | 11 => Message::Matched { leader_id, round, boot_id, upto: last },
+            12 => Message::Received { leader_id, upto: last },
+            13 => Message::Applied { leader_id, upto: last },
+            14 | 15 => Message::Mismatch { leader_id, round, prev: other.index, hint: last },
+            16 => Message::SnapshotAck { leader_id, round, last, upto: number },
+            17 => Message::Refused { epoch, leader_id },
+            18 | 19 => {
+                Message::Forward { id: boot_id, request: self.request(), timeout_ms: number }
+            }
             20 => {
                 let source = self.core.source(last.index);
                 let outcome = Outcome::Done { answer: Answer::Written, source };
-                Message::Forwarded { id: life, outcome }
+                Message::Forwarded { id: boot_id, outcome }
             }
             21 => Message::Prepare { epoch, ballot, configuration: last },
             22 => {
@@ -196,34 +203,45 @@ impl Forger<'_> {
             }
             23 => Message::Accept { epoch, ballot, leader: node },
             24 => Message::Accepted { epoch, ballot },
-            25 => Message::Outbid { epoch, ballot },
-            26 => Message::Chosen { claim },
+            25 => Message::Nack { epoch, ballot },
+            26 => Message::Chosen { leader_id },
             27 => {
-                Message::Founding { incarnation: number, heard: vec![(node, number)], asks: flag }
+                Message::Bootstrap { incarnation: number, heard: vec![(node, number)], asks: flag }
             }
             28 => {
                 let answer = Encoded::of(&self.message().1);
-                Message::As { incarnation: number, votes: flag, answer }
+                Message::WithIncarnation { incarnation: number, votes: flag, response: answer }
             }
-            29 => Message::Admitted { claim, incarnation: number },
-            30 => Message::Succeed { claim },
+            29 => Message::Admitted { leader_id, incarnation: number },
+            30 => Message::TimeoutNow { leader_id },
             31 => Message::Removed { index: committed },
-            32 => Message::Placed { claim, upstream: from, downstream: Some((node, last)) },
+            32 => {
+                Message::ChainPosition { leader_id, upstream: from, downstream: Some((node, last)) }
+            }
             33 | 34 => Message::Relayed {
-                claim,
+                leader_id,
                 prev: last,
-                entries: self.entries(claim, last),
+                entries: self.entries(leader_id, last),
                 committed,
             },
             35..38 => {
-                let (last, image) = self.image(claim);
+                let (last, image) = self.image(leader_id);
                 let (size, replaces) = (self.near(image.len() as u64), flag.then_some(other));
                 let (offset, chunk) = (self.near(0), Encoded(image.into()));
-                Message::Snapshot { claim, round, last, replaces, size, offset, chunk }
+                Message::Snapshot(SnapshotChunk {
+                    leader_id,
+                    round,
+                    last,
+                    replaces,
+                    size,
+                    offset,
+                    chunk,
+                })
             }
             _ => {
-                let (entries, vouched) = (self.entries(claim, last), Vouched { life, round });
-                Message::Append { claim, round, prev: last, entries, committed, vouched }
+                let (entries, confirmed) =
+                    (self.entries(leader_id, last), RoundId { boot_id, round });
+                Message::Append { leader_id, round, prev: last, entries, committed, confirmed }
             }
         };
         (from, message)

@@ -7,8 +7,8 @@ use rand::RngExt;
 
 use super::super::referee::{Asked, Operation, Violation};
 use super::{Event, LOAD, World};
-use crate::single_leader::{NodeId, Outcome};
-use crate::state::{Answer, Change, Command, LockAct, LockCommand};
+use crate::single_leader::tests::*;
+use crate::state::{Answer, Change, Command, LockAction, LockCommand};
 
 /// How many clients take locks, where any do.
 const LOCK_CLIENTS: u64 = 4;
@@ -61,10 +61,12 @@ impl World {
         else {
             return Ok(());
         };
-        let Some(view) = held.as_ref().filter(|_| *act != LockAct::Release) else { return Ok(()) };
+        let Some(view) = held.as_ref().filter(|_| *act != LockAction::Release) else {
+            return Ok(());
+        };
         self.note(|| format!("{node} grants {} {view:?}", command.name()));
-        let (name, lease) = (command.name(), &view.lease);
-        self.tokens.insert((Arc::clone(name), Arc::clone(&lease.holder)), lease.token);
-        self.referee.granted(name, lease, operation.begun, self.now)
+        let (name, lock) = (command.name(), &view.lock);
+        self.tokens.insert((Arc::clone(name), Arc::clone(&lock.holder)), lock.token);
+        self.referee.granted(name, lock, operation.begun, self.now)
     }
 }

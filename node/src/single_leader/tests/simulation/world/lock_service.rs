@@ -10,7 +10,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::{Event, World};
-use crate::single_leader::{LockAnswer, LockAsk, NodeId, Now};
+use crate::single_leader::tests::*;
 use crate::state::{Answer, Command, LockCommand, State};
 
 /// Its place in the network: no node has this number.
@@ -28,49 +28,49 @@ impl LockService {
         let index = self.state.applied() + 1;
         match self.state.apply(index, Command::Lock(command).into()) {
             Answer::Lock { done: Some((_, done)), held } => {
-                (done, held.map(|view| view.lease.token))
+                (done, held.map(|view| view.lock.token))
             }
             other => unreachable!("a lock command is answered with a lock, not {other:?}"),
         }
     }
 
-    fn ask(&mut self, now: Now, holder: &str, ttl: Duration, ask: LockAsk) -> LockAnswer {
+    fn ask(&mut self, now: Now, holder: &str, ttl: Duration, ask: LockRequest) -> LockResponse {
         let (name, holder): (Arc<str>, Arc<str>) = (Arc::from("leader"), Arc::from(holder));
         if now >= self.ends
-            && let Some(renewed) = self.state.lease(&name).map(|lease| lease.renewed)
+            && let Some(renewed) = self.state.lock(&name).map(|lock| lock.renewed)
         {
             self.tell(LockCommand::Expire { name: Arc::clone(&name), renewed });
         }
         let ttl_ms = u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX);
-        let begins = !matches!(ask, LockAsk::Release { .. });
+        let begins = !matches!(ask, LockRequest::Release { .. });
         let (done, token) = self.tell(match ask {
-            LockAsk::Acquire => LockCommand::Acquire { name, holder, ttl_ms },
-            LockAsk::Renew { token } => LockCommand::Renew { name, holder, token },
-            LockAsk::Release { token } => LockCommand::Release { name, holder, token },
+            LockRequest::Acquire => LockCommand::Acquire { name, holder, ttl_ms },
+            LockRequest::Renew { token } => LockCommand::Renew { name, holder, token },
+            LockRequest::Release { token } => LockCommand::Release { name, holder, token },
         });
         if done && begins {
             self.ends = now + ttl;
         }
         match token {
-            Some(token) if done => LockAnswer::Held { token },
-            _ => LockAnswer::NotHeld,
+            Some(token) if done => LockResponse::Held { token },
+            _ => LockResponse::NotHeld,
         }
     }
 }
 
 impl World {
     /// A node asks the service, which may never hear it.
-    pub(super) fn ask_lock_service(&mut self, from: NodeId, number: u64, ask: LockAsk) {
-        let life = self.nodes[&from].life;
-        self.pass((from, SERVICE), Event::LockAsked { from, life, number, ask });
+    pub(super) fn ask_lock_service(&mut self, from: NodeId, number: u64, ask: LockRequest) {
+        let boot_id = self.nodes[&from].boot_id;
+        self.pass((from, SERVICE), Event::LockAsked { from, boot_id, number, ask });
     }
 
     /// The service answers at once; the answer may be lost.
-    pub(super) fn lock_asked(&mut self, from: NodeId, life: u32, number: u64, ask: LockAsk) {
-        let holder = format!("{from}/{life}");
+    pub(super) fn lock_asked(&mut self, from: NodeId, boot_id: u32, number: u64, ask: LockRequest) {
+        let holder = format!("{from}/{boot_id}");
         let answer = self.lock_service.ask(self.now, &holder, self.settings.lock_ttl, ask);
         self.note(|| format!("lock service: {holder} asks to {ask:?}: {answer:?}"));
-        self.pass((SERVICE, from), Event::LockAnswered { to: from, life, number, answer });
+        self.pass((SERVICE, from), Event::LockAnswered { to: from, boot_id, number, answer });
     }
 
     fn pass(&mut self, link: (NodeId, NodeId), event: Event) {

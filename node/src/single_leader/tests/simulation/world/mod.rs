@@ -21,10 +21,7 @@ use rand_xoshiro::rand_core::SeedableRng;
 
 use super::referee::{Asked, Kind, Operation, Referee, Violation};
 use crate::settings::Settings;
-use crate::single_leader::{
-    Core, Effect, Input, LockAnswer, LockAsk, Message, NodeId, Note, Now, Remembered, Report, Role,
-    Saved, Token, WallTime,
-};
+use crate::single_leader::tests::*;
 use clock::Clock;
 use lock_service::LockService;
 
@@ -153,7 +150,7 @@ pub(super) struct Verdict {
     /// The first violation of each kind.
     pub(super) violations: Vec<Violation>,
     /// The roles that got forged frames, each with the first byte of such a frame.
-    pub(super) forged: BTreeSet<(&'static str, u8)>,
+    pub(super) forged: BTreeSet<(RoleName, u8)>,
     /// Whether all replicas were equal in the end.
     pub(super) converged: bool,
     pub(super) acknowledged: usize,
@@ -195,24 +192,24 @@ enum Event {
     },
     Flushed {
         node: NodeId,
-        life: u32,
+        boot_id: u32,
         token: Token,
     },
     Timer {
         node: NodeId,
-        life: u32,
+        boot_id: u32,
     },
     /// A snapshot is on disk.
     Written {
         node: NodeId,
-        life: u32,
+        boot_id: u32,
         number: u64,
         saved: Saved,
     },
     /// What a node did beside everything else.
-    Beside {
+    Computed {
         node: NodeId,
-        life: u32,
+        boot_id: u32,
         input: Input,
     },
     Client(u64),
@@ -225,16 +222,16 @@ enum Event {
     /// A question reaches the lock service.
     LockAsked {
         from: NodeId,
-        life: u32,
+        boot_id: u32,
         number: u64,
-        ask: LockAsk,
+        ask: LockRequest,
     },
     /// Its answer reaches the node.
     LockAnswered {
         to: NodeId,
-        life: u32,
+        boot_id: u32,
         number: u64,
-        answer: LockAnswer,
+        answer: LockResponse,
     },
     Fault,
     Forge,
@@ -248,10 +245,10 @@ struct Node {
     /// restart.
     wall: WallTime,
     /// Counts restarts, so that events of an earlier life are recognized.
-    life: u32,
+    boot_id: u32,
     paused_until: Now,
     clock: Clock,
-    disk: Vec<Note>,
+    disk: Vec<WalRecord>,
     /// The snapshot on disk, and whether records before those on disk were let go.
     saved: Saved,
     purged: bool,
@@ -260,16 +257,16 @@ struct Node {
     /// Snapshots with earlier numbers no longer matter.
     overtaken: u64,
     /// Batches on their way to disk.
-    pending: VecDeque<(Token, Vec<Note>)>,
+    pending: VecDeque<(Token, Vec<WalRecord>)>,
     disk_busy_until: Now,
     timer: Option<Now>,
 }
 
 impl Node {
     /// What its disk remembers.
-    fn remembers(&self) -> Remembered {
-        let notes = self.disk.iter().cloned();
-        Remembered::replay(self.saved.clone(), self.purged, notes).expect("a disk replays")
+    fn remembers(&self) -> RecoveredState {
+        let records = self.disk.iter().cloned();
+        RecoveredState::replay(self.saved.clone(), self.purged, records).expect("a disk replays")
     }
 }
 
@@ -305,7 +302,7 @@ pub(super) struct World {
     statements: bool,
     violations: Vec<Violation>,
     /// `None` without an attacker.
-    forged: Option<BTreeSet<(&'static str, u8)>>,
+    forged: Option<BTreeSet<(RoleName, u8)>>,
     trace: bool,
     schedule: Vec<String>,
 }
@@ -347,7 +344,7 @@ impl World {
             let node = Node {
                 core: None,
                 wall: WallTime::default(),
-                life: 0,
+                boot_id: 0,
                 paused_until: Duration::ZERO,
                 clock: Clock::TRUE,
                 disk: Vec::new(),
@@ -468,15 +465,15 @@ impl World {
     /// who hold the log are no majority any more. A leader refuses that if it can know of it.
     fn is_without_majority(&self) -> bool {
         let newest = self.nodes.values().filter_map(|node| node.core.as_ref());
-        let newest = newest.map(|core| &core.configured).max_by_key(|configured| configured.id);
+        let newest = newest.map(|core| &core.membership).max_by_key(|membership| membership.id());
         let holds_log = |voter: &NodeId| self.disk_votes(*voter);
         newest.is_some_and(|newest| {
-            newest.members.voters().filter(holds_log).count() < newest.majority()
+            newest.configuration().voters().filter(holds_log).count() < newest.majority()
         })
     }
 
     fn disk_votes(&self, id: NodeId) -> bool {
-        self.nodes.get(&id).is_some_and(|node| node.remembers().member.votes())
+        self.nodes.get(&id).is_some_and(|node| node.remembers().disk.votes())
     }
 
     /// How many acknowledged writes the leader's log does not hold. After convergence that is every
@@ -498,14 +495,14 @@ impl World {
             return false;
         }
         let Some(leader) = self.leading() else { return false };
-        let is_member = |id: &NodeId| leader.configured.members.seat(*id).is_some();
+        let is_member = |id: &NodeId| leader.membership.configuration().member(*id).is_some();
         let members = self.nodes.iter().filter(|(id, _)| is_member(id));
         let cores: Vec<&Core> = members.filter_map(|(_, node)| node.core.as_ref()).collect();
-        leader.state.applied() == leader.entries.last_index()
+        leader.state.applied() == leader.log.last_index()
             && cores
                 .iter()
                 .all(|core| core.leader() == Some(leader.me) && core.state == leader.state)
-            && cores.iter().all(|core| core.may_stand())
+            && cores.iter().all(|core| core.may_campaign())
     }
 
     fn happen(&mut self, event: Event) -> Result<(), Violation> {
@@ -516,7 +513,7 @@ impl World {
             Event::Flushed { node, .. }
             | Event::Timer { node, .. }
             | Event::Written { node, .. }
-            | Event::Beside { node, .. } => Some(*node),
+            | Event::Computed { node, .. } => Some(*node),
             _ => None,
         };
         if let Some(resume) = target.map(|node| self.nodes[&node].paused_until)
@@ -530,26 +527,30 @@ impl World {
         match event {
             Event::Deliver { from, to, message } => {
                 self.note(|| format!("{from}->{to} {}", network::brief(&message)));
-                self.step(to, Input::Message { from, message })
+                self.step(to, frame(from, message))
             }
             Event::Notice { to, input } => self.step(to, input),
-            Event::Flushed { node, life, token } => self.flushed(node, life, token),
-            Event::Written { node, life, number, saved } => self.written(node, life, number, saved),
-            Event::Beside { node, life, input } if self.nodes[&node].life == life => {
+            Event::Flushed { node, boot_id, token } => self.flushed(node, boot_id, token),
+            Event::Written { node, boot_id, number, saved } => {
+                self.written(node, boot_id, number, saved)
+            }
+            Event::Computed { node, boot_id, input } if self.nodes[&node].boot_id == boot_id => {
                 self.step(node, input)
             }
-            Event::Beside { .. } => Ok(()),
-            Event::Timer { node, life } => self.timer(node, life),
+            Event::Computed { .. } => Ok(()),
+            Event::Timer { node, boot_id } => self.timer(node, boot_id),
             Event::Client(client) => self.client(client),
             Event::Operator => self.operate(),
             Event::LockClient(client) => self.lock_client(client),
             Event::Ask(asked, retries) => self.ask(asked, retries),
-            Event::LockAsked { from, life, number, ask } => {
-                self.lock_asked(from, life, number, ask);
+            Event::LockAsked { from, boot_id, number, ask } => {
+                self.lock_asked(from, boot_id, number, ask);
                 Ok(())
             }
-            Event::LockAnswered { to, life, number, answer } if self.nodes[&to].life == life => {
-                self.step(to, Input::Lock { number, answer })
+            Event::LockAnswered { to, boot_id, number, answer }
+                if self.nodes[&to].boot_id == boot_id =>
+            {
+                self.step(to, Input::Lock { number, response: answer })
             }
             Event::LockAnswered { .. } => Ok(()),
             Event::Fault => self.fault(),
@@ -568,14 +569,14 @@ impl World {
     // --- nodes and disks ---
 
     fn restart(&mut self, id: NodeId) {
-        let entropy = self.random.random_range(0..u64::MAX);
+        let seed = self.random.random_range(0..u64::MAX);
         if self.nodes[&id].core.is_some() {
             return;
         }
-        let core = self.begin(id, &self.nodes[&id], entropy);
+        let core = self.begin(id, &self.nodes[&id], seed);
         let Some(node) = self.nodes.get_mut(&id) else { return };
         node.core = Some(core);
-        node.wall = WallTime(CLOCK + entropy % CLOCK_SKEW);
+        node.wall = WallTime(CLOCK + seed % CLOCK_SKEW);
         node.timer = None;
         node.disk_busy_until = self.now;
         (node.saves_at, node.overtaken) = (self.now, 0);
@@ -584,23 +585,24 @@ impl World {
     }
 
     /// A node as it begins with what is on its disk.
-    fn begin(&self, id: NodeId, node: &Node, entropy: u64) -> Core {
+    fn begin(&self, id: NodeId, node: &Node, seed: u64) -> Core {
         let founders = (1..=self.shape.nodes).map(NodeId).filter(|peer| *peer != id).collect();
         let now = node.clock.shows(self.now);
-        let core = Core::new(id, founders, self.settings.clone(), node.remembers(), entropy, now);
-        if id.0 > self.shape.nodes { core.joining() } else { core }
+        let peers = (id.0 <= self.shape.nodes).then_some(founders);
+        Core::new(id, peers, self.settings.clone(), node.remembers(), seed, now)
     }
 
     fn crash(&mut self, id: NodeId) {
         self.note(|| format!("{id} CRASHES"));
         let Some(node) = self.nodes.get_mut(&id) else { return };
         let Some(core) = node.core.take() else { return };
-        node.life += 1;
+        node.boot_id += 1;
         node.paused_until = Duration::ZERO;
         // A prefix of what was being written may have reached the disk.
-        let notes: Vec<Note> = node.pending.drain(..).flat_map(|(_, notes)| notes).collect();
-        let kept = self.random.random_range(0..=notes.len());
-        node.disk.extend(notes.into_iter().take(kept));
+        let records: Vec<WalRecord> =
+            node.pending.drain(..).flat_map(|(_, records)| records).collect();
+        let kept = self.random.random_range(0..=records.len());
+        node.disk.extend(records.into_iter().take(kept));
         if !matches!(core.role, Role::Leader(_)) {
             self.lose_end_of_log(id);
         }
@@ -615,9 +617,9 @@ impl World {
         self.at(back, Event::Restart(id));
     }
 
-    fn timer(&mut self, id: NodeId, life: u32) -> Result<(), Violation> {
+    fn timer(&mut self, id: NodeId, boot_id: u32) -> Result<(), Violation> {
         let Some(node) = self.nodes.get_mut(&id) else { return Ok(()) };
-        if node.life != life || node.timer.is_none_or(|at| at > self.now) {
+        if node.boot_id != boot_id || node.timer.is_none_or(|at| at > self.now) {
             return Ok(());
         }
         node.timer = None;
@@ -632,8 +634,8 @@ impl World {
             return;
         }
         node.timer = Some(due);
-        let life = node.life;
-        self.at(due, Event::Timer { node: id, life });
+        let boot_id = node.boot_id;
+        self.at(due, Event::Timer { node: id, boot_id });
     }
 
     /// One input into one core, its effects, and a look at what came of it.
@@ -642,16 +644,18 @@ impl World {
         let now = node.clock.shows(self.now);
         let Some(core) = &mut node.core else { return Ok(()) };
         let wall = WallTime(node.wall.0 + now.as_micros() as u64);
+        // A status must not panic either. It is too slow to ask for after every step.
+        let is_forged = self.forged.is_some() && self.next_event.is_multiple_of(64);
         let fed = catch_unwind(AssertUnwindSafe(|| {
             core.step(now, Input::Clock(wall));
             core.step(now, input);
             if core.next_timer() <= now {
                 core.step(now, Input::Tick);
             }
-            let effects = core.finish(now);
-            // The runtime does this after every batch, so it must not panic either.
-            core.view();
-            effects
+            if is_forged {
+                core.status(0);
+            }
+            core.finish(now)
         }));
         let effects = match fed {
             Ok(effects) => effects,
@@ -676,38 +680,37 @@ impl World {
         Ok(())
     }
 
-    fn carry_out(&mut self, id: NodeId, effect: Effect) -> Result<(), Violation> {
+    fn carry_out(&mut self, id: NodeId, effect: Action) -> Result<(), Violation> {
         match effect {
-            Effect::Send { to, message } => self.send(id, to, message),
-            Effect::Persist { notes, token } => self.persist(id, notes, token),
-            Effect::Save { number, snapshot, received, at_once } => {
+            Action::Send { to, message } => self.send(id, to, message),
+            Action::Persist { records, token } => self.persist(id, records, token),
+            Action::Save { number, snapshot, received, blocks_log } => {
                 let saved = Saved { snapshot, received };
-                return self.save(id, number, saved, at_once);
+                return self.save(id, number, saved, blocks_log);
             }
-            Effect::Encode(_) | Effect::Decode { .. } => {
-                let life = self.nodes[&id].life;
+            Action::Compute { number: None, .. } => {}
+            Action::Compute { number: Some(number), job } => {
+                job.run();
+                let (boot_id, input) = (self.nodes[&id].boot_id, Input::Computed { number });
                 let takes = Duration::from_micros(self.random.random_range(100..50_000));
-                if let Some(input) = effect.done_beside() {
-                    self.at(self.now + takes, Event::Beside { node: id, life, input });
-                }
+                self.at(self.now + takes, Event::Computed { node: id, boot_id, input });
             }
-            Effect::Free(_) => {}
-            Effect::Purge { upto } => self.purge(id, upto),
-            Effect::Lock { number, ask } => self.ask_lock_service(id, number, ask),
-            Effect::Members(_) => {}
-            Effect::Archive { entries, .. } => return self.referee.cut(&entries, id),
-            Effect::Reply { .. } if self.forged.is_some() => {}
-            Effect::Report(Report::Rejected { from, why, .. }) => {
+            Action::Purge { upto } => self.purge(id, upto),
+            Action::Lock { number, request: ask } => self.ask_lock_service(id, number, ask),
+            Action::Members(_) => {}
+            Action::Archive { entries, .. } => return self.referee.cut(&entries, id),
+            Action::Reply { .. } if self.forged.is_some() => {}
+            Action::Report(Report::Rejected { from, why, .. }) => {
                 return Err(Kind::Rejected.of(format!("{id} rejected a message of {from}: {why}")));
             }
-            Effect::Reply { id, outcome } => return self.answer(id, outcome),
-            Effect::Report(report) => {
+            Action::Reply { id, outcome } => return self.answer(id, outcome),
+            Action::Report(report) => {
                 self.note(|| format!("{id}: {report:?}"));
-                self.installed += usize::from(matches!(report, Report::Installed(_)));
-                if let Report::Leads(claim) = report
+                self.installed += usize::from(matches!(report, Report::SnapshotInstalled(_)));
+                if let Report::Leads(leader_id) = report
                     && let Some(core) = &self.nodes[&id].core
                 {
-                    return self.referee.leads(core, claim);
+                    return self.referee.leads(core, leader_id);
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::{Event, World};
-use crate::single_leader::{Message, NodeId};
+use crate::single_leader::tests::*;
 
 impl World {
     pub(super) fn send(&mut self, from: NodeId, to: NodeId, message: Message) {
@@ -41,8 +41,8 @@ impl World {
 
 pub(super) fn brief(message: &Message) -> String {
     match message {
-        Message::Append { claim, round, prev, entries, committed, .. } => format!(
-            "append as {claim} round {round} after {} x{} committed {committed}",
+        Message::Append { leader_id, round, prev, entries, committed, .. } => format!(
+            "append as {leader_id} round {round} after {} x{} committed {committed}",
             prev.index,
             entries.len()
         ),

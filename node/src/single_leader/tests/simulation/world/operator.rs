@@ -8,7 +8,7 @@ use rand::RngExt;
 
 use super::super::referee::Violation;
 use super::{CLIENT_PATIENCE, Event, LOAD, World};
-use crate::single_leader::{ConfigurationChange, Input, NodeId, Request};
+use crate::single_leader::tests::*;
 
 /// Fewer voters are never left, so that a schedule goes on to say something of majorities.
 const VOTERS_MIN: usize = 2;
@@ -23,8 +23,8 @@ impl World {
         let (to, node) = (self.any_node(), self.any_node());
         let asked = &self.nodes[&to];
         let Some(core) = &asked.core else { return Ok(()) };
-        let members = &core.configured.members;
-        let change = if members.seat(node).is_none() {
+        let members = &core.membership.configuration();
+        let change = if members.member(node).is_none() {
             ConfigurationChange::Add { node, address: SocketAddr::from(([127, 0, 0, 1], node.0)) }
         } else if members.voters().count() > VOTERS_MIN {
             ConfigurationChange::Remove { node }

@@ -1,0 +1,156 @@
+//! The requests of clients and their outcomes, independent of HTTP.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::state::{Answer, Change, Query};
+use crate::types::{EntryId, NodeId};
+
+/// The longest time for which a request can wait.
+pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(60);
+
+/// Unique within the process that received the request.
+pub(crate) type RequestId = u64;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Request {
+    Write(Change),
+    /// A read with the strongest consistency that the settings offer.
+    Read(Query),
+    /// A read of what the receiving node has applied.
+    ReadLocal(Query),
+    /// An operator wants the receiving node to lead.
+    Promote,
+    Configure(ConfigurationChange),
+    /// A read that sees every write acknowledged at least `max_staleness_ms` ago.
+    ReadBounded {
+        query: Query,
+        max_staleness_ms: u64,
+    },
+    /// A read that sees a certain entry.
+    ReadAfter {
+        query: Query,
+        after: EntryId,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ConfigurationChange {
+    /// Adds a learner, which becomes a voter when it has caught up.
+    Add {
+        node: NodeId,
+        address: SocketAddr,
+    },
+    Remove {
+        node: NodeId,
+    },
+}
+
+impl Request {
+    /// Whether the request can change the state. The failure of any other request is definite.
+    pub(crate) fn is_write(&self) -> bool {
+        matches!(self, Request::Write(_) | Request::Configure(_))
+    }
+
+    /// Checks the request against the limits of the store.
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        match self {
+            Request::Write(change) => change.validate_request(),
+            Request::Read(query)
+            | Request::ReadLocal(query)
+            | Request::ReadBounded { query, .. }
+            | Request::ReadAfter { query, .. } => query.validate(),
+            Request::Configure(ConfigurationChange::Add { node: NodeId(0), .. }) => {
+                Err("node numbers start at 1".into())
+            }
+            Request::Configure(_) | Request::Promote => Ok(()),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Outcome {
+    Done { answer: Answer, source: Source },
+    Failed(Failure),
+}
+
+/// The node that executed a request, and its position at that time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Source {
+    pub(crate) node: NodeId,
+    pub(crate) role: RoleName,
+    pub(crate) epoch: u64,
+    /// The index of a write's entry, or the last applied index for a read.
+    pub(crate) index: u64,
+    /// The id of that entry; `None` before the first.
+    pub(crate) gtid: Option<EntryId>,
+    pub(crate) leader: Option<NodeId>,
+    /// Entries known to be committed but not applied; `None` without a leader.
+    pub(crate) lag_entries: Option<u64>,
+    /// An upper bound on the age of the state, if one is known.
+    pub(crate) lag_ms: Option<u64>,
+    /// Set for writes.
+    pub(crate) acknowledgement: Option<Acknowledgement>,
+}
+
+/// Which nodes held a write when it was acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Acknowledgement {
+    /// Only the leader.
+    Async,
+    /// The leader and `replicas` followers.
+    SemiSync,
+    /// Only the leader, because no follower confirmed in time.
+    AsyncFallback,
+    /// The leader and all standbys.
+    Sync,
+    Quorum,
+    /// The in-sync replicas.
+    Isr,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum RoleName {
+    Follower,
+    Candidate,
+    Leader,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Failure {
+    pub(crate) kind: FailureKind,
+    /// Whether the request certainly had no effect and never will.
+    pub(crate) definite: bool,
+    pub(crate) message: Arc<str>,
+    /// The node that the client should ask instead.
+    pub(crate) leader: Option<NodeId>,
+}
+
+impl Failure {
+    pub(crate) fn definite(kind: FailureKind, message: impl AsRef<str>) -> Self {
+        Failure { kind, definite: true, message: Arc::from(message.as_ref()), leader: None }
+    }
+}
+
+/// `docs/http-api.md` explains each of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FailureKind {
+    NoLeader,
+    NotLeader,
+    LeadershipLost,
+    ForwardLost,
+    NotEnoughReplicas,
+    Overloaded,
+    TooLarge,
+    Learner,
+    TooStale,
+    PositionLost,
+    ConfigurationRefused,
+    ChangeInProgress,
+}

@@ -1,0 +1,263 @@
+//! Records the inputs and effects of a real node (`--record-inputs`), and checks that a new replica
+//! produces the same effects from them, byte for byte (`--replay-inputs`).
+//!
+//! This shows that a replica has no hidden inputs, so the simulation tests the program that runs.
+//!
+//! ```text
+//! "SPLITREC"  version u32  then frames: length u32, crc32c u32, postcard   (little-endian)
+//! ```
+//!
+//! The first frame holds the settings and the [`Startup`], each further one a [`Batch`]. A killed
+//! process can leave an incomplete frame at the end.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+
+use crate::codec;
+use crate::replica::{Effect, Input, Open, Startup};
+use crate::settings::{SWITCHES, Settings};
+use crate::types::Now;
+
+const MAGIC: &[u8; 8] = b"SPLITREC";
+const VERSION: u32 = 5;
+
+/// A recording ends at this size, before it fills the disk.
+const BYTES_MAX: u64 = 4 << 30;
+
+/// Each start of a node writes a new file.
+const FILES_MAX: u32 = 9999;
+
+#[derive(Debug, Serialize, Deserialize)]
+struct RecordedSettings {
+    profile: String,
+    /// `name=value` for every switch.
+    switches: Vec<String>,
+    bugs: Vec<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Batch {
+    inputs: Vec<(Now, Input)>,
+    finished: Now,
+    effects: Vec<u8>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Recorder {
+    file: File,
+    bytes: u64,
+    inputs: Vec<(Now, Input)>,
+}
+
+impl Recorder {
+    pub(crate) fn create(
+        dir: &Path,
+        profile: &str,
+        settings: &Settings,
+        startup: &Startup,
+    ) -> Result<Self> {
+        fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        let mut paths = (1..=FILES_MAX).map(|number| dir.join(format!("{number:04}.rec")));
+        let path = paths.find(|path| !path.exists()).with_context(|| {
+            format!("{} already has {FILES_MAX} recordings; help: delete some", dir.display())
+        })?;
+        let settings = RecordedSettings {
+            profile: profile.to_string(),
+            switches: SWITCHES
+                .iter()
+                .map(|one| format!("{}={}", one.name, one.get(settings)))
+                .collect(),
+            bugs: settings.bugs.rows().map(|row| row.name.to_string()).collect(),
+        };
+        let head = [&MAGIC[..], &VERSION.to_le_bytes()[..], &frame(&(settings, startup))?].concat();
+        let file =
+            File::create_new(&path).and_then(|mut file| file.write_all(&head).map(|()| file));
+        let file = file.with_context(|| format!("cannot write {}", path.display()))?;
+        Ok(Recorder { file, bytes: head.len() as u64, inputs: Vec::new() })
+    }
+
+    pub(crate) fn input(&mut self, now: Now, input: &Input) {
+        self.inputs.push((now, input.clone()));
+    }
+
+    /// Returns whether the recording goes on.
+    pub(crate) fn finish_batch(&mut self, finished: Now, effects: &[Effect]) -> Result<bool> {
+        let (inputs, effects) = (std::mem::take(&mut self.inputs), codec::encode(&effects));
+        let frame = frame(&Batch { inputs, finished, effects })?;
+        self.file.write_all(&frame).context("cannot write the recording")?;
+        self.bytes += frame.len() as u64;
+        if self.bytes > BYTES_MAX {
+            warn!("the recording has reached its maximum of {} bytes and ends here", self.bytes);
+        }
+        Ok(self.bytes <= BYTES_MAX)
+    }
+}
+
+fn frame(body: &impl Serialize) -> Result<Vec<u8>> {
+    let body = codec::encode(body);
+    u32::try_from(body.len()).context("a frame of the recording exceeds 4 GiB")?;
+    Ok(codec::frame(&body))
+}
+
+/// Removes the first frame and returns its body; `None` if there is no complete one.
+fn take_frame<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let (length, after) = rest.split_first_chunk::<4>()?;
+    let (checksum, after) = after.split_first_chunk::<4>()?;
+    let (body, after) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    (crc32c::crc32c(body) == u32::from_le_bytes(*checksum)).then(|| *rest = after)?;
+    Some(body)
+}
+
+/// The counts of a successful replay.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Replayed {
+    batches: usize,
+    inputs: usize,
+    effect_bytes: usize,
+    torn_bytes: usize,
+}
+
+impl fmt::Display for Replayed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Replayed { batches, inputs, effect_bytes, torn_bytes } = self;
+        write!(
+            f,
+            "same result as recorded: {effect_bytes} bytes of effects from {inputs} inputs in \
+             {batches} batches"
+        )?;
+        if *torn_bytes > 0 {
+            write!(
+                f,
+                "; the last {torn_bytes} bytes of the recording are incomplete and were ignored"
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Fails if the file is no recording of this version, or if any effect differs.
+pub(crate) fn replay(path: &Path, open: Open) -> Result<Replayed> {
+    let file = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    replay_bytes(&file, open).with_context(|| format!("in {}", path.display()))
+}
+
+fn replay_bytes(file: &[u8], open: Open) -> Result<Replayed> {
+    let rest = file.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk::<4>());
+    let (version, mut rest) =
+        rest.context("expected a recording, which begins with SPLITREC, got other bytes")?;
+    let version = u32::from_le_bytes(*version);
+    ensure!(
+        version == VERSION,
+        "expected version {VERSION} of a recording, got {version}; \
+         help: replay it with the version of splitbrain that wrote it"
+    );
+    let start = take_frame(&mut rest)
+        .context("expected the start of a node, but the file has no complete record")?;
+    let (recorded, startup): (RecordedSettings, Startup) =
+        postcard::from_bytes(start).context("the start of the node")?;
+    let mut settings = Settings::resolve(&recorded.profile, &recorded.switches)?;
+    for bug in &recorded.bugs {
+        settings.bugs = settings.bugs.with(bug.parse().map_err(anyhow::Error::msg)?);
+    }
+    let mut replica = open(&startup, &settings)?;
+    let mut replayed = Replayed::default();
+    while let Some(batch) = take_frame(&mut rest) {
+        replayed.batches += 1;
+        let number = replayed.batches;
+        let batch: Batch =
+            postcard::from_bytes(batch).with_context(|| format!("batch {number}"))?;
+        replayed.inputs += batch.inputs.len();
+        batch.inputs.into_iter().for_each(|(now, input)| replica.step(now, input));
+        let effects = replica.finish(batch.finished);
+        let bytes = codec::encode(&effects);
+        ensure!(
+            bytes == batch.effects,
+            "the effects differ from the recording in batch {number} at {:.6} s: expected {} bytes \
+             of effects, got {} that differ from byte {} on: {effects:?}",
+            batch.finished.as_secs_f64(),
+            batch.effects.len(),
+            bytes.len(),
+            bytes.iter().zip(&batch.effects).take_while(|(one, other)| one == other).count(),
+        );
+        replayed.effect_bytes += bytes.len();
+        for effect in effects {
+            if let Effect::Compute { job, .. } = effect {
+                job.run();
+            }
+        }
+    }
+    Ok(Replayed { torn_bytes: rest.len(), ..replayed })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::request::Request;
+    use crate::single_leader::open;
+    use crate::state::Command;
+    use crate::types::NodeId;
+
+    /// Records a cluster of one node that saves a snapshot every 5 entries. The file says that it
+    /// does so every `claimed` entries.
+    fn recording(claimed: u64) -> Vec<u8> {
+        let dir = tempfile::tempdir().unwrap();
+        let settings =
+            |snapshot_entries| Settings { snapshot_entries, ..Settings::profile("raft").unwrap() };
+        let startup =
+            Startup { me: NodeId(1), initial_peers: Some(Vec::new()), ..Startup::default() };
+        let mut recorder =
+            Recorder::create(dir.path(), "raft", &settings(claimed), &startup).unwrap();
+        let mut replica = open(&startup, &settings(5)).unwrap();
+        let mut inputs = Vec::new();
+        for id in 0..40 {
+            let now = replica.next_timer();
+            let request = Request::Write(Command::Increment { key: "k".into(), by: 1 }.into());
+            inputs.extend([Input::Tick, Input::Request { id, request, deadline: Now::MAX }]);
+            for input in inputs.drain(..) {
+                recorder.input(now, &input);
+                replica.step(now, input);
+            }
+            let effects = replica.finish(now);
+            recorder.finish_batch(now, &effects).unwrap();
+            inputs.extend(effects.iter().filter_map(|effect| match *effect {
+                Effect::Persist { token, .. } => Some(Input::Flushed(token)),
+                Effect::Save { number, .. } => Some(Input::Saved { number, bytes: 9 }),
+                _ => None,
+            }));
+        }
+        fs::read(dir.path().join("0001.rec")).unwrap()
+    }
+
+    #[test]
+    fn a_replay_gives_the_same_effects_and_reports_an_incomplete_end() {
+        let file = recording(5);
+        let whole = replay_bytes(&file, open).unwrap();
+        assert!(
+            whole.inputs >= 100 && whole.effect_bytes > 2000 && whole.torn_bytes == 0,
+            "{whole:?}"
+        );
+        let cut = replay_bytes(&file[..file.len() - 3], open).unwrap();
+        assert_eq!(cut.batches, whole.batches - 1);
+        assert!(cut.torn_bytes > 0);
+    }
+
+    #[test]
+    fn different_effects_are_reported_with_their_batch() {
+        let error = replay_bytes(&recording(6), open).unwrap_err().to_string();
+        assert!(error.contains("in batch ") && error.contains("bytes of effects"), "{error}");
+    }
+
+    #[test]
+    fn another_version_or_another_kind_of_file_is_refused() {
+        let error = replay_bytes(b"SPLITREC\x09\0\0\0", open).unwrap_err().to_string();
+        assert!(error.contains("expected version 5 of a recording, got 9"), "{error}");
+        let error = replay_bytes(b"SPLITLOG....", open).unwrap_err().to_string();
+        assert!(error.contains("SPLITREC"), "{error}");
+    }
+}

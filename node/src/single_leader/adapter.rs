@@ -1,0 +1,174 @@
+//! The core as a [`Replica`]: decodes what was found on disk, and encodes actions as effects.
+
+use std::collections::VecDeque;
+use std::io::Write;
+
+use anyhow::Result;
+use serde_json::json;
+use tracing::info;
+
+use super::Core;
+use super::action::Action;
+use super::log::{Entry, RecoveredState, WalRecord};
+use super::message::Message;
+use crate::codec;
+use crate::replica::{Effect, Input, Job, Replica, Startup, Status};
+use crate::settings::Settings;
+use crate::state::Change;
+use crate::types::{Gtid, LeaderId, Now};
+
+struct SingleLeader {
+    core: Core,
+    purge_points: PurgePoints,
+    /// Entries that earlier processes have archived.
+    archived: u64,
+}
+
+/// An [`Open`](crate::replica::Open).
+pub(crate) fn open(startup: &Startup, settings: &Settings) -> Result<Box<dyn Replica>> {
+    let mut purge_points = PurgePoints::default();
+    let recovered = RecoveredState::decode(startup, |record| purge_points.count(record))?;
+    let Startup { me, archived, seed, .. } = *startup;
+    info!(
+        "{me} has {} entries on disk, {} of them in a snapshot; {archived} removed entries are in \
+         lost+found",
+        recovered.log.last_index(),
+        recovered.snapshot.last.index,
+    );
+    let peers = startup.initial_peers.clone();
+    let core = Core::new(me, peers, settings.clone(), recovered, seed, Now::ZERO);
+    Ok(Box::new(SingleLeader { core, purge_points, archived }))
+}
+
+impl Replica for SingleLeader {
+    fn step(&mut self, now: Now, input: Input) {
+        self.core.step(now, input);
+    }
+
+    fn finish(&mut self, now: Now) -> Vec<Effect> {
+        self.core.finish(now).into_iter().filter_map(|action| self.encode(action)).collect()
+    }
+
+    fn next_timer(&self) -> Now {
+        self.core.next_timer()
+    }
+
+    fn status(&self) -> Status {
+        self.core.status(self.archived)
+    }
+}
+
+impl SingleLeader {
+    fn encode(&mut self, action: Action) -> Option<Effect> {
+        Some(match action {
+            Action::Send { to, message } => {
+                let (replaceable, receipt) = match &message {
+                    Message::Append { entries, .. } => (entries.is_empty(), None),
+                    Message::Forward { id, .. } => (false, Some(*id)),
+                    _ => (false, None),
+                };
+                Effect::Send { to, payload: codec::encode(&message), replaceable, receipt }
+            }
+            Action::Persist { records, token } => {
+                records.iter().for_each(|record| self.purge_points.count(record));
+                Effect::Persist { records: records.iter().map(WalRecord::encode).collect(), token }
+            }
+            Action::Purge { upto } => Effect::Purge { records: self.purge_points.upto(upto)? },
+            Action::Archive { entries, committed, leader_id } => {
+                let first = entries.first()?.id;
+                let LeaderId { epoch, node } = first.leader_id;
+                let lines = Job::new(move || archive_lines(&entries, committed, leader_id));
+                Effect::Archive { name: format!("{epoch}-{node}-{}.jsonl", first.index), lines }
+            }
+            Action::Save { number, snapshot, received, blocks_log } => {
+                let image = Job::new(move || snapshot.encode());
+                Effect::Save { number, image, stands_alone: received, blocks_log }
+            }
+            Action::Compute { number, job } => Effect::Compute { number, job },
+            Action::Reply { id, outcome } => Effect::Reply { id, outcome },
+            Action::Lock { number, request } => Effect::Lock { number, request },
+            Action::Members(members) => Effect::Members(members),
+            Action::Report(event) => {
+                let (severity, line) = event.describe();
+                Effect::Log(severity, line)
+            }
+        })
+    }
+}
+
+/// Translates an entry index into the number of records that hold no later entry.
+#[derive(Debug, Default)]
+struct PurgePoints {
+    records: u64,
+    /// The highest index in those records.
+    highest: u64,
+    /// Samples of `(highest, records)`, oldest first.
+    samples: VecDeque<(u64, u64)>,
+}
+
+impl PurgePoints {
+    /// Only whole segments are deleted, and one holds thousands of records.
+    const SAMPLE_EVERY: u64 = 256;
+
+    fn count(&mut self, record: &WalRecord) {
+        if let WalRecord::Entry(entry) = record {
+            self.highest = self.highest.max(entry.id.index);
+        }
+        self.records += 1;
+        if self.records.is_multiple_of(Self::SAMPLE_EVERY) {
+            self.samples.push_back((self.highest, self.records));
+        }
+    }
+
+    fn upto(&mut self, index: u64) -> Option<u64> {
+        let count = self.samples.partition_point(|(highest, _)| *highest <= index);
+        self.samples.drain(..count).next_back().map(|(_, records)| records)
+    }
+}
+
+/// One line of JSON for each truncated entry; `docs/store-on-disk.md` has an example.
+fn archive_lines(entries: &[Entry], committed: u64, winner: LeaderId) -> Vec<u8> {
+    let mut lines = Vec::new();
+    for Entry { id, written, change } in entries {
+        let Change { command, key } = change.decode();
+        let line = json!({
+            "epoch": id.leader_id.epoch,
+            "leader": id.leader_id.node.to_string(),
+            "index": id.index,
+            "gtid": Gtid(*id).to_string(),
+            "written": written.to_string(),
+            "committed": id.index <= committed,
+            "cut_for": {"epoch": winner.epoch, "leader": winner.node.to_string()},
+            "command": command,
+            "idempotency_key": key,
+        });
+        writeln!(lines, "{line}").expect("writing into memory cannot fail");
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::log::Encoded;
+    use super::*;
+    use crate::state::Command;
+    use crate::types::{EntryId, NodeId, WallTime};
+
+    #[test]
+    fn archived_entries_say_whether_they_were_committed_and_which_leader_replaced_them() {
+        let [loser, winner] = [1, 2].map(|n| LeaderId { epoch: n.into(), node: NodeId(n) });
+        let entries = [6, 7].map(|index| Entry {
+            id: EntryId { leader_id: loser, index },
+            written: WallTime(index),
+            change: Encoded::new(&Command::Delete { key: "k".into() }.into()),
+        });
+        let text = String::from_utf8(archive_lines(&entries, 6, winner)).unwrap();
+        let lines: Vec<serde_json::Value> =
+            text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        assert_eq!(lines[0]["gtid"], "n1@1:6");
+        assert_eq!(lines[0]["written"], "1970-01-01T00:00:00.000006Z");
+        assert_eq!([&lines[0]["committed"], &lines[1]["committed"]], [true, false]);
+        assert_eq!(lines[1]["cut_for"]["leader"], "n2");
+        assert_eq!(lines[0]["command"]["delete"]["key"], "k");
+    }
+}

@@ -1,0 +1,103 @@
+//! The phases of a candidate, and how each of them counts responses.
+//!
+//! Every phase ends when the election timer fires. A method ignores a response that belongs to
+//! another phase, and returns a result when the phase is complete.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::poll::Poll;
+use crate::single_leader::context::Context;
+use crate::single_leader::hard_state::Ballot;
+use crate::types::{EntryId, LeaderId, NodeId};
+
+/// An acceptor's last entry, and the ballot and leader that it has accepted.
+pub(crate) type Promise = (EntryId, Option<(Ballot, NodeId)>);
+
+/// A candidate counts its own vote, promise or acceptance only when that is on disk.
+#[derive(Debug)]
+pub(crate) enum Candidate {
+    PreVote {
+        epoch: u64,
+        granted: BTreeSet<NodeId>,
+    },
+    Vote {
+        epoch: u64,
+        granted: BTreeSet<NodeId>,
+    },
+    /// It collects the positions of other nodes, directly or around the ring.
+    Polling(Poll),
+    /// Paxos, phase 1. With `forced` it tries the next epoch if this one is already decided.
+    Preparing {
+        ballot: Ballot,
+        promises: BTreeMap<NodeId, Promise>,
+        forced: bool,
+    },
+    /// Paxos, phase 2.
+    Proposing {
+        ballot: Ballot,
+        leader: NodeId,
+        accepted: BTreeSet<NodeId>,
+    },
+    /// It waits for the lock service.
+    Locking,
+    /// It leads as soon as its epoch is on disk.
+    Persisting(LeaderId),
+}
+
+impl Candidate {
+    /// Returns whether the pre-vote is won.
+    pub(crate) fn on_pre_vote(&mut self, cx: &Context, from: NodeId, asked: u64) -> bool {
+        match self {
+            Candidate::PreVote { epoch, granted } if *epoch == asked => count(cx, granted, from),
+            _ => false,
+        }
+    }
+
+    /// Returns whether the election is won.
+    pub(crate) fn on_vote(&mut self, cx: &Context, from: NodeId, voted_in: u64) -> bool {
+        match self {
+            Candidate::Vote { epoch, granted } if *epoch == voted_in => count(cx, granted, from),
+            _ => false,
+        }
+    }
+
+    /// Returns the leader to propose. A value that may have been chosen must be proposed again.
+    /// Otherwise `completeness` selects the best log of the quorum, as in Viewstamped Replication
+    /// (Liskov and Cowling, 2012, section 4.2).
+    pub(crate) fn on_promise(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        promised: Ballot,
+        promise: Promise,
+    ) -> Option<NodeId> {
+        let Candidate::Preparing { ballot, promises, .. } = self else { return None };
+        if *ballot != promised || !cx.membership.is_voter(from) {
+            return None;
+        }
+        promises.insert(from, promise);
+        if promises.len() < cx.votes_needed() {
+            return None;
+        }
+        let accepted = promises.values().filter_map(|(_, accepted)| *accepted).max();
+        let best = promises.iter().max_by_key(|(node, (last, _))| (*last, **node == cx.me));
+        Some(match (accepted, best) {
+            (Some((_, leader)), _) => leader,
+            (None, Some((node, _))) if cx.settings.completeness => *node,
+            (None, _) => cx.me,
+        })
+    }
+
+    /// Returns the leader once it is chosen.
+    pub(crate) fn on_accepted(&mut self, cx: &Context, from: NodeId, of: Ballot) -> Option<NodeId> {
+        let Candidate::Proposing { ballot, leader, accepted } = self else { return None };
+        (*ballot == of && cx.membership.is_voter(from) && count(cx, accepted, from))
+            .then_some(*leader)
+    }
+}
+
+/// Adds a node, and returns whether the voters in the set are a quorum.
+fn count(cx: &Context, nodes: &mut BTreeSet<NodeId>, from: NodeId) -> bool {
+    nodes.insert(from);
+    nodes.iter().filter(|node| cx.membership.is_voter(**node)).count() >= cx.votes_needed()
+}

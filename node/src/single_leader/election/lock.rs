@@ -1,0 +1,144 @@
+//! `election=lease`: the node that holds a lock in an external lock service leads (Burrows, "The
+//! Chubby lock service", 2006; Kubernetes' leader election).
+//!
+//! The fencing token of the grant is the epoch. With `majority` the holder still needs votes in
+//! that epoch. A token that is not above all known epochs is released, because the next one will be
+//! higher; so epochs grow even if the lock service was replaced.
+//!
+//! The lock's time counts from the request, not from the response. The leader renews after a third
+//! of `lock-ttl`, and stops serving `lock-margin` before the end. With `lock-margin=off` it never
+//! checks its clock, so after a pause it can serve beside its successor.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::Candidate;
+use crate::replica::{LockRequest, LockResponse};
+use crate::settings::Election;
+use crate::single_leader::action::{Action, Event};
+use crate::single_leader::{Core, Role};
+use crate::types::{Now, millis};
+
+#[derive(Debug, Default)]
+pub(crate) struct LeaderLock {
+    next_request: u64,
+    /// The requests without a response, and when they were sent.
+    pending: BTreeMap<u64, (LockRequest, Now)>,
+    /// The token and the expiry of the lock, while it is held.
+    held: Option<(u64, Now)>,
+    renew_at: Now,
+    highest_released: u64,
+}
+
+impl LeaderLock {
+    fn has_token(&self, token: u64) -> bool {
+        self.held.is_some_and(|(held, _)| held == token)
+    }
+}
+
+impl Core {
+    pub(super) fn needs_lock(&self) -> bool {
+        self.cx.settings.election == Election::Lease && self.lock.held.is_none()
+    }
+
+    pub(super) fn request_lock(&mut self) {
+        self.become_candidate(Candidate::Locking);
+        self.call_lock_service(LockRequest::Acquire);
+    }
+
+    fn call_lock_service(&mut self, request: LockRequest) {
+        let Core { cx, lock, .. } = self;
+        let number = lock.next_request;
+        lock.next_request += 1;
+        lock.pending.retain(|_, (_, sent)| *sent + cx.settings.lock_ttl >= cx.now);
+        lock.pending.insert(number, (request, cx.now));
+        cx.counters.election_messages += 1;
+        cx.actions.push(Action::Lock { number, request });
+    }
+
+    pub(crate) fn on_lock_response(&mut self, number: u64, response: LockResponse) {
+        let Some((request, sent)) = self.lock.pending.remove(&number) else { return };
+        let expiry = sent + self.cx.settings.lock_ttl;
+        let is_waiting = matches!(self.role, Role::Candidate(Candidate::Locking));
+        match (request, response) {
+            (LockRequest::Acquire, LockResponse::Held { token }) if !self.lock.has_token(token) => {
+                if is_waiting {
+                    self.on_lock_granted(token, expiry)
+                } else {
+                    self.release_token(token)
+                }
+            }
+            (LockRequest::Acquire, LockResponse::NotHeld) if is_waiting => {
+                self.become_idle("another holds the lock");
+            }
+            (LockRequest::Renew { token }, LockResponse::Held { .. })
+                if self.lock.has_token(token) =>
+            {
+                self.lock.held = self.lock.held.max(Some((token, expiry)));
+            }
+            (LockRequest::Renew { token }, LockResponse::NotHeld) if self.lock.has_token(token) => {
+                self.lock.held = None;
+                self.become_idle("its lock is gone");
+            }
+            _ => {}
+        }
+    }
+
+    fn on_lock_granted(&mut self, token: u64, expiry: Now) {
+        let epoch = self.cx.hard.epoch();
+        if token <= epoch.max(self.lock.highest_released) {
+            self.cx.report(Event::StaleToken { token, epoch });
+            return self.release_token(token);
+        }
+        self.lock.held = Some((token, expiry));
+        self.lock.renew_at = self.cx.now;
+        if self.cx.settings.majority { self.start_vote(token) } else { self.start_own_epoch(token) }
+    }
+
+    fn release_token(&mut self, token: u64) {
+        self.lock.highest_released = self.lock.highest_released.max(token);
+        self.call_lock_service(LockRequest::Release { token });
+    }
+
+    pub(crate) fn release_lock(&mut self) {
+        if let Some((token, _)) = self.lock.held.take() {
+            self.release_token(token);
+        }
+    }
+
+    /// Must run before any input is handled, because the process may have been paused.
+    pub(crate) fn check_lock_expiry(&mut self) {
+        if self.stop_serving_at().is_some_and(|at| self.cx.now >= at) {
+            self.become_idle("its lease has run out");
+        }
+    }
+
+    fn stop_serving_at(&self) -> Option<Now> {
+        Some(self.lock.held?.1.saturating_sub(self.cx.settings.lock_margin?))
+    }
+
+    pub(crate) fn renew_lock(&mut self) {
+        if let Some((token, _)) = self.lock.held
+            && self.is_leader()
+            && self.cx.now >= self.lock.renew_at
+        {
+            self.lock.renew_at = self.cx.now + self.cx.settings.lock_ttl / 3;
+            self.call_lock_service(LockRequest::Renew { token });
+        }
+    }
+
+    pub(crate) fn lock_timer(&self) -> Option<Now> {
+        let renew = (self.lock.held.is_some() && self.is_leader()).then_some(self.lock.renew_at);
+        [self.stop_serving_at(), renew].into_iter().flatten().min()
+    }
+
+    /// The field `lease` of `/status`.
+    pub(crate) fn lock_status(&self) -> Option<Value> {
+        (self.cx.settings.election == Election::Lease).then(|| {
+            let (token, expiry) = self.lock.held.unzip();
+            let left = expiry.unwrap_or_default().saturating_sub(self.cx.now);
+            json!({ "held": token.is_some(), "token": token, "left_ms": millis(left) })
+        })
+    }
+}

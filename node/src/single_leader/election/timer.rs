@@ -1,0 +1,179 @@
+//! The election timer: `election-timeout`, `suspicion`.
+//!
+//! A follower suspects its leader after a random time between the tolerated silence and twice that.
+//! With `suspicion=adaptive` the tolerated silence follows the observed ones: their mean plus four
+//! mean deviations, as in TCP's retransmission timer (RFC 6298). It is never below
+//! `election-timeout`, on which read leases rely, and never above `suspicion-max`.
+
+use std::time::Duration;
+
+use rand::RngExt;
+
+use crate::settings::{Reads, Suspicion};
+use crate::single_leader::{Core, Role};
+use crate::types::{LeaderId, NodeId, Now};
+
+/// After the leader's connection closes, the timer fires at a random time within this span. All
+/// followers notice at once, and the spread keeps them from splitting the vote.
+const FAST_FAILOVER: Duration = Duration::from_millis(50);
+
+#[derive(Debug, Default)]
+pub(crate) struct ElectionTimer {
+    pub(crate) deadline: Now,
+    /// Whether this node has followed or been a leader since it started.
+    pub(crate) has_met_leader: bool,
+    /// Whether the next election skips the pre-vote.
+    pub(super) forces_election: bool,
+    /// The last message of a leader.
+    heard: Now,
+    /// False if the leader was suspected, or its connection closed, since then.
+    trusts_leader: bool,
+    suspected: Option<LeaderId>,
+    silences: Silences,
+}
+
+impl ElectionTimer {
+    pub(crate) fn force_election_at(&mut self, time: Now) {
+        (self.forces_election, self.deadline) = (true, time);
+    }
+
+    pub(super) fn on_suspicion(&mut self, leader_id: Option<LeaderId>) {
+        self.suspected = leader_id.or(self.suspected);
+        self.trusts_leader = false;
+    }
+
+    pub(crate) fn forget_heartbeats(&mut self) {
+        self.silences = Silences::default();
+    }
+}
+
+impl Core {
+    pub(crate) fn reset_timer(&mut self) {
+        let shortest = self.tolerated_silence();
+        let extra = shortest.mul_f64(self.cx.rng.random_range(0.0..1.0));
+        self.timer.deadline = self.cx.now + shortest + extra;
+    }
+
+    fn tolerated_silence(&self) -> Duration {
+        let (settings, silences) = (&self.cx.settings, &self.timer.silences);
+        let (shortest, longest) = (settings.election_timeout, settings.suspicion_max);
+        if settings.suspicion == Suspicion::Adaptive
+            && self.followed().is_some()
+            && silences.last.is_some()
+        {
+            return silences.threshold().unwrap_or(longest).clamp(shortest, longest);
+        }
+        shortest
+    }
+
+    pub(crate) fn on_leader_heard(&mut self, leader_id: LeaderId) {
+        let Core { cx, timer, .. } = self;
+        if timer.suspected.take() == Some(leader_id) {
+            cx.counters.false_suspicions += 1;
+        }
+        // A restarted bully takes over from a lower leader at once.
+        let bullies = cx.highest_number_wins() && !timer.has_met_leader && leader_id.node < cx.me;
+        (timer.heard, timer.trusts_leader, timer.has_met_leader) = (cx.now, true, true);
+        cx.membership.was_told_removed = false;
+        if cx.settings.suspicion == Suspicion::Adaptive {
+            timer.silences.on_message(cx.now, cx.settings.heartbeat, cx.settings.suspicion_max);
+        }
+        self.reset_timer();
+        if bullies || self.timer.forces_election {
+            self.timer.force_election_at(self.cx.now);
+        }
+    }
+
+    pub(crate) fn on_connection_closed(&mut self, peer: NodeId) {
+        if self.follows(peer) {
+            self.timer.trusts_leader = false;
+            let earliest = self.read_lease_end().unwrap_or(self.cx.now);
+            let soon = earliest + FAST_FAILOVER.mul_f64(self.cx.rng.random_range(0.1..1.0));
+            self.timer.deadline = self.timer.deadline.min(soon);
+        }
+    }
+
+    /// Whether this node leads, or has heard its leader within the tolerated silence.
+    pub(crate) fn hears_leader(&self) -> bool {
+        self.leader_heard_within(self.tolerated_silence()).is_some()
+    }
+
+    /// The leader that this node reports as alive. After half the tolerated silence it would soon
+    /// suspect the leader itself.
+    pub(super) fn recently_heard_leader(&self) -> Option<LeaderId> {
+        self.leader_heard_within(self.tolerated_silence() / 2)
+    }
+
+    fn leader_heard_within(&self, silence: Duration) -> Option<LeaderId> {
+        let is_heard = self.timer.trusts_leader && self.cx.now - self.timer.heard < silence;
+        self.leader_id().filter(|_| is_heard || self.is_leader())
+    }
+
+    /// With `reads=lease`, the future time until which this node must not vote (`leader/reads.rs`).
+    pub(super) fn read_lease_end(&self) -> Option<Now> {
+        let end = self.timer.heard.max(self.cx.started_at) + self.cx.settings.election_timeout;
+        (self.cx.settings.reads == Reads::Lease && self.cx.now < end).then_some(end)
+    }
+
+    /// A leader may vote for another node, because that ends its own lease.
+    pub(super) fn backs_read_lease(&self) -> bool {
+        self.read_lease_end().is_some() && !matches!(self.role, Role::Leader(_))
+    }
+}
+
+/// The silences of the current leader. A sample is the longest one in a heartbeat interval, because
+/// under load most silences are much shorter than that.
+#[derive(Debug, Default)]
+struct Silences {
+    last: Option<Now>,
+    sample_start: Now,
+    longest: Duration,
+    /// Moving averages of the samples and of their deviation.
+    estimate: Option<(Duration, Duration)>,
+}
+
+impl Silences {
+    fn on_message(&mut self, now: Now, heartbeat: Duration, cap: Duration) {
+        let Some(last) = self.last.replace(now) else {
+            self.sample_start = now;
+            return;
+        };
+        self.longest = self.longest.max(now.saturating_sub(last)).min(cap);
+        if now.saturating_sub(self.sample_start) >= heartbeat {
+            self.sample_start = now;
+            let sample = std::mem::take(&mut self.longest);
+            self.estimate =
+                Some(self.estimate.map_or((sample, sample / 2), |(mean, deviation)| {
+                    ((7 * mean + sample) / 8, (3 * deviation + mean.abs_diff(sample)) / 4)
+                }));
+        }
+    }
+
+    fn threshold(&self) -> Option<Duration> {
+        self.estimate.map(|(mean, deviation)| mean + 4 * deviation)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The threshold after these silences, all in milliseconds.
+    fn threshold(millis: &[u64]) -> u128 {
+        let (mut silences, mut now) = (Silences::default(), Duration::from_secs(1));
+        for silence in [0].iter().chain(millis) {
+            now += Duration::from_millis(*silence);
+            silences.on_message(now, Duration::from_millis(50), Duration::from_secs(2));
+        }
+        silences.threshold().expect("there was a sample").as_millis()
+    }
+
+    #[test]
+    fn the_threshold_follows_the_longest_silences_up_to_the_cap() {
+        assert_eq!(threshold(&[50]), 150);
+        assert!((50..55).contains(&threshold(&[50; 40])));
+        assert!(threshold(&[50, 400].repeat(20)) > 600);
+        assert!(threshold(&[[400].as_slice(), &[1; 49]].concat().repeat(10)) > 400);
+        assert!(threshold(&[50, 50, 3_600_000]) < 8000);
+    }
+}

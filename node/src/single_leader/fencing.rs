@@ -1,0 +1,102 @@
+//! Which leader a node recognizes, and the changes of role that follow: `fencing`, `demote`.
+//!
+//! With every setting a follower follows the highest [`LeaderId`] that it has heard, so two leaders
+//! end as soon as they can communicate. Fencing makes this safe: a node that has entered an epoch
+//! refuses all leaders of earlier ones, and has that epoch on disk before it confirms anything.
+
+use super::action::Event;
+use super::election::Candidate;
+use super::follower::Follower;
+use super::leader::Leader;
+use super::message::Message;
+use super::{Core, Role};
+use crate::settings::{Bug, Demote};
+use crate::types::LeaderId;
+
+impl Core {
+    /// Decides whether to obey a leader, and follows it if it is new.
+    pub(crate) fn recognize_leader(&mut self, leader_id: LeaderId) -> bool {
+        let cx = &mut self.cx;
+        if cx.rejects_second_leader(leader_id) {
+            return false;
+        }
+        let (epoch, known) = (cx.hard.epoch(), cx.hard.leader_id());
+        let is_fenced = cx.settings.fencing && leader_id.epoch < epoch;
+        if (is_fenced || leader_id < known) && !cx.has_bug(Bug::AcceptLowerEpoch) {
+            if cx.settings.fencing {
+                cx.send(leader_id.node, Message::Refused { epoch, leader_id: known });
+            }
+            return false;
+        }
+        let keeps_role = match &mut self.role {
+            Role::Follower(follower) if follower.leader_id == leader_id => return true,
+            Role::Leader(leader) => leader.defies(cx, leader_id),
+            // With `resume` it leads as soon as its epoch is on disk, even beside another leader.
+            Role::Candidate(Candidate::Persisting(_)) => {
+                cx.settings.resume && cx.settings.demote != Demote::OnContact
+            }
+            _ => false,
+        };
+        if !keeps_role {
+            self.become_follower(leader_id);
+        }
+        !keeps_role
+    }
+
+    /// Handles an epoch that a message mentions. Without fencing a leader ignores it.
+    pub(crate) fn observe_epoch(&mut self, epoch: u64) {
+        if epoch > self.cx.hard.epoch() && (self.cx.settings.fencing || !self.is_leader()) {
+            self.enter_epoch(epoch);
+        }
+    }
+
+    /// Enters a later epoch in which no leader is known yet.
+    pub(crate) fn enter_epoch(&mut self, epoch: u64) {
+        self.cx.write_hard(self.cx.hard.enter(epoch));
+        if self.cx.settings.fencing || matches!(self.role, Role::Candidate(_)) {
+            self.become_idle("a later epoch");
+        }
+    }
+
+    pub(crate) fn on_refused(&mut self, epoch: u64, leader_id: LeaderId) {
+        self.observe_epoch(epoch);
+        let is_outdated = matches!(&self.role, Role::Leader(leader) if leader_id > leader.id);
+        if is_outdated && self.cx.settings.fencing {
+            self.become_idle("its followers refuse it");
+        }
+    }
+
+    pub(crate) fn become_idle(&mut self, why: &'static str) {
+        self.leave_role(why);
+        self.reset_timer();
+    }
+
+    fn become_follower(&mut self, leader_id: LeaderId) {
+        let known = self.cx.hard.leader_id();
+        if leader_id != known {
+            if leader_id.epoch == known.epoch {
+                self.cx.report(Event::SharedEpoch(known, leader_id));
+            }
+            self.timer.forget_heartbeats();
+        }
+        self.leave_role("a later leader");
+        self.role = Role::Follower(Follower::new(&mut self.cx, leader_id));
+        self.fail_forwards(None);
+    }
+
+    /// The votes for this node, or else its epoch, must be on disk.
+    pub(crate) fn become_leader(&mut self, id: LeaderId) {
+        let mut leader = Box::new(Leader::new(&mut self.cx, id));
+        self.timer.has_met_leader = true;
+        self.fail_forwards(None);
+        leader.start(&mut self.cx);
+        self.role = Role::Leader(leader);
+    }
+
+    fn leave_role(&mut self, why: &'static str) {
+        self.release_lock();
+        if let Role::Leader(leader) = std::mem::replace(&mut self.role, Role::Idle) {
+            leader.step_down(&mut self.cx, why);
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The follower: it stores the leader's entries, confirms them, and applies the committed ones.
+//!
+//! An entry that is already in the log is skipped, so a delayed or repeated message truncates
+//! nothing. A different entry at the same index shows that the log has diverged from there on.
+
+mod chain;
+mod freshness;
+mod snapshot;
+
+pub(crate) use chain::{ChainPosition, chain_order};
+pub(crate) use freshness::Freshness;
+
+use super::action::Event;
+use super::context::Context;
+use super::log::Entry;
+use super::message::Message;
+use crate::settings::{Bug, Level};
+use crate::types::{EntryId, LeaderId, NodeId};
+
+#[derive(Debug)]
+pub(crate) struct Follower {
+    pub(crate) leader_id: LeaderId,
+    /// The highest round that was answered.
+    pub(crate) round: u64,
+}
+
+impl Follower {
+    pub(crate) fn new(cx: &mut Context, leader_id: LeaderId) -> Self {
+        cx.disk.end_bootstrap();
+        cx.write_hard(cx.hard.recognize(leader_id));
+        cx.freshness.on_leader(leader_id);
+        cx.report(Event::Follows(leader_id));
+        Follower { leader_id, round: 0 }
+    }
+
+    /// Handles a message in the name of the leader that this node follows.
+    pub(crate) fn on_message(&mut self, cx: &mut Context, from: NodeId, message: Message) {
+        match message {
+            Message::Append { round, prev, entries, committed, confirmed, .. } => {
+                cx.freshness.on_heartbeat(round, committed, cx.now);
+                if !matches_log(cx, prev) {
+                    let hint = cx.log.last_not_after(prev.index.saturating_sub(1), prev.leader_id);
+                    return self.send_mismatch(cx, round, prev.index, hint);
+                }
+                let Some(matched) = self.store(cx, prev, entries) else { return };
+                if !cx.barrier.is_flushed(cx.barrier.newest()) {
+                    // The entries wait for the disk, but the heartbeat response need not.
+                    self.send_alive(cx, round);
+                }
+                if committed <= matched && confirmed.boot_id == cx.boot_id {
+                    cx.freshness.on_confirmed(confirmed.round, committed);
+                }
+                self.on_stored(cx, round, matched, committed);
+            }
+            Message::Relayed { prev, entries, committed, .. } => {
+                self.on_relayed(cx, from, prev, entries, committed);
+            }
+            Message::ChainPosition { upstream, downstream, .. } if from == self.leader_id.node => {
+                self.on_chain_position(cx, upstream, downstream);
+            }
+            Message::Snapshot(chunk) => self.on_snapshot_chunk(cx, chunk),
+            _ => {}
+        }
+    }
+
+    /// Stores the entries that follow `prev`. Returns up to which index the log is now known to
+    /// match the leader's, or `None` if the entries are refused.
+    fn store(&self, cx: &mut Context, prev: EntryId, entries: Vec<Entry>) -> Option<u64> {
+        if !entries.is_empty() && cx.is_log_full() {
+            return None;
+        }
+        let last = prev.index + entries.len() as u64;
+        for entry in entries {
+            let before = entry.id.index - 1;
+            match cx.log.id_at(entry.id.index) {
+                Some(id) if id == entry.id && !cx.has_bug(Bug::TruncateWithoutConflict) => continue,
+                Some(_) if cx.rejects_truncation(before, self.leader_id) => return None,
+                Some(_) => cx.truncate_after(before, self.leader_id),
+                None => {}
+            }
+            cx.append(entry);
+        }
+        Some(self.extend_match(cx, last))
+    }
+
+    /// Confirms, relays and commits the entries up to `matched`.
+    fn on_stored(&self, cx: &mut Context, round: u64, matched: u64, committed: u64) {
+        let leader_id = self.leader_id;
+        if let Some(upto) = cx.log.id_at(matched) {
+            if cx.settings.level == Level::Received {
+                self.respond(cx, Message::Received { leader_id, upto });
+            }
+            // If too much waits for the disk, a later heartbeat repeats both.
+            if !cx.barrier.is_full() {
+                cx.mark_durable_after_sync(cx.log.last());
+                self.send_matched(cx, round, upto);
+            }
+        }
+        self.relay(cx);
+        if cx.has_bug(Bug::CommitUnmatched) {
+            cx.commit_as_follower(committed.min(cx.log.last_index()));
+        }
+        cx.commit_as_follower(committed.min(matched));
+        cx.freshness.on_applied(cx.state.applied());
+        if cx.settings.level == Level::Applied
+            && let Some(upto) = cx.log.id_at(cx.state.applied().min(matched))
+        {
+            self.respond(cx, Message::Applied { leader_id, upto });
+        }
+    }
+
+    pub(crate) fn send_matched(&self, cx: &mut Context, round: u64, upto: EntryId) {
+        let (leader_id, boot_id) = (self.leader_id, cx.boot_id);
+        cx.send_after_sync(leader_id.node, Message::Matched { leader_id, round, boot_id, upto });
+    }
+
+    /// Answers each round only once.
+    fn send_alive(&mut self, cx: &mut Context, round: u64) {
+        if round > self.round {
+            self.round = round;
+            self.respond(
+                cx,
+                Message::Alive { leader_id: self.leader_id, round, boot_id: cx.boot_id },
+            );
+        }
+    }
+
+    fn send_mismatch(&mut self, cx: &mut Context, round: u64, prev: u64, hint: EntryId) {
+        self.round = self.round.max(round);
+        self.respond(cx, Message::Mismatch { leader_id: self.leader_id, round, prev, hint });
+    }
+
+    /// Sends a response that needs the leader's epoch on disk, but no entries.
+    fn respond(&self, cx: &mut Context, message: Message) {
+        if cx.barrier.is_flushed(cx.hard_token) {
+            cx.send(self.leader_id.node, message);
+        } else {
+            cx.send_after_sync(self.leader_id.node, message);
+        }
+    }
+}
+
+/// The consistency check: logs that share an entry share all earlier ones (Raft paper, section
+/// 5.3). With `log-matching=off` any entry at that index passes.
+fn matches_log(cx: &Context, prev: EntryId) -> bool {
+    cx.log.id_at(prev.index).is_some_and(|id| id == prev || !cx.settings.log_matching)
+}

@@ -1,0 +1,196 @@
+//! When a write is committed and when it is acknowledged: `replication`, `level`, `wait-point`.
+//!
+//! Reads see committed entries, and clients get a response for acknowledged ones. The two indices
+//! differ with `wait-point=after-commit`, where a write is visible before followers confirm it, and
+//! with `level=applied`, because followers apply only what is already committed.
+//!
+//! **Semi-sync.** If no confirmation arrives within `fallback`, the leader acknowledges from its
+//! own disk. It waits again once enough followers hold all that it has acknowledged (MySQL manual,
+//! "Semisynchronous Replication").
+//!
+//! **In-sync replicas.** A follower is in sync while it has held, within `replica-lag`, all that
+//! the leader held at some time (Kafka's `replica.lag.time.max.ms`). Kafka stores the set in its
+//! controller. Here only the leader knows it, and elections use a larger quorum instead.
+
+use super::{Leader, nth_highest};
+use crate::request::{Acknowledgement, Outcome, Source};
+use crate::settings::{Bug, Fallback, Level, Replication, Settings, Standbys, WaitPoint};
+use crate::single_leader::action::Event;
+use crate::single_leader::context::Context;
+use crate::types::{NodeId, Now};
+
+impl Leader {
+    /// Must be called whenever the leader's disk or a follower has confirmed something.
+    pub(crate) fn on_progress(&mut self, cx: &mut Context) {
+        self.admit_disks(cx);
+        self.promote_learner(cx);
+        if self.degraded && self.semi_sync_index(cx, cx.settings.level) >= self.acknowledged {
+            self.degraded = false;
+            self.waiting_since = None;
+            cx.report(Event::NoLongerDegraded);
+        }
+        self.advance(cx);
+    }
+
+    fn advance(&mut self, cx: &mut Context) {
+        let level = cx.settings.level;
+        let confirmed = self.confirmed_index(cx, level);
+        let committed = match cx.settings.wait_point {
+            WaitPoint::AfterCommit => cx.durable,
+            WaitPoint::AfterSync if level == Level::Applied => {
+                self.confirmed_index(cx, Level::Durable)
+            }
+            WaitPoint::AfterSync => confirmed,
+        };
+        // A later leader can still replace an entry of an earlier epoch that a majority holds (Raft
+        // paper, section 5.4.2 and figure 8).
+        let counts = |index| !commits_own_epoch(cx) || self.has_created(cx, index);
+        let commits = counts(committed);
+        if counts(confirmed) && confirmed > self.acknowledged {
+            self.acknowledged = confirmed;
+            self.waiting_since = None;
+        }
+        if commits {
+            self.commit(cx, committed);
+        }
+        while let Some((id, caller, answer)) = self.writes.pop_acknowledged(self.acknowledged) {
+            let source = Source {
+                // The log may have compacted the entry by now.
+                gtid: Some(id),
+                acknowledgement: Some(acknowledgement(&cx.settings, self.degraded)),
+                ..self.source(cx, id.index)
+            };
+            cx.reply(caller, Outcome::Done { answer, source });
+        }
+    }
+
+    pub(super) fn has_created(&self, cx: &Context, index: u64) -> bool {
+        cx.log.id_at(index).is_some_and(|id| id.leader_id == self.id)
+    }
+
+    /// A leader applies at once, whatever `apply-delay` says.
+    fn commit(&mut self, cx: &mut Context, index: u64) {
+        cx.raise_commit_index(index);
+        while cx.state.applied() < cx.committed {
+            let (id, lock, mut answer) = cx.apply_next();
+            if let Some(name) = lock {
+                self.locks.update(&name, cx.state.lock(&name), cx.now);
+                self.locks.add_time_left(&name, &mut answer, cx.now);
+            }
+            self.writes.on_applied(id, answer);
+        }
+    }
+
+    /// The last index that all the nodes have confirmed for which `replication` waits.
+    fn confirmed_index(&self, cx: &Context, level: Level) -> u64 {
+        let own = cx.durable;
+        let followers = self.followers();
+        match cx.settings.replication {
+            _ if cx.has_bug(Bug::AcknowledgeBeforeReplication) => own,
+            // The majority need not include the leader's own disk.
+            Replication::Quorum => self.majority_value(cx, own, |one| one.confirmed(level)),
+            Replication::Async => own,
+            Replication::SemiSync if self.degraded => own,
+            Replication::SemiSync => own.min(self.semi_sync_index(cx, level)),
+            Replication::Sync => followers
+                .filter(|(node, one)| one.is_voter() && is_standby(&cx.settings, *node))
+                .fold(own, |index, (_, one)| index.min(one.confirmed(level))),
+            Replication::Isr if self.has_too_few_in_sync(cx) => 0,
+            Replication::Isr => followers
+                .filter(|(_, one)| one.is_in_sync())
+                .fold(own, |index, (_, one)| index.min(one.confirmed(level))),
+        }
+    }
+
+    fn semi_sync_index(&self, cx: &Context, level: Level) -> u64 {
+        let confirmed = self.followers.values().map(|one| one.confirmed(level));
+        nth_highest(cx.settings.replicas.into(), confirmed)
+    }
+
+    pub(crate) fn is_degraded(&self) -> bool {
+        self.degraded
+    }
+
+    pub(super) fn fallback_at(&self, cx: &Context) -> Option<Now> {
+        match (cx.settings.replication, cx.settings.fallback) {
+            (Replication::SemiSync, Fallback::After(timeout)) if !self.degraded => {
+                self.waiting_since.map(|since| since + timeout)
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn check_fallback(&mut self, cx: &mut Context) {
+        if self.fallback_at(cx).is_some_and(|at| at <= cx.now) {
+            self.degraded = true;
+            cx.counters.fallbacks += 1;
+            cx.report(Event::Degraded);
+            // Not `on_progress`: the waiting writes must be acknowledged before the followers are
+            // compared with the acknowledged index.
+            self.advance(cx);
+        }
+    }
+
+    pub(super) fn has_too_few_in_sync(&self, cx: &Context) -> bool {
+        let size = || 1 + self.followers.values().filter(|one| one.is_in_sync()).count();
+        cx.settings.has_in_sync_set() && size() < cx.settings.min_in_sync.into()
+    }
+
+    pub(super) fn maybe_join_in_sync_set(&mut self, cx: &mut Context, node: NodeId) {
+        if !cx.settings.has_in_sync_set() {
+            return;
+        }
+        // A follower applies only committed entries, and nothing is committed while the set is too
+        // small. So it must be able to rejoin with entries that it has not applied.
+        let level = match cx.settings.level {
+            Level::Applied => Level::Durable,
+            level => level,
+        };
+        let progress = self.progress(node);
+        progress.track_lag(level, cx.log.last_index(), cx.now);
+        let keeps_up = progress.counts() && progress.lag(cx.now) <= cx.settings.replica_lag;
+        if !progress.is_in_sync() && keeps_up && progress.confirmed(level) >= cx.committed {
+            progress.join_in_sync_set();
+            cx.report(Event::InSync(node));
+        }
+    }
+
+    pub(super) fn shrink_in_sync_set(&mut self, cx: &mut Context) {
+        if !cx.settings.has_in_sync_set() {
+            return;
+        }
+        let mut has_shrunk = false;
+        for (node, progress) in &mut self.followers {
+            if progress.is_in_sync() && progress.lag(cx.now) > cx.settings.replica_lag {
+                progress.leave_in_sync_set();
+                cx.report(Event::FellBehind(*node));
+                has_shrunk = true;
+            }
+        }
+        if has_shrunk {
+            self.on_progress(cx);
+        }
+    }
+}
+
+pub(super) fn commits_own_epoch(cx: &Context) -> bool {
+    cx.settings.commit_own_epoch && !cx.has_bug(Bug::CommitOlderEpoch)
+}
+
+fn is_standby(settings: &Settings, node: NodeId) -> bool {
+    match &settings.standbys {
+        Standbys::All => true,
+        Standbys::Named(named) => named.contains(&node.0),
+    }
+}
+
+pub(crate) fn acknowledgement(settings: &Settings, degraded: bool) -> Acknowledgement {
+    match settings.replication {
+        Replication::Quorum => Acknowledgement::Quorum,
+        Replication::Async => Acknowledgement::Async,
+        Replication::SemiSync if degraded => Acknowledgement::AsyncFallback,
+        Replication::SemiSync => Acknowledgement::SemiSync,
+        Replication::Sync => Acknowledgement::Sync,
+        Replication::Isr => Acknowledgement::Isr,
+    }
+}

@@ -1,0 +1,188 @@
+//! The leader's side of membership: changes of the configuration, and the admission of new disks.
+//!
+//! `membership/mod.rs` and `membership/disk.rs` explain the rules and why they are safe.
+
+use super::progress::{Disk, DiskChange};
+use super::{Leader, Progress};
+use crate::request::{ConfigurationChange, Failure, FailureKind};
+use crate::settings::Bug;
+use crate::single_leader::action::Event;
+use crate::single_leader::context::Context;
+use crate::single_leader::message::Message;
+use crate::single_leader::routing::Caller;
+use crate::state::{Command, Configuration, MEMBERS_MAX, Member};
+use crate::types::NodeId;
+
+/// A learner becomes a voter when it lacks at most this many entries. That is tens of milliseconds
+/// of writes, for which the new majority may have to wait.
+const LEARNER_LAG_MAX: u64 = 1024;
+
+impl Leader {
+    pub(super) fn change_members(
+        &mut self,
+        cx: &mut Context,
+        caller: Caller,
+        change: ConfigurationChange,
+    ) {
+        match self.next_configuration(cx, change) {
+            Ok(next) => {
+                let id = self.append(cx, &Command::Configuration(next).into());
+                self.writes.push(id, caller);
+            }
+            Err(failure) => cx.fail(caller, failure),
+        }
+    }
+
+    fn next_configuration(
+        &self,
+        cx: &Context,
+        change: ConfigurationChange,
+    ) -> Result<Configuration, Failure> {
+        let refused = |why: String| Failure::definite(FailureKind::ConfigurationRefused, why);
+        let busy = |why: String| {
+            Failure::definite(
+                FailureKind::ChangeInProgress,
+                format!("{why}; help: ask again later"),
+            )
+        };
+        let current = cx.membership.configuration();
+        let (next, removed) = match change {
+            ConfigurationChange::Add { node, .. } if cx.membership.contains(node) => {
+                return Err(refused(format!("{node} is already a member")));
+            }
+            ConfigurationChange::Add { node, address } => {
+                (current.with(node, Member { voter: false, address: Some(address) }), None)
+            }
+            ConfigurationChange::Remove { node } if !cx.membership.contains(node) => {
+                return Err(refused(format!("{node} is not a member")));
+            }
+            ConfigurationChange::Remove { node } => (current.without(node), Some(node)),
+        };
+        if next.members().count() > MEMBERS_MAX {
+            return Err(refused(format!("expected at most {MEMBERS_MAX} members")));
+        }
+        // An added node counts as the voter that it will become.
+        let voters = next.members().filter(|(_, member)| member.voter || removed.is_none());
+        let voters: Vec<u16> = voters.map(|(node, _)| node.0).collect();
+        let allowed = cx.settings.check_change(cx.membership.voters(), &voters);
+        allowed.map_err(|error| refused(error.to_string()))?;
+        let learner = current.learner();
+        if let Some(learner) = learner.filter(|learner| removed != Some(*learner)) {
+            return Err(busy(format!("{learner} is being added and has not caught up")));
+        }
+        if cx.has_bug(Bug::ChangeTwiceAtOnce) {
+            return Ok(next);
+        }
+        if !self.may_change_members(cx) {
+            return Err(busy(format!(
+                "no majority is known to have the last change of members, entry {}, and an entry \
+                 of this leader",
+                cx.membership.id().index
+            )));
+        }
+        let (heard, needed) = (self.responsive_voters(cx, &next), next.voters().count() / 2 + 1);
+        match removed {
+            Some(node) if learner.is_none() && heard < needed => Err(refused(format!(
+                "without {node} the majority is {needed} nodes, but only {heard} of the remaining \
+                 nodes answer; help: bring one back first"
+            ))),
+            _ => Ok(next),
+        }
+    }
+
+    /// Whether a majority has the current configuration and an entry of this leader on disk.
+    fn may_change_members(&self, cx: &Context) -> bool {
+        let index = self.majority_value(cx, cx.durable, Progress::matched);
+        let has_own_entry = self.has_created(cx, index) || cx.has_bug(Bug::ChangeBeforeOwnCommit);
+        index >= cx.membership.id().index && has_own_entry
+    }
+
+    /// A node that has never responded to this leader does not count. It may have lost its disk,
+    /// and then no majority would be left to undo the change.
+    fn responsive_voters(&self, cx: &Context, next: &Configuration) -> usize {
+        let since = cx.now.saturating_sub(cx.settings.election_timeout_max());
+        let is_responsive = |node: &NodeId| match self.followers.get(node) {
+            Some(one) => one.counts() && one.disk().is_some() && one.heard() >= since,
+            None => *node == cx.me,
+        };
+        next.voters().filter(is_responsive).count()
+    }
+
+    /// Makes `followers` match a configuration that was just appended.
+    pub(super) fn track_members(&mut self, cx: &Context) {
+        self.followers.retain(|node, _| cx.membership.contains(*node));
+        for node in cx.membership.peers() {
+            let voter = cx.membership.is_voter(*node);
+            let new = || Progress::probing(cx.log.last_index() + 1, cx.now, voter);
+            self.followers.entry(*node).or_insert_with(new).on_configured(voter);
+        }
+    }
+
+    pub(super) fn promote_learner(&mut self, cx: &mut Context) {
+        let Some(node) = cx.membership.configuration().learner() else { return };
+        let Some(progress) = self.followers.get(&node) else { return };
+        let is_ready = cx.log.last_index().saturating_sub(progress.matched()) <= LEARNER_LAG_MAX
+            && progress.matched() >= cx.membership.id().index
+            && progress.marker().is_none()
+            && progress.disk().is_some_and(|disk| disk.votes);
+        if is_ready
+            && self.may_change_members(cx)
+            && let Some(member) = cx.membership.configuration().member(node)
+        {
+            let next = cx.membership.configuration().with(node, Member { voter: true, ..member });
+            self.append(cx, &Command::Configuration(next).into());
+            cx.report(Event::LearnerPromoted(node));
+        }
+    }
+
+    /// Whether this leader has removed itself, and that entry is committed and acknowledged.
+    pub(crate) fn is_removed(&self, cx: &Context) -> bool {
+        let removal = cx.membership.id().index;
+        !cx.membership.is_voter(cx.me) && cx.committed.min(self.acknowledged) >= removal
+    }
+
+    /// The voter with the longest log.
+    pub(crate) fn successor(&self) -> Option<NodeId> {
+        let voters = self.followers().filter(|(_, one)| one.counts());
+        voters.max_by_key(|(_, one)| one.matched()).map(|(node, _)| node)
+    }
+
+    pub(super) fn on_disk_seen(&mut self, cx: &mut Context, from: NodeId, disk: Disk) {
+        match self.progress(from).on_disk_seen(disk, cx.log.last_index() + 1, cx.now) {
+            DiskChange::None => {}
+            DiskChange::UnawareOfAdmission => self.send_admission(cx, from),
+            DiskChange::New => {
+                self.append(cx, &Command::Noop.into());
+                cx.report(Event::NewDisk(from));
+            }
+        }
+    }
+
+    /// Admits each new disk whose marker is on that disk and on a majority of the others.
+    pub(super) fn admit_disks(&mut self, cx: &mut Context) {
+        if self.followers.values().all(|one| one.marker().is_none()) {
+            return;
+        }
+        let replicated = if cx.settings.majority {
+            self.majority_value(cx, cx.durable, Progress::matched)
+        } else {
+            cx.durable
+        };
+        for node in cx.membership.peers().to_vec() {
+            let progress = self.progress(node);
+            if progress.marker().is_some_and(|marker| replicated.min(progress.matched()) >= marker)
+            {
+                progress.admit_disk();
+                cx.report(Event::DiskAdmitted(node));
+                self.send_admission(cx, node);
+                self.maybe_join_in_sync_set(cx, node);
+            }
+        }
+    }
+
+    fn send_admission(&mut self, cx: &mut Context, to: NodeId) {
+        if let Some(incarnation) = self.progress(to).disk().and_then(|disk| disk.incarnation) {
+            cx.send(to, Message::Admitted { leader_id: self.id, incarnation });
+        }
+    }
+}

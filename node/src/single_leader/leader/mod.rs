@@ -1,0 +1,315 @@
+//! The leader: its state, its timers, and how requests enter the log.
+//!
+//! A [`Leader`] lives for one epoch. Its methods cannot change the role; those that want to step
+//! down tell their caller.
+
+mod chain;
+mod commit;
+mod lock_timers;
+mod membership;
+mod progress;
+mod reads;
+mod replicate;
+mod writes;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub(crate) use commit::acknowledgement;
+pub(crate) use progress::Progress;
+pub(crate) use replicate::{APPEND_BYTES_MAX, APPEND_ENTRIES_MAX, CHUNK_BYTES};
+
+use super::action::Event;
+use super::context::Context;
+use super::log::{Encoded, Entry};
+use super::routing::Caller;
+use crate::request::{Failure, FailureKind, Request, RoleName, Source};
+use crate::settings::{Bug, Demote, Level, LogFormat};
+use crate::state::{Change, Command};
+use crate::types::{EntryId, LeaderId, NodeId, Now};
+use lock_timers::LockTimers;
+use reads::WaitingReads;
+use writes::WaitingWrites;
+
+/// How often the requests of clients that have timed out are removed.
+const EXPIRE_EVERY: Duration = Duration::from_millis(100);
+
+/// `demote=never` is a timer like any other.
+const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
+#[derive(Debug)]
+pub(crate) struct Leader {
+    pub(crate) id: LeaderId,
+    /// Reads wait until this index is committed: the leader's first entry or, without
+    /// `commit-own-epoch`, the last entry of earlier leaders.
+    epoch_start: u64,
+    /// All other members.
+    followers: BTreeMap<NodeId, Progress>,
+    pub(crate) reads: WaitingReads,
+    writes: WaitingWrites,
+    locks: LockTimers,
+
+    /// The number of the last heartbeat round.
+    pub(crate) round: u64,
+    /// A round that awaits a majority, and its start. Responses to later rounds confirm it too.
+    unconfirmed_round: Option<(u64, Now)>,
+    /// The start of the last round that a majority has answered. No other leader existed then.
+    confirmed_at: Option<Now>,
+
+    /// Writes up to this index may be acknowledged.
+    acknowledged: u64,
+    /// The commit index in the last heartbeat.
+    announced_commit: u64,
+    /// The last index for which the leader awaits its own disk.
+    sync_requested: u64,
+    /// The start of the semi-sync timeout. Progress resets it; pauses of this process do not count.
+    waiting_since: Option<Now>,
+    /// Whether semi-synchronous replication has fallen back to asynchronous.
+    degraded: bool,
+
+    heartbeat_at: Now,
+    arrange_chain_at: Now,
+    expire_at: Now,
+    /// Set when a later leader was heard and `demote` delays stepping down.
+    demote_at: Option<Now>,
+}
+
+impl Leader {
+    pub(crate) fn new(cx: &mut Context, id: LeaderId) -> Self {
+        cx.prepare_log_for_leading(id);
+        cx.write_hard(cx.hard.recognize(id));
+        cx.counters.elections_won += 1;
+        cx.report(Event::Leads(id));
+        let (last, now) = (cx.log.last_index(), cx.now);
+        let progress = |node| Progress::up_to_date(last + 1, now, cx.membership.is_voter(node));
+        Leader {
+            id,
+            epoch_start: last,
+            followers: cx.membership.peers().iter().map(|node| (*node, progress(*node))).collect(),
+            reads: WaitingReads::default(),
+            writes: WaitingWrites::default(),
+            locks: LockTimers::restarted(&cx.state, now),
+            round: 0,
+            unconfirmed_round: None,
+            confirmed_at: None,
+            acknowledged: 0,
+            announced_commit: 0,
+            sync_requested: last,
+            waiting_since: None,
+            degraded: false,
+            heartbeat_at: now,
+            arrange_chain_at: now,
+            expire_at: now,
+            demote_at: None,
+        }
+    }
+
+    pub(crate) fn start(&mut self, cx: &mut Context) {
+        if commit::commits_own_epoch(cx) {
+            // Committing this entry commits all earlier ones (Raft paper, section 8).
+            self.epoch_start = self.append(cx, &Command::Noop.into()).index;
+        }
+        self.on_progress(cx);
+        self.heartbeat(cx);
+    }
+
+    /// Fails all waiting requests. A later leader may still commit the writes.
+    pub(crate) fn step_down(self, cx: &mut Context, why: &'static str) {
+        cx.report(Event::StepsDown { epoch: self.id.epoch, why });
+        let message = "the leader lost its leadership before the request was confirmed";
+        let failure = Failure::definite(FailureKind::LeadershipLost, message);
+        let definite = cx.has_bug(Bug::DefiniteWhenUnknown);
+        for caller in self.writes.into_callers() {
+            cx.fail(caller, Failure { definite, ..failure.clone() });
+        }
+        for caller in self.reads.into_callers() {
+            cx.fail(caller, failure.clone());
+        }
+    }
+
+    /// Whether this leader keeps leading although it has heard a later one.
+    pub(crate) fn defies(&mut self, cx: &mut Context, later: LeaderId) -> bool {
+        let delay = match cx.settings.demote {
+            Demote::OnContact => return false,
+            Demote::After(delay) => delay,
+            Demote::Never => CENTURY,
+        };
+        if self.demote_at.is_none() {
+            self.demote_at = Some(cx.now + delay);
+            cx.report(Event::Outranked { epoch: self.id.epoch, by: later });
+        }
+        true
+    }
+
+    pub(crate) fn is_outranked(&self) -> bool {
+        self.demote_at.is_some()
+    }
+
+    /// Sends one message per follower and starts one round for all reads of the batch.
+    pub(crate) fn finish_batch(&mut self, cx: &mut Context) {
+        if cx.now >= self.expire_at {
+            self.expire_at = cx.now + EXPIRE_EVERY;
+            self.writes.expire(cx.now);
+            self.reads.expire(cx.now);
+        }
+        if self.reads_need_a_round(cx) {
+            self.heartbeat(cx);
+        }
+        // Followers learn of a commit with the next message, and these writes wait for that.
+        let awaits_apply = cx.settings.level == Level::Applied && self.writes.answer_bytes() > 0;
+        if awaits_apply && self.announced_commit < cx.committed {
+            self.heartbeat(cx);
+        }
+        self.replicate(cx);
+        let last = cx.log.last();
+        if self.sync_requested < last.index {
+            self.sync_requested = last.index;
+            if cx.mark_durable_after_sync(last) {
+                self.on_progress(cx);
+            }
+        }
+        let is_waiting = self.acknowledged < cx.log.last_index();
+        self.waiting_since = is_waiting.then(|| self.waiting_since.unwrap_or(cx.now));
+        self.serve_reads_without_round(cx);
+    }
+
+    pub(crate) fn next_timer(&self, cx: &Context) -> Now {
+        let others = [self.demote_at, self.fallback_at(cx), self.locks.next_expiry()];
+        others.into_iter().flatten().fold(self.heartbeat_at, Now::min)
+    }
+
+    /// Runs the timers. An error is the reason why the leader must step down.
+    pub(crate) fn tick(&mut self, cx: &mut Context) -> Result<(), &'static str> {
+        let (now, grace) = (cx.now, 2 * cx.settings.heartbeat);
+        if self.demote_at.is_some_and(|at| now >= at) {
+            return Err("steps down for a later leader");
+        }
+        // If this process was paused, the responses of its followers wait in its sockets. The
+        // pause must not count as their silence.
+        let was_paused = now.saturating_sub(self.heartbeat_at) > grace;
+        if was_paused && let Some(since) = &mut self.waiting_since {
+            *since += now.saturating_sub(self.heartbeat_at.max(*since));
+        }
+        self.check_fallback(cx);
+        while let Some(expiry) = self.locks.take_expired(now) {
+            self.append(cx, &Command::Lock(expiry).into());
+        }
+        if now < self.heartbeat_at {
+            return Ok(());
+        }
+        if was_paused {
+            let heard = (now + grace).saturating_sub(cx.settings.election_timeout_max());
+            let caught_up = now.saturating_sub(cx.settings.replica_lag.saturating_sub(grace));
+            self.followers.values_mut().for_each(|one| one.excuse_silence(heard, caught_up));
+        }
+        if self.has_lost_majority(cx) {
+            return Err("has lost contact to a majority");
+        }
+        self.shrink_in_sync_set(cx);
+        self.heartbeat(cx);
+        Ok(())
+    }
+
+    /// Check-quorum (Raft thesis, section 6.2).
+    fn has_lost_majority(&self, cx: &Context) -> bool {
+        let since = cx.now.saturating_sub(cx.settings.election_timeout_max());
+        let heard = self.followers.values().filter(|one| one.counts() && one.heard() >= since);
+        let heard = heard.count() + usize::from(cx.membership.is_voter(cx.me));
+        cx.settings.majority && heard < cx.membership.majority()
+    }
+
+    /// Handles the requests that only a leader can execute.
+    pub(crate) fn on_request(&mut self, cx: &mut Context, caller: Caller, request: Request) {
+        match request {
+            Request::Write(change) => self.propose(cx, caller, change),
+            Request::Configure(change) => self.change_members(cx, caller, change),
+            Request::Read(query) => self.queue_read(cx, caller, query),
+            Request::ReadBounded { query, max_staleness_ms } => {
+                self.queue_bounded_read(cx, caller, query, max_staleness_ms);
+            }
+            Request::ReadLocal(_) | Request::ReadAfter { .. } | Request::Promote => {
+                unreachable!("every role executes these")
+            }
+        }
+    }
+
+    /// Appends a client's write. Idempotency keys and fencing tokens are checked when the entry is
+    /// applied, so their switches only remove them from the entry.
+    fn propose(&mut self, cx: &mut Context, caller: Caller, mut change: Change) {
+        if let Some(why) = cx.overload(self.writes.answer_bytes()) {
+            let message = format!("{why}; help: try again later");
+            return cx.fail(caller, Failure::definite(FailureKind::Overloaded, message));
+        }
+        if self.has_too_few_in_sync(cx) {
+            let message = "fewer nodes are in sync than min-in-sync requires; help: wait until \
+                           more nodes have caught up";
+            return cx.fail(caller, Failure::definite(FailureKind::NotEnoughReplicas, message));
+        }
+        if !cx.settings.idempotency {
+            change.key = None;
+        }
+        if let Command::Resource(write) = &mut change.command
+            && !cx.settings.resource_tokens
+        {
+            write.token = None;
+        }
+        change.command = in_log_format(cx, change.command);
+        let id = self.append(cx, &change);
+        if cx.has_bug(Bug::CompareBeforeReplication) {
+            cx.answer_early(id, &change);
+        }
+        self.writes.push(id, caller);
+    }
+
+    fn append(&mut self, cx: &mut Context, change: &Change) -> EntryId {
+        let id = EntryId { leader_id: self.id, index: cx.log.last_index() + 1 };
+        cx.append(Entry { id, written: cx.wall, change: Encoded::new(change) });
+        if matches!(change.command, Command::Configuration(_)) {
+            self.track_members(cx);
+        }
+        id
+    }
+
+    pub(crate) fn followers(&self) -> impl Iterator<Item = (NodeId, &Progress)> {
+        self.followers.iter().map(|(node, progress)| (*node, progress))
+    }
+
+    fn progress(&mut self, node: NodeId) -> &mut Progress {
+        self.followers.get_mut(&node).expect("a leader tracks every other member")
+    }
+
+    /// The highest value that a majority of the voters has reached.
+    fn majority_value(&self, cx: &Context, own: u64, of: impl Fn(&Progress) -> u64) -> u64 {
+        let own = if cx.membership.is_voter(cx.me) { own } else { 0 };
+        let followers = self.followers.values().filter(|one| one.counts()).map(of);
+        nth_highest(cx.membership.majority(), followers.chain([own]))
+    }
+
+    pub(crate) fn source(&self, cx: &Context, index: u64) -> Source {
+        let source = cx.source(RoleName::Leader, self.id.epoch, index, self.staleness(cx));
+        Source { leader: Some(cx.me), lag_entries: Some(0), ..source }
+    }
+}
+
+/// Counted from 1; 0 if there are fewer values.
+fn nth_highest(n: usize, values: impl Iterator<Item = u64>) -> u64 {
+    let mut values: Vec<u64> = values.collect();
+    values.sort_unstable_by(|a, b| b.cmp(a));
+    values.get(n.saturating_sub(1)).copied().unwrap_or(0)
+}
+
+/// Every node evaluates a statement for itself; a row is evaluated once, here.
+fn in_log_format(cx: &mut Context, command: Command) -> Command {
+    let Command::Statement(statement) = command else { return command };
+    let as_row = match cx.settings.log_format {
+        LogFormat::Statement => false,
+        LogFormat::Mixed => !statement.is_deterministic(),
+        LogFormat::Row => true,
+    };
+    if !as_row {
+        return Command::Statement(statement);
+    }
+    let row = statement
+        .row(&mut crate::state::ApplyContext { now: cx.wall.0, rng: &mut cx.statement_rng });
+    Command::Row { statement, row }
+}

@@ -1,0 +1,440 @@
+//! What a leader knows about one follower, and the only transitions that change it.
+//!
+//! As in etcd's `tracker.Progress`, a follower is in one of three modes. While it is *probed*, the
+//! leader looks for the last entry that both logs share and sends no entries. While it
+//! *replicates*, entries are sent ahead of its responses. During a *transfer* it gets a snapshot.
+
+use std::time::Duration;
+
+use crate::settings::Level;
+use crate::single_leader::log::{Encoded, Log};
+use crate::single_leader::membership::Incarnation;
+use crate::single_leader::message::RoundId;
+use crate::types::{EntryId, NodeId, Now};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Progress {
+    mode: Mode,
+    /// The next index to send.
+    next: u64,
+    /// The last indices known to be on the follower's disk, in its memory, and applied.
+    matched: u64,
+    received: u64,
+    applied: u64,
+
+    heard: Now,
+    /// The highest round in any response.
+    round: u64,
+    /// The last round that the follower answered without a mismatch.
+    answered: RoundId,
+    /// `answered` at the start of the round that awaits a majority.
+    answered_before_round: RoundId,
+    /// `answered` at the start of the last round that a majority confirmed.
+    confirmed_round: RoundId,
+
+    in_sync: bool,
+    /// The leader's last index at some time, which the follower must reach next.
+    target: (u64, Now),
+    /// The time of the last target that it reached.
+    caught_up: Now,
+
+    /// Whether the configuration gives the node a vote.
+    voter: bool,
+    /// The disk of its last response.
+    disk: Option<Disk>,
+    /// Whether this leader has seen the disk change. The follower's own word that it votes may then
+    /// be a delayed message of the old disk.
+    disk_replaced: bool,
+    /// The index of the marker entry, while a new disk waits to be admitted.
+    marker: Option<u64>,
+
+    /// The follower that relays entries to this one; `None` if the leader sends them.
+    parent: Option<NodeId>,
+    /// `matched` when the chain was last arranged.
+    matched_before: u64,
+    /// Since when the follower lacks entries and has received none.
+    stalled_since: Option<Now>,
+    /// Until then the follower stays out of the chain.
+    bypassed_until: Now,
+}
+
+#[derive(Clone, Debug)]
+enum Mode {
+    Probe,
+    Replicate,
+    Transfer(Transfer),
+}
+
+/// A snapshot on its way to the follower.
+#[derive(Clone, Debug)]
+pub(crate) struct Transfer {
+    pub(crate) last: EntryId,
+    pub(crate) replaces: Option<EntryId>,
+    /// Empty while it is being encoded.
+    pub(crate) image: Encoded,
+    /// The number of bytes that the follower has.
+    pub(crate) acked: u64,
+    /// The round in which bytes were last sent.
+    sent_in: u64,
+}
+
+/// How a follower's response identifies its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Disk {
+    /// `None` for a disk that took part in the bootstrap.
+    pub(crate) incarnation: Option<Incarnation>,
+    pub(crate) votes: bool,
+}
+
+/// The result of [`Progress::on_disk_seen`].
+pub(crate) enum DiskChange {
+    None,
+    /// The leader must append the marker.
+    New,
+    /// The disk was admitted and does not know it yet.
+    UnawareOfAdmission,
+}
+
+/// The result of [`Progress::on_matched`].
+pub(crate) enum Matched {
+    Ignored,
+    StillInTransfer,
+    Advanced,
+    /// The follower replicates again, after a probe or after this transfer.
+    Resumed(Option<Transfer>),
+}
+
+/// The result of [`Progress::on_mismatch`].
+pub(crate) struct Rewind {
+    /// The follower has lost confirmed entries: its old and its new last index.
+    pub(crate) lost: Option<(u64, u64)>,
+    /// A committed entry of the follower that this leader never had.
+    pub(crate) diverged: Option<EntryId>,
+    pub(crate) needs_snapshot: bool,
+}
+
+impl Progress {
+    /// A follower that certainly lacks the entries from `next` on.
+    pub(crate) fn probing(next: u64, now: Now, voter: bool) -> Self {
+        Progress {
+            mode: Mode::Probe,
+            next,
+            matched: 0,
+            received: 0,
+            applied: 0,
+            heard: now,
+            round: 0,
+            answered: RoundId::default(),
+            answered_before_round: RoundId::default(),
+            confirmed_round: RoundId::default(),
+            in_sync: false,
+            target: (next - 1, now),
+            caught_up: now,
+            voter,
+            disk: None,
+            disk_replaced: false,
+            marker: None,
+            parent: None,
+            matched_before: 0,
+            stalled_since: None,
+            bypassed_until: Now::ZERO,
+        }
+    }
+
+    /// A new leader assumes that its followers have its whole log.
+    pub(crate) fn up_to_date(next: u64, now: Now, voter: bool) -> Self {
+        Progress { mode: Mode::Replicate, in_sync: voter, ..Progress::probing(next, now, voter) }
+    }
+
+    // Replication
+
+    pub(crate) fn next(&self) -> u64 {
+        self.next
+    }
+
+    pub(crate) fn matched(&self) -> u64 {
+        self.matched
+    }
+
+    pub(crate) fn is_replicating(&self) -> bool {
+        matches!(self.mode, Mode::Replicate)
+    }
+
+    /// The last index that the follower has confirmed at a level; 0 if it does not count.
+    pub(crate) fn confirmed(&self, level: Level) -> u64 {
+        match level {
+            _ if !self.counts() => 0,
+            Level::Received => self.received.max(self.matched),
+            Level::Durable => self.matched,
+            Level::Applied => self.applied.min(self.matched),
+        }
+    }
+
+    pub(crate) fn on_sent(&mut self, entries: u64) {
+        self.next += entries;
+    }
+
+    pub(crate) fn on_matched(&mut self, log: &Log, upto: EntryId) -> Matched {
+        let snapshot = self.transfer().map(|transfer| transfer.last);
+        // An index alone would not show that the response is about this leader's entry.
+        if !log.contains(upto) && snapshot != Some(upto) {
+            return Matched::Ignored;
+        }
+        self.matched = self.matched.max(upto.index);
+        if snapshot.is_some_and(|last| upto.index < log.base().index.min(last.index)) {
+            return Matched::StillInTransfer;
+        }
+        let transfer = match std::mem::replace(&mut self.mode, Mode::Replicate) {
+            Mode::Replicate => {
+                self.next = self.next.max(self.matched + 1);
+                return Matched::Advanced;
+            }
+            Mode::Probe => None,
+            Mode::Transfer(transfer) => Some(transfer),
+        };
+        self.next = self.matched + 1;
+        Matched::Resumed(transfer)
+    }
+
+    pub(crate) fn on_received(&mut self, index: u64) {
+        self.received = self.received.max(index);
+    }
+
+    pub(crate) fn on_applied(&mut self, index: u64) {
+        self.applied = self.applied.max(index);
+    }
+
+    /// The follower lacks the entry at `prev`. Returns `None` if the response is outdated.
+    pub(crate) fn on_mismatch(
+        &mut self,
+        log: &Log,
+        round: u64,
+        prev: u64,
+        hint: EntryId,
+    ) -> Option<Rewind> {
+        let is_compacted = hint.index >= prev;
+        let is_expected = match &self.mode {
+            Mode::Transfer(transfer) => is_compacted && prev == transfer.last.index,
+            Mode::Probe => prev == self.next - 1,
+            Mode::Replicate => true,
+        };
+        // A mismatch in a later round than the last match is not a delayed message: the follower
+        // has lost entries, because its log was not synced or its end was damaged.
+        let is_news = round > self.answered.round;
+        if !is_expected || (self.matched > 0 && prev <= self.matched && !is_news) {
+            return None;
+        }
+        let guess =
+            if is_compacted { hint } else { log.last_not_after(hint.index, hint.leader_id) };
+        let lost = (is_news && guess.index < self.matched).then_some((self.matched, guess.index));
+        if lost.is_some() {
+            (self.matched, self.applied) = (0, 0);
+        }
+        self.received = self.matched;
+        self.mode = Mode::Probe;
+        let base = log.base().index;
+        let has_diverged = is_compacted && !log.contains(guess) && guess.index >= base;
+        if !has_diverged {
+            self.next = guess.index.max(self.matched) + 1;
+        }
+        let needs_snapshot = has_diverged || (!is_compacted && prev <= base);
+        Some(Rewind { lost, diverged: has_diverged.then_some(guess), needs_snapshot })
+    }
+
+    // Snapshots
+
+    pub(crate) fn transfer(&self) -> Option<&Transfer> {
+        if let Mode::Transfer(transfer) = &self.mode { Some(transfer) } else { None }
+    }
+
+    fn transfer_of(&mut self, last: EntryId) -> Option<&mut Transfer> {
+        match &mut self.mode {
+            Mode::Transfer(transfer) if transfer.last == last => Some(transfer),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn start_transfer(
+        &mut self,
+        last: EntryId,
+        replaces: Option<EntryId>,
+        image: Encoded,
+    ) {
+        self.mode = Mode::Transfer(Transfer { last, replaces, image, acked: 0, sent_in: 0 });
+    }
+
+    /// Returns whether the transfer was waiting for this image.
+    pub(crate) fn on_encoded(&mut self, last: EntryId, image: &Encoded) -> bool {
+        let waiting = self.transfer_of(last).filter(|transfer| transfer.image.0.is_empty());
+        waiting.map(|transfer| transfer.image = image.clone()).is_some()
+    }
+
+    pub(crate) fn on_chunk_sent(&mut self, round: u64) {
+        if let Mode::Transfer(transfer) = &mut self.mode {
+            transfer.sent_in = round;
+        }
+    }
+
+    /// The follower has `upto` bytes. Returns whether to send the chunk that starts there.
+    pub(crate) fn on_snapshot_ack(&mut self, round: u64, last: EntryId, upto: u64) -> bool {
+        let Some(transfer) = self.transfer_of(last) else { return false };
+        let size = transfer.image.0.len() as u64;
+        // No progress in a later round than that of the last chunk means that the chunk was lost.
+        let is_current = (upto > transfer.acked || round > transfer.sent_in) && upto <= size;
+        if is_current {
+            transfer.acked = upto;
+        }
+        is_current && upto < size
+    }
+
+    // Heartbeat rounds
+
+    pub(crate) fn heard(&self) -> Now {
+        self.heard
+    }
+
+    pub(crate) fn round(&self) -> u64 {
+        self.round
+    }
+
+    pub(crate) fn confirmed_round(&self) -> RoundId {
+        self.confirmed_round
+    }
+
+    /// Any response to a round. A mismatch has no `boot_id`.
+    pub(crate) fn on_round_answered(&mut self, now: Now, round: u64, boot_id: Option<u64>) {
+        self.heard = now;
+        self.round = self.round.max(round);
+        if let Some(boot_id) = boot_id
+            && (boot_id != self.answered.boot_id || round > self.answered.round)
+        {
+            self.answered = RoundId { boot_id, round };
+        }
+    }
+
+    pub(crate) fn on_round_started(&mut self) {
+        self.answered_before_round = self.answered;
+    }
+
+    pub(crate) fn on_round_confirmed(&mut self) {
+        self.confirmed_round = self.answered_before_round;
+    }
+
+    /// Treats the follower as heard and caught up at these times, because the leader was paused.
+    pub(crate) fn excuse_silence(&mut self, heard: Now, caught_up: Now) {
+        self.heard = self.heard.max(heard);
+        self.caught_up = self.caught_up.max(caught_up);
+    }
+
+    // The in-sync set
+
+    pub(crate) fn is_in_sync(&self) -> bool {
+        self.in_sync
+    }
+
+    /// Sets a new target if the last one is reached; `last` is the leader's last index.
+    pub(crate) fn track_lag(&mut self, level: Level, last: u64, now: Now) {
+        if self.confirmed(level) >= self.target.0 {
+            self.caught_up = self.target.1;
+            self.target = (last, now);
+        }
+    }
+
+    pub(crate) fn lag(&self, now: Now) -> Duration {
+        now.saturating_sub(self.caught_up)
+    }
+
+    pub(crate) fn join_in_sync_set(&mut self) {
+        self.in_sync = true;
+    }
+
+    pub(crate) fn leave_in_sync_set(&mut self) {
+        self.in_sync = false;
+    }
+
+    // Membership
+
+    pub(crate) fn is_voter(&self) -> bool {
+        self.voter
+    }
+
+    /// Whether its confirmations count: it is a voter, and has no disk that awaits admission.
+    pub(crate) fn counts(&self) -> bool {
+        self.voter && self.marker.is_none()
+    }
+
+    /// `None` until the follower has responded to this leader.
+    pub(crate) fn disk(&self) -> Option<Disk> {
+        self.disk
+    }
+
+    pub(crate) fn marker(&self) -> Option<u64> {
+        self.marker
+    }
+
+    pub(crate) fn on_configured(&mut self, voter: bool) {
+        self.voter = voter;
+    }
+
+    /// A response came from this disk. A new one starts from scratch, with a marker at `next`.
+    pub(crate) fn on_disk_seen(&mut self, disk: Disk, next: u64, now: Now) -> DiskChange {
+        let before = self.disk.replace(disk);
+        let is_same = before.is_none_or(|before| before.incarnation == disk.incarnation);
+        if is_same && disk.votes {
+            self.marker = self.marker.filter(|_| self.disk_replaced);
+            DiskChange::None
+        } else if is_same && before.is_some() {
+            if self.marker.is_none() { DiskChange::UnawareOfAdmission } else { DiskChange::None }
+        } else {
+            *self = Progress {
+                disk: Some(disk),
+                disk_replaced: !is_same,
+                marker: Some(next),
+                heard: self.heard,
+                ..Progress::probing(next, now, self.voter)
+            };
+            DiskChange::New
+        }
+    }
+
+    pub(crate) fn admit_disk(&mut self) {
+        self.marker = None;
+    }
+
+    // The chain
+
+    pub(crate) fn parent(&self) -> Option<NodeId> {
+        self.parent
+    }
+
+    pub(crate) fn is_bypassed(&self, now: Now) -> bool {
+        now < self.bypassed_until
+    }
+
+    /// Updates and returns for how long the follower has lacked entries without receiving any.
+    pub(crate) fn track_stall(&mut self, last: u64, now: Now) -> Option<Duration> {
+        let has_moved = self.matched > std::mem::replace(&mut self.matched_before, self.matched);
+        let since = self.stalled_since.filter(|_| !has_moved).unwrap_or(now);
+        self.stalled_since = (self.matched < last).then_some(since);
+        self.stalled_since.map(|since| now - since)
+    }
+
+    pub(crate) fn reset_stall(&mut self) {
+        self.stalled_since = None;
+    }
+
+    pub(crate) fn bypass_until(&mut self, time: Now) {
+        self.bypassed_until = time;
+    }
+
+    pub(crate) fn set_parent(&mut self, parent: Option<NodeId>) {
+        if parent != self.parent {
+            self.reset_stall();
+            if parent.is_some() {
+                // Entries that the leader has sent ahead may be lost, and a parent cannot know.
+                self.next = self.matched + 1;
+            }
+        }
+        self.parent = parent;
+    }
+}

@@ -1,0 +1,237 @@
+//! What the leader sends to its followers, and what their responses mean.
+//!
+//! Entries are pipelined up to a window. A follower whose position is unknown only gets empty
+//! probes, so an unreachable follower costs little memory and gets little outdated data later.
+
+use std::sync::Arc;
+
+use super::Leader;
+use super::progress::{Disk, Matched};
+use crate::single_leader::action::{Computed, Event};
+use crate::single_leader::context::Context;
+use crate::single_leader::log::Encoded;
+use crate::single_leader::message::{Message, SnapshotChunk};
+use crate::types::{EntryId, NodeId};
+
+/// The limits of one `Append`; a single entry can exceed the bytes. A frame of this size passes a
+/// loopback link in about a millisecond, so it does not delay heartbeats.
+pub(crate) const APPEND_ENTRIES_MAX: usize = 4096;
+pub(crate) const APPEND_BYTES_MAX: u64 = 1 << 20;
+
+/// The bytes of a snapshot in one message.
+pub(crate) const CHUNK_BYTES: usize = 1 << 20;
+
+/// The limits of what is sent ahead of a follower's confirmations.
+const WINDOW_ENTRIES_MAX: u64 = 16_384;
+const WINDOW_BYTES_MAX: u64 = 4 << 20;
+
+impl Leader {
+    /// Starts a round: every follower gets a message, with entries if it needs any.
+    pub(super) fn heartbeat(&mut self, cx: &mut Context) {
+        self.round += 1;
+        self.announced_commit = cx.committed;
+        self.heartbeat_at = cx.now + cx.settings.heartbeat;
+        self.on_round_started(cx);
+        self.arrange_chain(cx);
+        for at in 0..cx.membership.peers().len() {
+            self.send_append(cx, cx.membership.peers()[at], true);
+        }
+        self.confirm_rounds(cx);
+    }
+
+    pub(super) fn replicate(&mut self, cx: &mut Context) {
+        for at in 0..cx.membership.peers().len() {
+            while self.send_append(cx, cx.membership.peers()[at], false) {}
+        }
+    }
+
+    /// Sends one message if there are entries to send, or if it is a heartbeat. Returns whether
+    /// more entries may follow at once.
+    fn send_append(&mut self, cx: &mut Context, to: NodeId, is_heartbeat: bool) -> bool {
+        let (leader_id, round, log) = (self.id, self.round, &cx.log);
+        let progress = self.progress(to);
+        if progress.transfer().is_some() {
+            if is_heartbeat {
+                self.send_chunk(cx, to, 0);
+            }
+            return false;
+        }
+        if progress.next() <= log.base().index {
+            self.start_transfer(cx, to, None);
+            return false;
+        }
+        let (sent, matched) = (progress.next() - 1, progress.matched());
+        let sends_entries = sent < log.last_index()
+            && progress.is_replicating()
+            && progress.parent().is_none()
+            && sent - matched < WINDOW_ENTRIES_MAX
+            && log.bytes_upto(sent) - log.bytes_upto(matched) < WINDOW_BYTES_MAX;
+        if !is_heartbeat && !sends_entries {
+            return false;
+        }
+        let count = if sends_entries { APPEND_ENTRIES_MAX } else { 0 };
+        let entries = log.slice(sent + 1, count, APPEND_BYTES_MAX);
+        let Some(prev) = log.id_at(sent) else {
+            cx.stop_for_missing_entry(sent, "this leader has sent it");
+        };
+        progress.on_sent(entries.len() as u64);
+        let has_more = sends_entries && progress.next() <= log.last_index();
+        let (committed, confirmed) = (cx.committed, progress.confirmed_round());
+        cx.send(to, Message::Append { leader_id, round, prev, entries, committed, confirmed });
+        has_more
+    }
+
+    pub(crate) fn on_response(&mut self, cx: &mut Context, from: NodeId, message: Message) {
+        let (disk, message) = match message {
+            Message::WithIncarnation { incarnation, votes, response } => {
+                let Some(message) = response.message() else { return };
+                (Disk { incarnation: Some(incarnation), votes }, message)
+            }
+            message => (Disk { incarnation: None, votes: true }, message),
+        };
+        // A response to an earlier epoch of this node must change nothing.
+        if message.responds_to() != Some(self.id) || !self.followers.contains_key(&from) {
+            return;
+        }
+        self.on_disk_seen(cx, from, disk);
+        let answered = match message {
+            Message::Alive { round, boot_id, .. } | Message::Matched { round, boot_id, .. } => {
+                Some((round, Some(boot_id)))
+            }
+            Message::Mismatch { round, .. } | Message::SnapshotAck { round, .. } => {
+                Some((round, None))
+            }
+            _ => None,
+        };
+        if let Some((round, boot_id)) = answered {
+            if round > self.round {
+                return cx.reject(from, "the response is to a round that was never started");
+            }
+            self.progress(from).on_round_answered(cx.now, round, boot_id);
+            self.confirm_rounds(cx);
+        }
+        let progress = self.progress(from);
+        match message {
+            Message::Matched { upto, .. } => self.on_matched(cx, from, upto),
+            Message::Received { upto, .. }
+                if cx.log.contains(upto) && progress.is_replicating() =>
+            {
+                progress.on_received(upto.index);
+                self.on_follower_progress(cx, from);
+            }
+            Message::Applied { upto, .. } if cx.log.contains(upto) => {
+                progress.on_applied(upto.index);
+                self.on_follower_progress(cx, from);
+            }
+            Message::Mismatch { round, prev, hint, .. } => {
+                self.on_mismatch(cx, from, round, prev, hint)
+            }
+            Message::SnapshotAck { round, last, upto, .. } => {
+                let wants_more = progress.on_snapshot_ack(round, last, upto);
+                if wants_more {
+                    self.send_chunk(cx, from, CHUNK_BYTES);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn on_matched(&mut self, cx: &mut Context, from: NodeId, upto: EntryId) {
+        let progress = self.progress(from);
+        match progress.on_matched(&cx.log, upto) {
+            Matched::Ignored => return,
+            Matched::StillInTransfer => return self.on_progress(cx),
+            Matched::Advanced => {}
+            Matched::Resumed(transfer) => {
+                if let Some(transfer) = transfer {
+                    cx.free(transfer);
+                }
+                let gtids = cx.log.epochs().gtids(progress.matched(), cx.log.last_index());
+                if !gtids.is_empty() {
+                    cx.report(Event::CatchesUp { node: from, gtids });
+                }
+            }
+        }
+        self.on_follower_progress(cx, from);
+    }
+
+    fn on_follower_progress(&mut self, cx: &mut Context, from: NodeId) {
+        self.maybe_join_in_sync_set(cx, from);
+        self.on_progress(cx);
+    }
+
+    fn on_mismatch(
+        &mut self,
+        cx: &mut Context,
+        from: NodeId,
+        round: u64,
+        prev: u64,
+        hint: EntryId,
+    ) {
+        let Some(rewind) = self.progress(from).on_mismatch(&cx.log, round, prev, hint) else {
+            return;
+        };
+        if let Some((confirmed, left)) = rewind.lost {
+            cx.report(Event::LostEntries { node: from, confirmed, left });
+        }
+        if rewind.needs_snapshot {
+            self.start_transfer(cx, from, rewind.diverged);
+        } else {
+            self.send_append(cx, from, true);
+        }
+    }
+
+    fn start_transfer(&mut self, cx: &mut Context, to: NodeId, replaces: Option<EntryId>) {
+        let Some(snapshot) = cx.snapshot_to_send() else { return };
+        let last = snapshot.last;
+        let mut others = self.followers.values().filter_map(|other| other.transfer());
+        let shared = others.find(|other| other.last == last).map(|other| other.image.clone());
+        let is_shared = shared.is_some();
+        self.progress(to).start_transfer(last, replaces, shared.unwrap_or_default());
+        cx.counters.snapshots_sent += 1;
+        if is_shared {
+            self.send_first_chunk(cx, to);
+        } else {
+            cx.compute(move || Computed::Image(last, Encoded(snapshot.encode().into())));
+        }
+    }
+
+    pub(crate) fn on_encoded(&mut self, cx: &mut Context, last: EntryId, image: &Encoded) {
+        for node in cx.membership.peers().to_vec() {
+            if self.progress(node).on_encoded(last, image) {
+                self.send_first_chunk(cx, node);
+            }
+        }
+    }
+
+    fn send_first_chunk(&mut self, cx: &mut Context, to: NodeId) {
+        if let Some(transfer) = self.progress(to).transfer()
+            && !transfer.image.0.is_empty()
+        {
+            let (last, bytes) = (transfer.last, transfer.image.0.len() as u64);
+            cx.report(Event::SendsSnapshot { last, to, bytes });
+            self.send_chunk(cx, to, CHUNK_BYTES);
+        }
+    }
+
+    /// Sends at most `bytes_max` bytes. An empty chunk only asks for the follower's position.
+    fn send_chunk(&mut self, cx: &mut Context, to: NodeId, bytes_max: usize) {
+        let (leader_id, round) = (self.id, self.round);
+        let progress = self.progress(to);
+        let Some(transfer) = progress.transfer() else { return };
+        let rest = &transfer.image.0[transfer.acked as usize..];
+        let chunk = SnapshotChunk {
+            leader_id,
+            round,
+            last: transfer.last,
+            replaces: transfer.replaces,
+            size: transfer.image.0.len() as u64,
+            offset: transfer.acked,
+            chunk: Encoded(Arc::from(&rest[..rest.len().min(bytes_max)])),
+        };
+        if bytes_max > 0 {
+            progress.on_chunk_sent(round);
+        }
+        cx.send(to, Message::Snapshot(chunk));
+    }
+}

@@ -1,0 +1,198 @@
+//! Taking snapshots and compacting the log: `snapshot-entries`.
+//!
+//! When a snapshot is on disk, the log is compacted up to the *previous* one. The entries between
+//! the two serve followers that are a little behind, and let a diverged node rebuild its state.
+//!
+//! After any crash, the snapshot and the log on disk must fit together:
+//!
+//! - A node takes snapshots only of entries that are on its disk.
+//! - A received snapshot is saved before [`WalRecord::Reset`]. In between, it counts and the log
+//!   does not.
+//! - Before entries of the newest snapshot are truncated, the previous one is saved again.
+
+use std::sync::Arc;
+
+use super::{DelayedApply, Encoded, Log, Snapshot, WalRecord};
+use crate::settings::Bug;
+use crate::single_leader::action::{Action, Event};
+use crate::single_leader::context::Context;
+use crate::types::{EntryId, LeaderId};
+
+/// A snapshot is due after this many bytes of commands, if the last one was less than half as big.
+const SNAPSHOT_AFTER_BYTES: u64 = 8 << 20;
+
+#[derive(Debug)]
+pub(crate) struct Snapshots {
+    /// The log in memory starts after this one.
+    pub(crate) base: Arc<Snapshot>,
+    /// The one on disk: the base or a later one.
+    pub(crate) newest: Arc<Snapshot>,
+    /// The size of the last saved image; 0 after a restart.
+    bytes: u64,
+    /// The number of the last [`Action::Save`].
+    number: u64,
+    saving: Option<Saving>,
+    pub(crate) incoming: Option<Incoming>,
+    /// The index up to which the log on disk may be purged after this batch.
+    pub(crate) purge: Option<u64>,
+}
+
+#[derive(Debug)]
+enum Saving {
+    Own(Arc<Snapshot>),
+    Received(Received),
+}
+
+#[derive(Debug)]
+pub(crate) struct Received {
+    pub(crate) snapshot: Arc<Snapshot>,
+    /// A committed entry that the snapshot may replace.
+    pub(crate) replaces: Option<EntryId>,
+}
+
+/// A snapshot that is being received.
+#[derive(Debug)]
+pub(crate) struct Incoming {
+    /// Its sender, last entry and size.
+    pub(crate) id: (LeaderId, EntryId, u64),
+    pub(crate) bytes: u64,
+    /// Empty again once the job that decodes them has started.
+    pub(crate) chunks: Vec<Encoded>,
+    /// While that job runs, the value for [`Received::replaces`].
+    pub(crate) decoding: Option<Option<EntryId>>,
+}
+
+impl Snapshots {
+    pub(crate) fn new(newest: Arc<Snapshot>) -> Self {
+        let base = Arc::clone(&newest);
+        Snapshots { base, newest, bytes: 0, number: 0, saving: None, incoming: None, purge: None }
+    }
+
+    pub(crate) fn is_saving(&self) -> bool {
+        self.saving.is_some()
+    }
+}
+
+impl Context {
+    /// The interval grows with the state, so that a large one is not saved all the time.
+    pub(crate) fn maybe_snapshot(&mut self) {
+        let (applied, saved) = (self.state.applied(), self.snapshots.newest.last.index);
+        let is_decoding =
+            self.snapshots.incoming.as_ref().is_some_and(|one| one.decoding.is_some());
+        if self.snapshots.is_saving() || is_decoding || applied > self.durable || applied <= saved {
+            return;
+        }
+        let bytes = self.log.bytes_upto(applied) - self.log.bytes_upto(saved);
+        let is_due = applied - saved >= self.settings.snapshot_entries.max(self.state.len() as u64)
+            || bytes >= SNAPSHOT_AFTER_BYTES.max(2 * self.snapshots.bytes)
+            || self.is_log_nearly_full();
+        if is_due && let Some(mut snapshot) = self.take_snapshot() {
+            if self.has_bug(Bug::SnapshotWithoutKeys) {
+                snapshot.state.forget_keys();
+            }
+            if self.has_bug(Bug::SnapshotWithoutLastEntry) {
+                snapshot.state = self.state_without_last_entry();
+            }
+            let snapshot = Arc::new(snapshot);
+            self.save(Arc::clone(&snapshot), false, false);
+            self.snapshots.saving = Some(Saving::Own(snapshot));
+        }
+    }
+
+    /// `None` if the last applied entry is compacted.
+    fn take_snapshot(&self) -> Option<Snapshot> {
+        let entry = self.log.get(self.state.applied())?;
+        let epochs = self.log.epochs().upto(entry.id.index);
+        Some(Snapshot { last: entry.id, written: entry.written, epochs, state: self.state.clone() })
+    }
+
+    /// A snapshot after which the log in memory continues.
+    pub(crate) fn snapshot_to_send(&self) -> Option<Arc<Snapshot>> {
+        let newest = &self.snapshots.newest;
+        let fits = newest.last.index >= self.log.base().index.max(1);
+        if fits { Some(Arc::clone(newest)) } else { self.take_snapshot().map(Arc::new) }
+    }
+
+    fn save(&mut self, snapshot: Arc<Snapshot>, received: bool, blocks_log: bool) {
+        self.snapshots.number += 1;
+        let number = self.snapshots.number;
+        self.actions.push(Action::Save { number, snapshot, received, blocks_log });
+    }
+
+    pub(crate) fn save_received(&mut self, received: Received) {
+        self.save(Arc::clone(&received.snapshot), true, false);
+        self.snapshots.saving = Some(Saving::Received(received));
+    }
+
+    /// Overwrites a snapshot that does not fit the log, on disk or on its way there.
+    pub(crate) fn restore_newest_snapshot(&mut self) {
+        if let Some(Saving::Received(_)) = self.snapshots.saving.take() {
+            self.snapshots.incoming = None;
+        }
+        self.save(Arc::clone(&self.snapshots.newest), false, true);
+    }
+
+    /// Compacts the log after an own snapshot. Returns a received one for the caller to install.
+    pub(crate) fn on_saved(&mut self, number: u64, bytes: u64) -> Option<Received> {
+        let snapshots = &mut self.snapshots;
+        let saved = snapshots.saving.take_if(|_| number == snapshots.number)?;
+        snapshots.bytes = bytes;
+        let snapshot = match saved {
+            Saving::Own(snapshot) => snapshot,
+            Saving::Received(received) => return Some(received),
+        };
+        let last = snapshot.last;
+        let previous = std::mem::replace(&mut snapshots.newest, snapshot);
+        let (base, obsolete) = (previous.last, std::mem::replace(&mut snapshots.base, previous));
+        self.report(Event::SnapshotSaved { last, bytes });
+        self.free(obsolete);
+        if base.index > self.log.base().index {
+            self.log.compact(base);
+            self.purge_upto(base.index);
+        }
+        None
+    }
+
+    /// The hard state and the disk's identity may be in purged records, so they are written again.
+    fn purge_upto(&mut self, index: u64) {
+        self.barrier.write(WalRecord::Hard(self.durable_hard()));
+        self.barrier.write(self.disk.record());
+        self.snapshots.purge = Some(index);
+    }
+
+    /// Gives up the snapshots that hold entries after an index, before those are truncated.
+    pub(super) fn drop_snapshots_after(&mut self, index: u64) {
+        let snapshots = &mut self.snapshots;
+        let hits_saving =
+            matches!(&snapshots.saving, Some(Saving::Own(one)) if one.last.index > index);
+        let hits_newest = snapshots.newest.last.index > index;
+        if hits_newest {
+            snapshots.newest = Arc::clone(&snapshots.base);
+        }
+        if hits_saving || hits_newest {
+            self.restore_newest_snapshot();
+        }
+    }
+
+    /// Replaces log and state with a saved snapshot. The entries after `shared` are archived.
+    pub(crate) fn reset_to(&mut self, snapshot: Arc<Snapshot>, shared: u64) {
+        let last = snapshot.last;
+        self.archive_after(shared, self.hard.leader_id());
+        self.barrier.write(WalRecord::Reset(last));
+        let mut log = Log::starting_after(last);
+        log.restore_epochs(&snapshot.epochs);
+        let obsolete = (
+            std::mem::replace(&mut self.log, log),
+            std::mem::replace(&mut self.state, snapshot.state.clone()),
+            std::mem::replace(&mut self.snapshots.base, Arc::clone(&snapshot)),
+            std::mem::replace(&mut self.snapshots.newest, snapshot),
+        );
+        self.free(obsolete);
+        (self.committed, self.durable, self.delayed) = (last.index, 0, DelayedApply::default());
+        self.reload_configuration();
+        self.counters.snapshots_installed += 1;
+        self.report(Event::SnapshotInstalled(last));
+        self.purge_upto(last.index);
+        self.mark_durable_after_sync(last);
+    }
+}

@@ -1,0 +1,246 @@
+//! The replicated log as the core sees it: the entries behind a snapshot, in memory, by index.
+//!
+//! What is on disk is the write-ahead log's business; this is its replayed meaning. Entries that a
+//! snapshot stands for are released, so that memory does not grow with the writes of a node's
+//! life. What remains of them is the identity of the last one, the *base*: a log may be joined to
+//! there. Many may be released at once, so their memory is freed bit by bit.
+
+mod apply;
+mod compaction;
+mod entry;
+mod epoch_cache;
+mod record;
+mod snapshot;
+
+use std::collections::VecDeque;
+
+pub(crate) use apply::DelayedApply;
+pub(crate) use compaction::{Incoming, Received, Snapshots};
+pub(crate) use entry::{Encoded, Entry};
+pub(crate) use epoch_cache::EpochCache;
+#[cfg(test)]
+pub(crate) use record::Saved;
+pub(crate) use record::{RecoveredState, WalRecord};
+pub(crate) use snapshot::{IMAGE_BYTES_MAX, Snapshot};
+
+use crate::types::{EntryId, LeaderId};
+
+/// The entries behind the base up to `last_index`, without holes.
+#[derive(Clone, Debug)]
+pub(crate) struct Log {
+    /// The last entry that was released, or [`EntryId::ORIGIN`].
+    base: EntryId,
+    /// Bytes of commands up to and with the base, since the log was first in memory.
+    base_end: u64,
+    /// Who appended what, from the first entry on.
+    epochs: EpochCache,
+    /// Those that are held, behind some that were released and not freed yet.
+    slots: VecDeque<Slot>,
+    /// How many were not freed yet.
+    compacted: usize,
+}
+
+/// What an entry counts in memory besides the bytes of its command.
+pub(crate) const ENTRY_OVERHEAD: u64 = 128;
+
+/// Most entries that are freed at once: less than a millisecond's work.
+const FREED_MAX: usize = 4096;
+
+#[derive(Clone, Debug)]
+struct Slot {
+    entry: Entry,
+    /// Bytes of commands up to and with this one, so that the size of any run is a subtraction.
+    end: u64,
+}
+
+impl Default for Log {
+    fn default() -> Self {
+        Log::starting_after(EntryId::ORIGIN)
+    }
+}
+
+impl Log {
+    /// No entries yet behind one that is not held.
+    pub(crate) fn starting_after(base: EntryId) -> Self {
+        let (epochs, slots) = (EpochCache::default(), VecDeque::new());
+        Log { base, base_end: 0, epochs, slots, compacted: 0 }
+    }
+
+    /// The log up to the base was this one.
+    pub(crate) fn restore_epochs(&mut self, epochs: &EpochCache) {
+        self.epochs = epochs.upto(self.base.index);
+        for slot in self.slots.range(self.compacted..) {
+            self.epochs.push(slot.entry.id);
+        }
+    }
+
+    /// Who appended what, from the first entry on, as far as is known.
+    pub(crate) fn epochs(&self) -> &EpochCache {
+        &self.epochs
+    }
+
+    /// The entry before the first that is held.
+    pub(crate) fn base(&self) -> EntryId {
+        self.base
+    }
+
+    /// The index of the last entry, the base's if none is held.
+    pub(crate) fn last_index(&self) -> u64 {
+        self.base.index + (self.slots.len() - self.compacted) as u64
+    }
+
+    /// The identity of the last entry, or the base.
+    pub(crate) fn last(&self) -> EntryId {
+        self.get(self.last_index()).map_or(self.base, |entry| entry.id)
+    }
+
+    /// The identity at an index; `None` before the base and beyond the end.
+    pub(crate) fn id_at(&self, index: u64) -> Option<EntryId> {
+        if index == self.base.index {
+            return Some(self.base);
+        }
+        self.get(index).map(|entry| entry.id)
+    }
+
+    /// Whether exactly this entry is held, or is the base.
+    pub(crate) fn contains(&self, id: EntryId) -> bool {
+        self.id_at(id.index) == Some(id)
+    }
+
+    /// The entry at an index.
+    pub(crate) fn get(&self, index: u64) -> Option<&Entry> {
+        let at = usize::try_from(index.checked_sub(self.base.index + 1)?).ok()?;
+        self.slots.get(self.compacted + at).map(|slot| &slot.entry)
+    }
+
+    /// Adds the next entry. Its index must be the one after the last.
+    pub(crate) fn push(&mut self, entry: Entry) {
+        assert_eq!(entry.id.index, self.last_index() + 1, "a log has no holes");
+        self.epochs.push(entry.id);
+        let end = self.bytes_upto(self.last_index()) + entry.change.0.len() as u64;
+        self.slots.push_back(Slot { entry, end });
+    }
+
+    /// Removes and returns all entries after an index.
+    pub(crate) fn truncate_after(&mut self, index: u64) -> Vec<Entry> {
+        let keep = self.end_of(index);
+        self.epochs.truncate_after(index.max(self.base.index));
+        self.slots.split_off(keep).into_iter().map(|slot| slot.entry).collect()
+    }
+
+    /// Releases all entries up to and with one, which becomes the base.
+    pub(crate) fn compact(&mut self, base: EntryId) {
+        let compacted = self.end_of(base.index);
+        self.base_end = self.bytes_upto(base.index);
+        self.base = base;
+        self.compacted = compacted;
+    }
+
+    /// Frees some of the entries that were released, if there are any.
+    pub(crate) fn free_some(&mut self) {
+        let freed = self.compacted.min(FREED_MAX);
+        self.slots.drain(..freed);
+        self.compacted -= freed;
+    }
+
+    /// Bytes of commands in the entries up to and with an index.
+    pub(crate) fn bytes_upto(&self, index: u64) -> u64 {
+        match self.end_of(index) {
+            end if end == self.compacted => self.base_end,
+            end => self.slots[end - 1].end,
+        }
+    }
+
+    /// The approximate memory of the entries after an index.
+    pub(crate) fn memory_after(&self, index: u64) -> u64 {
+        let count = (self.slots.len() - self.end_of(index)) as u64;
+        self.bytes_upto(self.last_index()) - self.bytes_upto(index) + count * ENTRY_OVERHEAD
+    }
+
+    /// A run of entries from an index on, at most `count_max` of them and, unless one alone is
+    /// larger, at most `bytes_max` bytes of commands.
+    pub(crate) fn slice(&self, from: u64, count_max: usize, bytes_max: u64) -> Vec<Entry> {
+        let before = self.bytes_upto(from.saturating_sub(1));
+        self.slots
+            .range(self.end_of(from.saturating_sub(1))..)
+            .take(count_max)
+            .enumerate()
+            .take_while(|(i, slot)| *i == 0 || slot.end - before <= bytes_max)
+            .map(|(_, slot)| slot.entry.clone())
+            .collect()
+    }
+
+    /// The last entry at or before `index` that no claim later than `claim` appended: where a log
+    /// that ended its agreement there may still agree with this one. It is the base if none that
+    /// is held will do. Claims never fall along a log, so the search is binary.
+    pub(crate) fn last_not_after(&self, index: u64, leader_id: LeaderId) -> EntryId {
+        let older = self.slots.partition_point(|slot| slot.entry.id.leader_id <= leader_id);
+        match older.min(self.end_of(index)) {
+            end if end <= self.compacted => self.base,
+            end => self.slots[end - 1].entry.id,
+        }
+    }
+
+    /// All held entries after an index, in order.
+    pub(crate) fn after(&self, index: u64) -> impl Iterator<Item = &Entry> {
+        self.slots.range(self.end_of(index)..).map(|slot| &slot.entry)
+    }
+
+    /// Where in the slots the held entries up to and with an index end.
+    fn end_of(&self, index: u64) -> usize {
+        let offset = usize::try_from(index.saturating_sub(self.base.index)).unwrap_or(usize::MAX);
+        self.compacted.saturating_add(offset).min(self.slots.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::Command;
+    use crate::types::{NodeId, WallTime};
+
+    fn id(index: u64) -> EntryId {
+        EntryId { leader_id: LeaderId { epoch: 1 + index / 4, node: NodeId(1) }, index }
+    }
+
+    #[test]
+    fn what_is_left_after_a_release_is_as_before_and_the_base_keeps_its_identity() {
+        let mut whole = Log::default();
+        for index in 1..=10 {
+            let change = Encoded::new(&Command::Delete { key: index.to_string().into() }.into());
+            whole.push(Entry { id: id(index), written: WallTime(index), change });
+        }
+        let mut rest = whole.clone();
+        rest.compact(id(6));
+        assert_eq!((rest.base(), rest.last(), rest.last_index()), (id(6), id(10), 10));
+        assert_eq!((rest.id_at(5), rest.id_at(6), rest.get(6)), (None, Some(id(6)), None));
+        for index in 6..=10 {
+            assert_eq!(rest.bytes_upto(index), whole.bytes_upto(index));
+            assert_eq!(rest.id_at(index), whole.id_at(index));
+            assert_eq!(rest.slice(index + 1, 2, 9), whole.slice(index + 1, 2, 9));
+        }
+        assert_eq!(rest.last_not_after(9, id(8).leader_id), id(9));
+        assert_eq!(rest.last_not_after(9, id(1).leader_id), id(6), "no lower than the base");
+        assert_eq!(rest.truncate_after(8).len(), 2);
+        rest.compact(id(8));
+        assert_eq!((rest.last(), rest.after(0).count()), (id(8), 0));
+    }
+
+    #[test]
+    fn a_long_log_is_released_at_once_and_freed_bit_by_bit() {
+        let mut entries = Log::default();
+        let change = Encoded::new(&Command::Noop.into());
+        let count = 2 * FREED_MAX as u64 + 1;
+        for index in 1..=count {
+            let change = change.clone();
+            entries.push(Entry { id: id(index), written: WallTime(index), change });
+        }
+        entries.compact(id(count - 1));
+        assert_eq!((entries.base(), entries.after(0).count()), (id(count - 1), 1));
+        for held in [FREED_MAX + 1, 1, 1] {
+            entries.free_some();
+            assert_eq!(entries.slots.len(), held);
+            assert_eq!((entries.last(), entries.id_at(count - 2)), (id(count), None));
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! A snapshot of the state machine, and its image: the bytes that are saved and sent.
+
+use serde::{Deserialize, Serialize};
+
+use super::EpochCache;
+use crate::codec;
+use crate::state::{QUOTA_BYTES, State};
+use crate::types::{EntryId, WallTime};
+
+/// Largest snapshot that is accepted from another node. It is put together in memory.
+pub(crate) const IMAGE_BYTES_MAX: u64 = 1 << 30;
+
+/// Limit on the structure of a snapshot (`codec::decode_within`). A key or resource counts at least
+/// 64 bytes against the quota; the lengths of a small one take 2 bytes, a token up to 11 more.
+const IMAGE_STRUCTURE_MAX: usize = QUOTA_BYTES / 4;
+
+/// The version byte of an image.
+const IMAGE_VERSION: u8 = 5;
+
+/// The state machine after an entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Snapshot {
+    /// The last entry that was applied.
+    pub(crate) last: EntryId,
+    /// When that was written.
+    pub(crate) written: WallTime,
+    /// Who appended what up to there.
+    pub(crate) epochs: EpochCache,
+    /// The state, idempotency keys included.
+    pub(crate) state: State,
+}
+
+/// What can be wrong with a snapshot's bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ImageError {
+    /// Another version's.
+    #[error(
+        "expected snapshot version {IMAGE_VERSION}, got {0}; \
+         help: start the version of splitbrain that wrote it"
+    )]
+    Version(u8),
+    /// The checksum does not match.
+    #[error("expected an intact snapshot, got other bytes; help: restore it from a copy")]
+    Damaged,
+}
+
+impl Default for Snapshot {
+    /// Before the first entry.
+    fn default() -> Self {
+        Snapshot {
+            last: EntryId::ORIGIN,
+            written: WallTime::default(),
+            epochs: EpochCache::default(),
+            state: State::default(),
+        }
+    }
+}
+
+impl Snapshot {
+    /// Its bytes, for disk and wire: version, CRC32C of what follows, then postcard.
+    ///
+    /// # Panics
+    /// Never: encoding plain data into memory cannot fail.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let image = vec![IMAGE_VERSION, 0, 0, 0, 0];
+        let mut image = postcard::to_extend(self, image).expect("plain data encodes into memory");
+        let sum = crc32c::crc32c(&image[5..]);
+        image[1..5].copy_from_slice(&sum.to_le_bytes());
+        image
+    }
+
+    /// The inverse of [`Snapshot::encode`].
+    ///
+    /// # Errors
+    /// When the version or the checksum is not the expected one.
+    pub(crate) fn decode(image: &[u8]) -> Result<Self, ImageError> {
+        let Some((&[version, ref sum @ ..], body)) = image.split_first_chunk::<5>() else {
+            return Err(ImageError::Damaged);
+        };
+        if version != IMAGE_VERSION {
+            return Err(ImageError::Version(version));
+        }
+        if crc32c::crc32c(body) != u32::from_le_bytes(*sum) {
+            return Err(ImageError::Damaged);
+        }
+        let valid = |Snapshot { last, epochs, state, .. }: &Snapshot| {
+            last.index == state.applied() && epochs.is_valid_upto(last.index) && state.is_valid()
+        };
+        codec::decode_within(body, IMAGE_STRUCTURE_MAX).filter(valid).ok_or(ImageError::Damaged)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::{Change, Command};
+
+    #[test]
+    fn a_snapshot_is_decoded_with_its_idempotency_keys_unless_a_byte_is_changed_or_missing() {
+        let mut snapshot = Snapshot::default();
+        let command = Command::Increment { key: "n".into(), by: 1 };
+        snapshot.state.apply(1, Change { command, key: Some("once".into()) });
+        snapshot.last.index = 1;
+        let image = snapshot.encode();
+        assert_eq!(Snapshot::decode(&image), Ok(snapshot));
+        for at in 0..image.len() {
+            let mut changed = image.clone();
+            changed[at] ^= 0x20;
+            Snapshot::decode(&changed).unwrap_err();
+            Snapshot::decode(&image[..at]).unwrap_err();
+        }
+    }
+}

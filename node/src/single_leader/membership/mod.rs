@@ -1,0 +1,165 @@
+//! The members of the cluster, changed one at a time by log entries (Raft thesis, chapter 4).
+//!
+//! A configuration takes effect as soon as its entry is in a node's log, and ends if the entry is
+//! truncated. Consecutive configurations differ by one voter, so their majorities intersect. To
+//! keep them consecutive, a leader starts a change only when a majority has on disk both the
+//! current configuration and an entry of its own epoch (Ongaro, "Bug in single-server membership
+//! changes", raft-dev, 10 July 2015). Settings in which a minority acknowledges writes, and which
+//! promise not to lose them, refuse changes (`Settings::check_change`).
+//!
+//! A node is added as a learner, and becomes a voter by a second entry when it has caught up. A
+//! leader that removes itself continues, without counting itself, until the entry is committed.
+
+mod disk;
+
+use std::sync::Arc;
+
+pub(crate) use disk::{DiskIdentity, DiskStatus, Incarnation};
+
+use super::action::{Action, Event};
+use super::context::Context;
+use super::invariants::Invariants;
+use super::log::Entry;
+use super::message::Message;
+use super::{Core, Role};
+use crate::state::{Command, Configuration};
+use crate::types::{EntryId, NodeId};
+
+/// The configuration in effect.
+#[derive(Debug)]
+pub(crate) struct Membership {
+    /// In effect while the log has no configuration. Empty for a node that waits to be added.
+    initial: Arc<Configuration>,
+    current: Arc<Configuration>,
+    id: EntryId,
+    peers: Vec<NodeId>,
+    voters: usize,
+    /// Whether a member has said that this node is removed, and no leader was heard since.
+    pub(crate) was_told_removed: bool,
+}
+
+impl Membership {
+    pub(crate) fn initial(me: NodeId, peers: Option<Vec<NodeId>>) -> Self {
+        let members = peers.map(|peers| Configuration::initial(peers.into_iter().chain([me])));
+        Membership {
+            initial: Arc::new(members.unwrap_or_default()),
+            current: Arc::default(),
+            id: EntryId::ORIGIN,
+            peers: Vec::new(),
+            voters: 0,
+            was_told_removed: false,
+        }
+    }
+
+    pub(crate) fn configuration(&self) -> &Arc<Configuration> {
+        &self.current
+    }
+
+    /// The entry that holds the configuration; the origin for the initial one.
+    pub(crate) fn id(&self) -> EntryId {
+        self.id
+    }
+
+    /// The other members, in ascending order.
+    pub(crate) fn peers(&self) -> &[NodeId] {
+        &self.peers
+    }
+
+    pub(crate) fn voters(&self) -> usize {
+        self.voters
+    }
+
+    pub(crate) fn majority(&self) -> usize {
+        self.voters / 2 + 1
+    }
+
+    pub(crate) fn contains(&self, node: NodeId) -> bool {
+        self.current.member(node).is_some()
+    }
+
+    pub(crate) fn is_voter(&self, node: NodeId) -> bool {
+        self.current.member(node).is_some_and(|member| member.voter)
+    }
+}
+
+impl Context {
+    pub(crate) fn is_voter(&self) -> bool {
+        self.disk.votes() && self.membership.is_voter(self.me) && !self.membership.was_told_removed
+    }
+
+    /// A node whose removal is not committed may still campaign. It may be the only one with that
+    /// entry, and then no other node can win (Raft thesis, section 4.2.2).
+    pub(crate) fn may_campaign(&self) -> bool {
+        let membership = &self.membership;
+        let is_leaving = membership.id.index > self.committed && !membership.contains(self.me);
+        self.is_voter() || (is_leaving && self.disk.votes() && !membership.was_told_removed)
+    }
+
+    pub(crate) fn is_removed(&self) -> bool {
+        let membership = &self.membership;
+        membership.was_told_removed || (membership.id.index > 0 && !membership.contains(self.me))
+    }
+
+    /// Puts the configuration of a new entry into effect, if it has one.
+    pub(crate) fn configure_by(&mut self, entry: &Entry) {
+        if entry.change.is_configuration()
+            && let Command::Configuration(members) = entry.change.decode().command
+        {
+            self.configure(Arc::new(members), entry.id);
+        }
+    }
+
+    /// Puts the last configuration of the log or its snapshot into effect.
+    pub(crate) fn reload_configuration(&mut self) {
+        let last = self.log.after(0).filter(|entry| entry.change.is_configuration()).last();
+        if let Some(entry) = last.cloned() {
+            return self.configure_by(&entry);
+        }
+        let initial = || (0, Arc::clone(&self.membership.initial));
+        let (index, members) = self.snapshots.base.state.configuration().unwrap_or_else(initial);
+        self.configure(members, self.log.epochs().id_at(index).unwrap_or(EntryId::ORIGIN));
+    }
+
+    fn configure(&mut self, members: Arc<Configuration>, id: EntryId) {
+        let nodes = members.members().map(|(node, _)| node);
+        self.membership.peers = nodes.filter(|node| *node != self.me).collect();
+        self.membership.voters = members.voters().count();
+        (self.membership.current, self.membership.id) = (Arc::clone(&members), id);
+        self.invariants = Invariants::of(&self.settings, self.membership.voters);
+        self.actions.push(Action::Members(members));
+    }
+
+    /// Tells a node that is not a member so, if this configuration is committed.
+    pub(crate) fn notify_removed(&mut self, node: NodeId) {
+        let index = self.membership.id.index;
+        if (1..=self.committed).contains(&index) {
+            self.send(node, Message::Removed { index });
+        }
+    }
+}
+
+impl Core {
+    pub(crate) fn hand_over_if_removed(&mut self) {
+        if let Role::Leader(leader) = &self.role
+            && leader.is_removed(&self.cx)
+        {
+            let (leader_id, successor) = (leader.id, leader.successor());
+            self.become_idle("has been removed");
+            if let Some(successor) = successor {
+                self.cx.send_for_election(successor, Message::TimeoutNow { leader_id });
+            }
+        }
+    }
+
+    /// The message responds to an election request, so it is outdated once a leader is heard.
+    pub(crate) fn on_removed(&mut self, index: u64) {
+        let own = &self.cx.membership;
+        let knows_better =
+            own.id.index > index || (own.id.index == index && own.is_voter(self.cx.me));
+        if !knows_better && !own.was_told_removed && !self.hears_leader() {
+            self.cx.membership.was_told_removed = true;
+            self.become_idle("has been removed");
+            self.cx.report(Event::Removed(index));
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Whether a node executes a request, forwards it or refuses it: `routing`.
+//!
+//! A request is forwarded once and never again. If the response may be lost, the outcome of a write
+//! is unknown.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::action::Action;
+use super::backpressure::{LISTED_BYTES_MAX, WAITING_MAX};
+use super::context::Context;
+use super::message::Message;
+use super::{Core, Role};
+use crate::request::{
+    Failure, FailureKind, Outcome, Request, RequestId, RoleName, Source, TIMEOUT_MAX,
+};
+use crate::settings::{Bug, Reads, Routing};
+use crate::state::{Answer, LIST_BYTES_MAX, LIST_ENTRIES_MAX, Query};
+use crate::types::{EntryId, Gtid, LeaderId, NodeId, Now, millis};
+
+/// The sender of a request, who waits for its outcome until a deadline.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Caller {
+    /// The node that forwarded the request; `None` for a client of this node.
+    via: Option<NodeId>,
+    id: RequestId,
+    pub(crate) deadline: Now,
+}
+
+/// The requests that wait at a node of any role.
+#[derive(Debug)]
+pub(crate) struct Requests {
+    forwards: BTreeMap<RequestId, Forward>,
+    next_forward: RequestId,
+    /// Reads with `consistency=session` that wait until their entry's index is applied.
+    session_reads: Vec<(Caller, Query, EntryId)>,
+}
+
+#[derive(Debug)]
+struct Forward {
+    caller: Caller,
+    to: NodeId,
+    is_write: bool,
+}
+
+impl Requests {
+    /// `first_forward` must be random, so that a response to an earlier process matches nothing.
+    pub(crate) fn new(first_forward: RequestId) -> Self {
+        Requests {
+            forwards: BTreeMap::new(),
+            next_forward: first_forward,
+            session_reads: Vec::new(),
+        }
+    }
+
+    pub(crate) fn expire_forwards(&mut self, now: Now) {
+        self.forwards.retain(|_, forward| forward.caller.deadline > now);
+    }
+}
+
+impl Core {
+    pub(crate) fn on_request(&mut self, id: RequestId, request: Request, deadline: Now) {
+        let caller = Caller { via: None, id, deadline };
+        self.execute(caller, request);
+    }
+
+    pub(crate) fn on_forward(
+        &mut self,
+        from: NodeId,
+        id: RequestId,
+        request: Request,
+        timeout_ms: u64,
+    ) {
+        let deadline = self.cx.now + Duration::from_millis(timeout_ms).min(TIMEOUT_MAX);
+        let caller = Caller { via: Some(from), id, deadline };
+        if !self.cx.membership.contains(from) {
+            self.cx.refuse(caller, FailureKind::NoLeader, format!("{from} is not a member"));
+        } else if self.is_leader() {
+            self.execute(caller, request);
+        } else {
+            let message = format!("{} was asked to lead but is not the leader", self.cx.me);
+            self.cx.refuse(caller, FailureKind::NotLeader, message);
+        }
+    }
+
+    fn execute(&mut self, caller: Caller, request: Request) {
+        let reads_locally = self.cx.settings.reads == Reads::Any
+            || (self.cx.has_bug(Bug::StaleFollowerRead) && !self.is_leader());
+        match request {
+            Request::Promote => self.promote(caller),
+            Request::ReadAfter { query, after } => self.read_after(caller, query, after),
+            Request::ReadLocal(query) => self.read_locally(caller, &query),
+            Request::Read(query) if reads_locally => self.read_locally(caller, &query),
+            Request::ReadBounded { query, max_staleness_ms: bound }
+                if self.staleness().is_some_and(|age| age <= Duration::from_millis(bound)) =>
+            {
+                self.read_locally(caller, &query);
+            }
+            request => match &mut self.role {
+                Role::Leader(leader) => leader.on_request(&mut self.cx, caller, request),
+                _ => self.leave_to_leader(caller, request),
+            },
+        }
+    }
+
+    fn leave_to_leader(&mut self, caller: Caller, request: Request) {
+        let Some(LeaderId { node: to, .. }) = self.followed() else {
+            return self.cx.refuse(caller, FailureKind::NoLeader, "no leader is known here");
+        };
+        let Core { cx, requests, .. } = self;
+        if cx.settings.routing == Routing::Redirect {
+            cx.counters.redirected += 1;
+            cx.counters.rejected += 1;
+            let failure = Failure::definite(FailureKind::NotLeader, format!("{to} leads"));
+            return cx.fail(caller, Failure { leader: Some(to), ..failure });
+        }
+        if requests.forwards.len() >= WAITING_MAX {
+            let message =
+                "too many requests wait for an answer of the leader; help: try again later";
+            return cx.refuse(caller, FailureKind::Overloaded, message);
+        }
+        let id = requests.next_forward;
+        requests.next_forward = id.wrapping_add(1);
+        requests.forwards.insert(id, Forward { caller, to, is_write: request.is_write() });
+        cx.counters.forwarded += 1;
+        let timeout_ms = millis(caller.deadline.saturating_sub(cx.now));
+        cx.send(to, Message::Forward { id, request, timeout_ms });
+    }
+
+    pub(crate) fn on_forwarded(&mut self, from: NodeId, id: RequestId, outcome: Outcome) {
+        if self.requests.forwards.get(&id).is_some_and(|forward| forward.to == from)
+            && let Some(forward) = self.requests.forwards.remove(&id)
+        {
+            self.cx.reply(forward.caller, outcome);
+        }
+    }
+
+    pub(crate) fn on_forward_unsent(&mut self, id: RequestId) {
+        if let Some(Forward { caller, to, .. }) = self.requests.forwards.remove(&id) {
+            let message = format!("{to} leads, but cannot be reached from this node");
+            self.cx.refuse(caller, FailureKind::NoLeader, message);
+        }
+    }
+
+    /// Fails the forwards to one node, or all, because their responses may be lost.
+    pub(crate) fn fail_forwards(&mut self, to: Option<NodeId>) {
+        let lost = self.requests.forwards.extract_if(.., |_, one| to.is_none_or(|to| one.to == to));
+        for (_, Forward { caller, is_write, .. }) in lost {
+            let message = "the request was forwarded to the leader, and its answer may be lost";
+            let failure = Failure::definite(FailureKind::ForwardLost, message);
+            self.cx.fail(caller, Failure { definite: !is_write, ..failure });
+        }
+    }
+
+    /// Read-your-writes at any node: waits until the index of an entry is applied, and answers only
+    /// if exactly that entry is there. Otherwise the write was lost, or never reached this log.
+    fn read_after(&mut self, caller: Caller, query: Query, after: EntryId) {
+        if after.index > self.cx.state.applied() {
+            if self.requests.session_reads.len() < WAITING_MAX {
+                return self.requests.session_reads.push((caller, query, after));
+            }
+            let message = "too many reads wait for new entries; help: try again later";
+            self.cx.refuse(caller, FailureKind::Overloaded, message);
+        } else if self.cx.log.epochs().id_at(after.index) == Some(after) {
+            self.read_locally(caller, &query);
+        } else if caller.via.is_none() && !self.is_leader() {
+            self.leave_to_leader(caller, Request::ReadAfter { query, after });
+        } else {
+            let message = format!(
+                "another entry stands in the place of {}, so that write is not in this log; \
+                 help: it is lost, or was never acknowledged",
+                Gtid(after)
+            );
+            self.cx.refuse(caller, FailureKind::PositionLost, message);
+        }
+    }
+
+    pub(crate) fn serve_session_reads(&mut self) {
+        let (now, applied) = (self.cx.now, self.cx.state.applied());
+        let waiting = &mut self.requests.session_reads;
+        waiting.retain(|(caller, ..)| caller.deadline > now);
+        let due: Vec<_> = waiting.extract_if(.., |(.., after)| after.index <= applied).collect();
+        for (caller, query, after) in due {
+            self.read_after(caller, query, after);
+        }
+    }
+
+    fn read_locally(&mut self, caller: Caller, query: &Query) {
+        if let Role::Leader(leader) = &self.role {
+            leader.answer_read(&mut self.cx, caller, query);
+        } else if let Some(answer) = self.cx.read_or_refuse(caller, query) {
+            let source = self.source(self.cx.state.applied());
+            self.cx.reply(caller, Outcome::Done { answer, source });
+        }
+    }
+
+    /// An upper bound on the age of the applied state, if one is known.
+    fn staleness(&self) -> Option<Duration> {
+        match &self.role {
+            Role::Leader(leader) => leader.staleness(&self.cx),
+            _ => self.cx.freshness.staleness(self.cx.now),
+        }
+    }
+
+    pub(crate) fn source(&self, index: u64) -> Source {
+        if let Role::Leader(leader) = &self.role {
+            return leader.source(&self.cx, index);
+        }
+        let lag = self.cx.freshness.leader_committed.saturating_sub(self.cx.state.applied());
+        Source {
+            leader: self.leader(),
+            lag_entries: self.followed().map(|_| lag),
+            ..self.cx.source(self.role_name(), self.epoch(), index, self.staleness())
+        }
+    }
+}
+
+impl Context {
+    /// The part of a [`Source`] that does not depend on a leader.
+    pub(crate) fn source(
+        &self,
+        role: RoleName,
+        epoch: u64,
+        index: u64,
+        age: Option<Duration>,
+    ) -> Source {
+        Source {
+            node: self.me,
+            role,
+            epoch,
+            index,
+            gtid: self.log.id_at(index).filter(|id| id.leader_id != LeaderId::NONE),
+            leader: None,
+            lag_entries: None,
+            lag_ms: age.map(millis),
+            acknowledgement: None,
+        }
+    }
+
+    /// Reads the applied state. If a list is too large, replies with an error and returns `None`.
+    pub(crate) fn read_or_refuse(&mut self, caller: Caller, query: &Query) -> Option<Answer> {
+        let is_list = matches!(query, Query::List { .. });
+        if is_list && self.listed >= LISTED_BYTES_MAX {
+            let message = "too many large lists are read at once; help: try again later";
+            self.refuse(caller, FailureKind::Overloaded, message);
+            return None;
+        }
+        let Some(answer) = self.state.read(query) else {
+            let message = format!(
+                "the list has more than {LIST_ENTRIES_MAX} entries or {LIST_BYTES_MAX} bytes; \
+                 help: use a longer prefix"
+            );
+            self.fail(caller, Failure::definite(FailureKind::TooLarge, message));
+            return None;
+        };
+        if is_list {
+            self.listed += answer.bytes();
+        }
+        Some(answer)
+    }
+
+    pub(crate) fn reply(&mut self, caller: Caller, outcome: Outcome) {
+        match caller.via {
+            None => self.actions.push(Action::Reply { id: caller.id, outcome }),
+            Some(node) => self.send(node, Message::Forwarded { id: caller.id, outcome }),
+        }
+    }
+
+    pub(crate) fn fail(&mut self, caller: Caller, failure: Failure) {
+        self.reply(caller, Outcome::Failed(failure));
+    }
+
+    /// Fails a request that was not attempted, and counts it.
+    pub(crate) fn refuse(&mut self, caller: Caller, kind: FailureKind, message: impl AsRef<str>) {
+        self.counters.rejected += 1;
+        self.fail(caller, Failure::definite(kind, message));
+    }
+}
