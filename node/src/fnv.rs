@@ -1,7 +1,6 @@
-//! FNV-1a with 64 bits, fixed by its specification (draft-eastlake-fnv) because its results are
-//! written to disk. It tells different things apart; it is no protection against an adversary.
+//! 64-bit FNV-1a (draft-eastlake-fnv). Its results are written to disk, so it must never change. It
+//! is not a cryptographic hash.
 
-/// The hash of some bytes.
 pub(crate) fn fnv1a(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)
@@ -11,7 +10,7 @@ pub(crate) fn fnv1a(bytes: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn it_is_the_published_function() {
+    fn hashes_match_the_published_test_vectors() {
         assert_eq!(super::fnv1a(b""), 0xcbf2_9ce4_8422_2325);
         assert_eq!(super::fnv1a(b"a"), 0xaf63_dc4c_8601_ec8c);
         assert_eq!(super::fnv1a(b"foobar"), 0x8594_4171_f739_67e8);

@@ -1,4 +1,4 @@
-//! One node as a program of its own. `splitbrain node` is the same.
+//! The node as a separate program; the same as `splitbrain node`.
 
 use std::process::ExitCode;
 

@@ -1,11 +1,11 @@
-//! The command line of a node: what it refuses to start with, and how it describes itself.
+//! The command line of a node: refused arguments, and `--describe`.
 
 use std::process::Command;
 
 use serde_json::Value;
 
 #[test]
-fn nonsense_is_refused_at_start_with_the_reason_and_exit_code_2() {
+fn invalid_arguments_are_refused_with_the_reason_and_exit_code_2() {
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain-node"))
         .args(["--id", "n1", "--data-dir", "unused", "--client-listen", "127.0.0.1:1"])
         .args(["--set", "majority=off"])
@@ -17,7 +17,7 @@ fn nonsense_is_refused_at_start_with_the_reason_and_exit_code_2() {
 }
 
 #[test]
-fn an_address_beyond_this_machine_is_refused() {
+fn a_remote_address_is_refused() {
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain-node"))
         .args(["--id", "n1", "--data-dir", "unused", "--client-listen", "0.0.0.0:1"])
         .output()

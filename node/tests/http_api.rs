@@ -7,23 +7,22 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-/// The addresses in the page; a run takes free ones instead.
+/// The test replaces these addresses of the page with free ones.
 const ADDRESSES: [&str; 4] =
     ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7101", "127.0.0.1:7102"];
 
-/// Longest wait for something that takes milliseconds on a machine with nothing else to do.
+/// Long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What the page does.
 enum Step {
-    /// A node is started with these arguments.
+    /// Starts a node with these arguments.
     Start(Vec<String>),
-    /// A command, and the answer below it.
+    /// A command and its expected output.
     Ask { command: String, answer: String },
 }
 
-/// The commands of all `sh` blocks. A line that begins with `#>` is the answer to what stands
-/// before it; commands without one are not run.
+/// Parses the `sh` blocks. A line that starts with `#>` is the output of the command before it;
+/// commands without one are skipped.
 fn steps(page: &str) -> Vec<Step> {
     let mut steps = Vec::new();
     for block in page.split("```sh\n").skip(1) {
@@ -57,7 +56,6 @@ struct Node(Child);
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may be gone already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -92,7 +90,7 @@ fn curl(command: &str) -> Option<Value> {
     serde_json::from_slice(&output.stdout).ok()
 }
 
-/// The page with free addresses, and folders below this one.
+/// The page with free addresses, and with its directories under this one.
 fn page_in(folder: &Path) -> String {
     let free: Vec<TcpListener> =
         ADDRESSES.iter().map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
@@ -116,7 +114,7 @@ fn every_example_of_the_page_is_answered_as_the_page_says() {
             Step::Ask { command, answer } => (command, answer),
         };
         let expected: Value = serde_json::from_str(&answer).expect("the page's answer is JSON");
-        // What a node knows of the members comes to be so.
+        // The list of members changes asynchronously.
         let becomes = command.trim_end().ends_with("/members") && !command.contains("-X");
         let begin = Instant::now();
         let mut got = curl(&command).expect("an answer in JSON");
@@ -131,7 +129,7 @@ fn every_example_of_the_page_is_answered_as_the_page_says() {
     assert!(asked > 30, "{asked} examples");
 }
 
-/// How much time a lock has left depends on how long the page takes to run: it is some of it.
+/// The time left on a lock depends on the speed of the test, so only its range is checked.
 fn same_but_for_time(mut expected: Value, mut got: Value, command: &str) {
     let take = |answer: &mut Value| answer.as_object_mut()?.remove("left_ms")?.as_u64();
     let (expected_left, got_left) = (take(&mut expected), take(&mut got));

@@ -1,5 +1,4 @@
-//! `--replay-to` on the data directory of a real node: what it prints, what it refuses, and a node
-//! that goes on from what it wrote.
+//! `--replay-to` on the data directory of a real node, and a node that starts from its result.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -17,14 +16,13 @@ struct Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may be gone already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
 impl Node {
-    /// Starts a node alone in its cluster and waits until it leads.
+    /// Starts a cluster of one node, and waits until it leads.
     fn start(data_dir: &Path) -> Node {
         let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = free.local_addr().expect("its address").to_string();
@@ -89,14 +87,14 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn a_data_directory_is_replayed_to_a_point_and_a_node_goes_on_from_there() {
+fn a_data_directory_is_replayed_to_a_point_and_a_node_starts_from_there() {
     let dir = tempfile::tempdir().expect("a folder");
     let (old, new) = (dir.path().join("old"), dir.path().join("new"));
     let node = Node::start(&old);
     for value in ["1", "2", "3", "4", "5"] {
         node.put("k", value);
     }
-    // Entry 1 is the leader's own; a snapshot stands for the first few.
+    // Entry 1 is the leader's no-op, and the first few entries are in a snapshot.
     node.wait_for(|status| status["snapshot"].as_u64() >= Some(4));
     let seventh = node.put("k", "6");
     assert_eq!(seventh["gtid"], "n1@1:7");
@@ -128,6 +126,6 @@ fn a_data_directory_is_replayed_to_a_point_and_a_node_goes_on_from_there() {
 
     let node = Node::start(&new);
     assert_eq!(node.ask("GET", "/kv/k", "").expect("an answer")["value"], "5");
-    // The epoch is a new one, so the seventh entry is not mistaken for the one before.
+    // The epoch is new, so the new entry 7 cannot be mistaken for the old one.
     assert_eq!(node.put("k", "7")["gtid"], "n1@2:8");
 }

@@ -1,5 +1,5 @@
-//! Holds docs/store.md to the code: the files and functions that it names are there, and every
-//! switch is looked at where its table says and nowhere else.
+//! Checks the structure that docs/store.md describes: its files and functions, the places that read
+//! each switch, and the layers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -27,7 +27,7 @@ fn rust_files(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Every file below `src` by its path there, without its tests.
+/// The code of every file below `src`, without its inline tests.
 fn sources() -> BTreeMap<String, String> {
     let mut paths = Vec::new();
     rust_files(&source_root(), &mut paths);
@@ -40,7 +40,7 @@ fn sources() -> BTreeMap<String, String> {
     paths.into_iter().map(source).collect()
 }
 
-/// What stands between backticks, outside of blocks of code.
+/// The words in backticks.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
 }
@@ -60,7 +60,7 @@ fn is_name(word: &str) -> bool {
 }
 
 #[test]
-fn every_file_and_function_that_the_page_names_is_there() {
+fn every_file_and_function_that_the_page_names_exists() {
     let sources = sources();
     let named: BTreeSet<&str> = SWITCHES.iter().map(|switch| switch.name).collect();
     let profiles: BTreeSet<&str> = PROFILES.iter().map(|profile| profile.name).collect();
@@ -78,7 +78,7 @@ fn every_file_and_function_that_the_page_names_is_there() {
     assert!(files > 40 && functions > 40, "{files} files, {functions} functions");
 }
 
-/// The places that a row of the table names: in its second column one, in its third the others.
+/// The places in one cell of the table.
 fn places(cell: &str) -> Vec<Place> {
     let mut file = None;
     let mut places = Vec::new();
@@ -93,7 +93,7 @@ fn places(cell: &str) -> Vec<Place> {
     places
 }
 
-/// Where the value of a switch is looked at.
+/// The places that read a switch.
 fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<Place> {
     let field = format!("settings.{}", switch.replace('-', "_"));
     let is_test = |file: &str| ["tests/", "settings/"].iter().any(|folder| file.contains(folder));
@@ -113,7 +113,7 @@ fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<Place
 }
 
 #[test]
-fn every_switch_is_looked_at_where_the_table_says_and_nowhere_else() {
+fn every_switch_is_read_exactly_where_the_table_says() {
     let sources = sources();
     for switch in SWITCHES {
         let row = format!("| `{}` | ", switch.name);

@@ -1,5 +1,5 @@
-//! A disk with faults: every call looks at the orders, fails if it is told to, and writes down in
-//! the undo journal what a loss of power would undo.
+//! A disk with faults. Every call reads the orders, fails if they say so, and records in the undo
+//! journal what a power failure would undo.
 
 use std::fs;
 use std::io;
@@ -20,7 +20,7 @@ use super::pending::{Event, Kept, Naming};
 use super::report::Report;
 use super::undo::undo;
 
-/// How often a sync that stalls looks whether it still must.
+/// How often a stalled sync reads the orders again.
 const LOOK: Duration = Duration::from_millis(1);
 
 /// The disk under one data directory.
@@ -37,7 +37,7 @@ struct State {
 }
 
 impl Faulty {
-    /// Opens the journal of a data directory, and cuts the power first if that is ordered.
+    /// Opens the journal of a data directory. If a power failure is ordered, simulates it first.
     pub fn open(orders: &Path, data: &Path) -> Result<Faulty> {
         ensure!(orders.is_dir(), "expected a directory");
         fs::create_dir_all(data).with_context(|| format!("cannot create {}", data.display()))?;
@@ -70,14 +70,14 @@ impl Faulty {
         self.state.lock().expect("no holder of this lock panics")
     }
 
-    /// Counts something that was done on orders.
+    /// Updates the report.
     fn count(&self, count: impl FnOnce(&mut Report)) -> io::Result<()> {
         let mut state = self.state();
         count(&mut state.report);
         state.report.write(&self.orders)
     }
 
-    /// Refuses what there is no space for.
+    /// Fails with `ENOSPC` if the disk is full.
     fn find_space(&self, orders: &Orders, grows: bool) -> io::Result<()> {
         match orders.full {
             Some(Full::Writes) => {}
@@ -97,8 +97,8 @@ impl Faulty {
             self.count(|report| report.failed_writes += 1)?;
             return Err(Errno::EIO.into());
         }
-        // The lock is held until it is done, so that a sync covers all of it or nothing, and no other write
-        // comes between what stood there and this one.
+        // The lock is held during the write, so that a sync covers all of it or none, and no other
+        // write changes the old bytes in between.
         let mut state = self.state();
         let length = real.metadata()?.len();
         let mut before = vec![0; end.min(length).saturating_sub(at) as usize];
@@ -109,7 +109,7 @@ impl Faulty {
         real.write_all_at(bytes, at)
     }
 
-    /// Makes a file another length.
+    /// Truncates or extends a file.
     pub fn set_len(&self, real: &fs::File, inode: u64, to: u64) -> io::Result<()> {
         self.find_space(&self.orders()?, to > real.metadata()?.len())?;
         let mut state = self.state();
@@ -134,20 +134,17 @@ impl Faulty {
     }
 
     pub(crate) fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        // The changes of names stay in the journal of the file system, and a later sync writes it.
+        // After a failure the directory changes stay pending, and a later sync writes them.
         let upto = self.before_sync(None, || false)?;
         fs::File::open(dir)?.sync_all()?;
         let dir = std::path::absolute(dir)?;
         self.state().journal.write(Event::NamesSynced { dir, upto })
     }
 
-    /// Syncs a file or a folder (`None`) as a file system with a journal does: with it goes every change of
-    /// names before, and every file that was made shorter. Nothing is synced for real. Whoever asked for
-    /// it may stop waiting.
+    /// Simulates the sync of a file or a directory (`None`) on a journaling file system, which also
+    /// makes all earlier directory changes and truncations durable. Nothing is really synced.
     ///
-    /// # Errors
-    ///
-    /// `EINTR` when it did, and what is ordered.
+    /// Fails as ordered, or with `EINTR` if the sync is stalled and `is_over` returns true.
     pub fn sync_journal(&self, inode: Option<u64>, is_over: impl Fn() -> bool) -> io::Result<()> {
         let failed = inode.map(|inode| Event::SyncFailed { inode });
         let upto = self.before_sync(failed, is_over)?;
@@ -158,8 +155,8 @@ impl Faulty {
         state.journal.write(Event::JournalSynced { upto })
     }
 
-    /// What the kernel does from time to time without being asked: changes of names get to the disk, and
-    /// the bytes that were written before event `old`. Returns the number of the next event.
+    /// Simulates the kernel's periodic writeback of all directory changes and of the bytes written
+    /// before event `old`. Returns the number of the next event.
     pub fn write_back(&self, old: u64) -> io::Result<u64> {
         let is_busy = self.orders()?.stall_syncs;
         let mut state = self.state();
@@ -171,8 +168,8 @@ impl Faulty {
         Ok(upto)
     }
 
-    /// What a sync goes through before it is done, and the number of the first event that it need
-    /// not cover.
+    /// Stalls, delays or fails a sync as ordered. Returns the first event that the sync need not
+    /// cover.
     fn before_sync(&self, failed: Option<Event>, is_over: impl Fn() -> bool) -> io::Result<u64> {
         let mut orders = self.orders()?;
         if orders.stall_syncs {
@@ -217,7 +214,7 @@ impl Faulty {
         self.add(path, |path| open_options().create_new(true).open(path))
     }
 
-    /// Makes something that has a name: a file, a folder, a link.
+    /// Creates a file, directory or link with `make`.
     pub fn add<T>(&self, path: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
         self.find_space(&self.orders()?, true)?;
         let path = std::path::absolute(path)?;
@@ -236,7 +233,7 @@ impl Faulty {
         if let Some(kept) = replaced {
             let kept = state.journal.path_of(kept);
             match fs::symlink_metadata(&to)?.is_dir() {
-                // A folder can have one name only.
+                // A directory cannot be hard-linked.
                 true => fs::rename(&to, kept)?,
                 false => fs::hard_link(&to, kept)?,
             }
@@ -258,7 +255,7 @@ impl Faulty {
 }
 
 impl State {
-    /// A number for the file of a name, if there is one.
+    /// Reserves a number under which the file at `path`, if any, is kept for the undo.
     fn keep(&self, path: &Path) -> io::Result<Option<Kept>> {
         match fs::symlink_metadata(path) {
             Ok(found) if found.is_dir() && fs::read_dir(path)?.next().is_some() => {

@@ -1,9 +1,9 @@
-//! The undo journal of a data directory: the file `unsynced`, and the folder `unsynced.kept` with
-//! the files that have no name any more but would have it again after a loss of power.
+//! The undo journal of a data directory: the file `unsynced`, and the directory `unsynced.kept`
+//! with the deleted files that a power failure would bring back.
 //!
-//! It outlives the process in the page cache, which is all that is asked of it: it stands for
-//! what a real kernel would still have had in memory. An event is written before what it announces
-//! is done, and after what it confirms. When nothing is pending the file is cut to its header.
+//! It stands for the dirty state of a kernel, so it must only outlive the process and is never
+//! synced. An event is written before the change that it announces, or after the sync that it
+//! confirms.
 //!
 //! ```text
 //!  0  "SPLITUND"   8  version u32 little-endian
@@ -24,34 +24,32 @@ const MAGIC: &[u8; 8] = b"SPLITUND";
 const VERSION: u32 = 2;
 const HEADER: u64 = 12;
 
-/// When the journal is longer than this, in bytes, all is taken to be written back, as a kernel does
-/// with too many dirty pages (`vm.dirty_background_ratio`). With `fsync=never` nothing else ends it.
+/// At this size of the journal everything counts as written back, as with too many dirty pages
+/// (`vm.dirty_background_ratio`). With `fsync=never` nothing else would limit it.
 const WRITE_BACK_AT: u64 = 64 << 20;
 
-/// The journal, open and locked.
+/// The file is locked while it is open.
 #[derive(Debug)]
 pub(super) struct Journal {
     file: Flock<fs::File>,
     kept: PathBuf,
     end: u64,
-    /// The number of the next event.
     next: u64,
     next_kept: u64,
     pending: Pending,
 }
 
-/// The file in a data directory.
+/// The path of the journal in a data directory.
 pub fn path_in(data: &Path) -> PathBuf {
     data.join("unsynced")
 }
 
-/// The folder in a data directory.
+/// The path of the directory with the kept files.
 pub fn kept_in(data: &Path) -> PathBuf {
     data.join("unsynced.kept")
 }
 
 impl Journal {
-    /// Opens or creates the journal of a data directory and reads what is pending.
     pub(super) fn open(data: &Path) -> Result<Journal> {
         let (path, kept) = (path_in(data), kept_in(data));
         fs::create_dir_all(&kept).with_context(|| format!("cannot create {}", kept.display()))?;
@@ -80,8 +78,8 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Takes in the events of earlier lives. One that is cut off was being written when the process
-    /// was killed, so what it announces was not done.
+    /// Reads the events of earlier processes. An incomplete last event announced a change that
+    /// never happened.
     fn replay(&mut self, bytes: &[u8]) {
         let mut rest = &bytes[HEADER as usize..];
         while let Some((number, event, size)) = parse(rest) {
@@ -92,27 +90,24 @@ impl Journal {
         }
     }
 
-    /// What is not on disk.
     pub(super) fn pending(&self) -> &Pending {
         &self.pending
     }
 
-    /// The number that the next event will have.
     pub(super) fn next(&self) -> u64 {
         self.next
     }
 
-    /// Where a file without a name is.
     pub(super) fn path_of(&self, kept: Kept) -> PathBuf {
         self.kept.join(kept.number.to_string())
     }
 
-    /// A number for a file that is about to lose its name.
+    /// Reserves a number for a file that is about to be unlinked.
     pub(super) fn keep(&self, inode: u64) -> Kept {
         Kept { number: self.next_kept, inode }
     }
 
-    /// Writes an event down and takes it in.
+    /// Appends an event and applies it to the pending changes.
     pub(super) fn write(&mut self, event: Event) -> io::Result<()> {
         let back = matches!(event, Event::WrittenBack { .. });
         let body = postcard::to_allocvec(&(self.next, &event)).expect("plain data encodes");
@@ -124,7 +119,7 @@ impl Journal {
         self.end += frame.len() as u64;
         let gone = self.take(event);
         for kept in gone {
-            // An earlier life may have removed it and been killed before it could say so.
+            // An earlier process may have removed it just before it was killed.
             forget(&self.path_of(kept))?;
         }
         if self.pending.is_empty() {
@@ -136,7 +131,7 @@ impl Journal {
         }
     }
 
-    /// Removes the files without a name. Those that have theirs again are not among them.
+    /// Deletes the kept files that were not restored.
     pub(super) fn forget_kept(&self) -> io::Result<()> {
         for entry in fs::read_dir(&self.kept)? {
             forget(&entry?.path())?;
@@ -144,7 +139,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Nothing is pending any more.
+    /// Empties the journal.
     pub(super) fn clear(&mut self) -> io::Result<()> {
         self.pending = Pending::default();
         self.end = HEADER;
@@ -163,7 +158,6 @@ impl Journal {
     }
 }
 
-/// Removes a file or an empty folder that has no name any more.
 fn forget(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path) {
         Ok(found) if found.is_dir() => fs::remove_dir(path),
@@ -173,8 +167,7 @@ fn forget(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The event at the start of some bytes, its number and its size; `None` at the end and for one that
-/// is cut off.
+/// Parses the first event, with its number and size. `None` at the end or if it is incomplete.
 fn parse(bytes: &[u8]) -> Option<(u64, Event, usize)> {
     let (head, rest) = bytes.split_first_chunk::<8>()?;
     let number = |at: usize| u32::from_le_bytes(head[at..at + 4].try_into().expect("four bytes"));

@@ -1,25 +1,18 @@
-//! The file layer: the few ways in which log, snapshot and archive change files, and the place
-//! where a disk can be made to fail. It is not a file system: bytes always go to real files.
+//! File operations that can be made to fail, hang, and lose unsynced data. The bytes always go to
+//! real files.
 //!
-//! Without `--disk-faults DIR` a [`Disk`] is empty and every method is the system call it is named
-//! after. With it the node keeps, beside its data, an undo journal of everything that a real file
-//! system would not have on disk yet ([`journal`]), reads its orders from `DIR/orders` before every
-//! call ([`orders`]) and writes what came of them to `DIR/report` ([`report`]). A process that is
-//! killed loses nothing by that, as with a real page cache; an order to cut the power makes the
-//! next start undo what was not synced ([`undo`]), all of it or, torn, a part of it.
+//! By default a [`Disk`] only makes system calls. With faults, it reads `DIR/orders` before every
+//! call, counts what it did in `DIR/report`, and keeps an undo journal of everything that is not
+//! yet durable. A killed process loses nothing, as with a real page cache. If a power failure is
+//! ordered, the next start undoes all or part of the journal.
 //!
-//! What counts as on disk is what Linux and POSIX promise and no more:
+//! Only what Linux and POSIX guarantee counts as durable:
 //!
-//! - Bytes of a file after its own `fsync` or `fdatasync`, page by page.
-//! - Names (a new file, a rename, a removal) after the `fsync` of their folder. A new file has its
-//!   bytes under no name until then.
-//! - After a failed `fsync` the pages are taken for clean: reads still see the new bytes, the next
-//!   `fsync` succeeds without having written them, and only a page that is written again gets to
-//!   the disk (Rebello et al., "Can applications recover from fsync failures?", USENIX ATC 2020;
-//!   ext4 and XFS).
-//!
-//! Called by `log`, `snapshot_file` and `archive`. The lock file of the log, the folders themselves
-//! and recordings are evidence or empty, and not covered.
+//! - The bytes of a file, after its `fsync` or `fdatasync`.
+//! - A new name, a rename or a removal, after the `fsync` of its directory.
+//! - After a failed `fsync`, the pages count as clean: reads see the new bytes, and the next
+//!   `fsync` succeeds without writing them (Rebello et al., "Can applications recover from fsync
+//!   failures?", USENIX ATC 2020).
 
 use std::fs;
 use std::io;
@@ -42,27 +35,21 @@ mod undo;
 pub use faulty::Faulty;
 pub use journal::{kept_in, path_in as journal_in};
 
-/// The exit code of a node whose disk failed it while it ran: `EX_IOERR` of `sysexits.h`. The log,
-/// the snapshot and the archive are written by threads of their own, and whichever meets the
-/// failure first ends the node with it.
+/// The exit code of a node whose disk has failed: `EX_IOERR` of `sysexits.h`.
 pub const EXIT_DISK_FAILED: u8 = 74;
 
-/// What a node that ends with [`EXIT_DISK_FAILED`] could not do; its source is what the system
-/// said.
+/// The context of an error that must end the node with [`EXIT_DISK_FAILED`].
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {0}")]
 pub struct Failed(pub &'static str);
 
-/// Where files are changed. Cheap to clone; empty for a disk that is left alone.
+/// Cheap to clone. The default has no faults.
 #[derive(Clone, Debug, Default)]
 pub struct Disk(Option<Arc<Faulty>>);
 
 impl Disk {
-    /// The disk under a data directory that no faults are asked for.
-    ///
-    /// # Errors
-    ///
-    /// When the directory was last used with faults: its journal would be wrong from now on.
+    /// A disk without faults. Fails if the directory was last used with faults, because its journal
+    /// would become wrong.
     pub fn sound(data: &Path) -> Result<Disk> {
         let journal = journal::path_in(data);
         ensure!(
@@ -74,19 +61,15 @@ impl Disk {
         Ok(Disk(None))
     }
 
-    /// The disk under a data directory whose faults are ordered through a folder. An order to cut
-    /// the power is carried out before this returns.
-    ///
-    /// # Errors
-    ///
-    /// When orders or journal cannot be read, or what was not synced cannot be undone.
+    /// A disk whose faults are controlled through the directory `orders`. An ordered power failure
+    /// happens before this returns.
     pub fn faulty(orders: &Path, data: &Path) -> Result<Disk> {
         let faulty = Faulty::open(orders, data)
             .with_context(|| format!("--disk-faults {}", orders.display()))?;
         Ok(Disk(Some(Arc::new(faulty))))
     }
 
-    /// A new file for reading and writing, in place of one that has the name.
+    /// Creates or replaces a file, for reading and writing.
     pub fn create(&self, path: &Path) -> io::Result<File> {
         match &self.0 {
             None => open_options().create(true).truncate(true).open(path).map(File::from),
@@ -94,12 +77,12 @@ impl Disk {
         }
     }
 
-    /// A file that is there, for reading and writing.
+    /// Opens an existing file for reading and writing.
     pub fn open(&self, path: &Path) -> io::Result<File> {
         self.watched(open_options().open(path)?)
     }
 
-    /// Gives a file another name in the same folder, in place of one that has it.
+    /// Renames a file within its directory, replacing any file with the new name.
     pub fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         match &self.0 {
             None => fs::rename(from, to),
@@ -115,7 +98,7 @@ impl Disk {
         }
     }
 
-    /// Makes the names in a folder durable; a sync of a file alone does not.
+    /// Makes the names in a directory durable, which a sync of a file does not.
     pub fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         match &self.0 {
             None => fs::File::open(dir)?.sync_all(),
@@ -123,8 +106,7 @@ impl Disk {
         }
     }
 
-    /// Writes a whole new file and puts it in place of another: there is always the old one or the
-    /// new one, also after a loss of power.
+    /// Replaces a file atomically and durably with the concatenated parts.
     pub fn replace(&self, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
         let unfinished: PathBuf = path.with_extension("tmp");
         let file = self.create(&unfinished)?;
@@ -147,7 +129,7 @@ impl Disk {
     }
 }
 
-/// The folder in which a path stands.
+/// The directory of a path; `.` for a bare name.
 pub fn parent(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
@@ -162,19 +144,18 @@ fn open_options() -> fs::OpenOptions {
 #[derive(Debug)]
 pub struct File {
     real: fs::File,
-    /// The faults, and the number by which they know the file.
+    /// With the inode number of the file.
     faulty: Option<(Arc<Faulty>, u64)>,
 }
 
 impl From<fs::File> for File {
-    /// A file that no faults are asked for.
     fn from(real: fs::File) -> Self {
         File { real, faulty: None }
     }
 }
 
 impl File {
-    /// Writes all of the bytes at an offset; one system call unless the kernel takes less.
+    /// Writes all bytes at an offset.
     pub fn write_all_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
         match &self.faulty {
             None => self.real.write_all_at(bytes, at),
@@ -182,7 +163,7 @@ impl File {
         }
     }
 
-    /// Fills a buffer from an offset on.
+    /// Fills a buffer from an offset.
     pub fn read_exact_at(&self, buffer: &mut [u8], at: u64) -> io::Result<()> {
         self.real.read_exact_at(buffer, at)
     }
@@ -192,7 +173,7 @@ impl File {
         Ok(self.real.metadata()?.len())
     }
 
-    /// Returns when all that was written is on disk (`fdatasync`).
+    /// `fdatasync`.
     pub fn sync_data(&self) -> io::Result<()> {
         match &self.faulty {
             None => self.real.sync_data(),
@@ -200,7 +181,7 @@ impl File {
         }
     }
 
-    /// The same with everything that is known of the file beside its bytes (`fsync`).
+    /// `fsync`.
     pub fn sync_all(&self) -> io::Result<()> {
         match &self.faulty {
             None => self.real.sync_all(),

@@ -1,8 +1,7 @@
-//! `DIR/orders`: what is to go wrong with the disk, as whoever gives the orders writes it.
+//! `DIR/orders`: the faults that the disk must show.
 //!
-//! JSON, replaced as a whole by a rename, so that it is never read half. It is read before every
-//! call, so an order holds from the next call on, and no thread has to watch. A file that is not
-//! there orders nothing.
+//! The writer replaces the file by a rename. It is read before every call, so an order takes effect
+//! at once. A missing file means no faults.
 //!
 //! ```text
 //! {"version":1,"power-cut":{"number":1,"torn":77},"full":"growth","fail":"syncs",
@@ -16,62 +15,54 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-/// The version of the format above.
 const VERSION: u32 = 1;
 
-/// The longest delay of a sync: longer than any election timeout, short enough that whoever waits
-/// for the process to end does not give up first.
+/// Longer than any election timeout, and short enough for a process to stop in time.
 const SYNC_DELAY_MAX: Duration = Duration::from_secs(10);
 
-/// All orders. Nothing is wrong by default.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Orders {
     version: u32,
-    /// What was not synced is gone at the next start.
+    /// The next start loses the unsynced data.
     #[serde(default)]
     pub(super) power_cut: Option<PowerCut>,
-    /// There is no space left.
     #[serde(default)]
     pub(super) full: Option<Full>,
-    /// Calls answer `EIO`.
     #[serde(default)]
     pub(super) fail: Option<Fail>,
     #[serde(default)]
     sync_delay_ms: u64,
-    /// Syncs do not return.
+    /// Syncs block while this is set.
     #[serde(default)]
     pub(super) stall_syncs: bool,
 }
 
-/// A loss of power while the process was down.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PowerCut {
-    /// Counts from 1. One that the report says was carried out is not carried out again.
+    /// Counted from 1. A number that the report lists as done is not repeated.
     pub(super) number: u64,
-    /// A part of what was not synced had got to the disk, drawn from this seed.
+    /// A seed that selects a part of the unsynced data to survive.
     #[serde(default)]
     pub(super) torn: Option<u64>,
 }
 
-/// What a full disk refuses with `ENOSPC`.
+/// Which calls fail with `ENOSPC`.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Full {
-    /// What needs new space on a file system that overwrites in place: ext4, XFS.
+    /// Those that need new space, as on ext4 and XFS.
     Growth,
-    /// Every write, as on one that never overwrites: Btrfs, ZFS.
+    /// All writes, as on the copy-on-write file systems Btrfs and ZFS.
     Writes,
 }
 
-/// What fails with `EIO`.
+/// Which calls fail with `EIO`.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Fail {
-    /// Writes.
     Writes,
-    /// Syncs.
     Syncs,
 }
 
@@ -89,16 +80,11 @@ impl Default for Orders {
 }
 
 impl Orders {
-    /// By how much every sync is late.
     pub(super) fn sync_delay(&self) -> Duration {
         Duration::from_millis(self.sync_delay_ms)
     }
 
-    /// Reads the orders in a folder.
-    ///
-    /// # Errors
-    ///
-    /// `InvalidData` for what is no order of this version.
+    /// Fails with `InvalidData` if the file is malformed or has another version.
     pub(super) fn read(folder: &Path) -> io::Result<Orders> {
         let path = path_in(folder);
         let bytes = match fs::read(&path) {
@@ -134,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_are_read_as_documented_and_nonsense_is_refused() {
+    fn orders_are_parsed_as_documented_and_invalid_ones_are_refused() {
         let folder = tempfile::tempdir().expect("a folder");
         let read = |text: &str| {
             fs::write(path_in(folder.path()), text).expect("it is written");

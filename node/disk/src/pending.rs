@@ -1,73 +1,65 @@
-//! What has been done to files and is not on disk yet, and how syncs make it durable.
+//! The changes that are not yet durable, and how syncs make them so.
 //!
-//! Pure: it is fed the events of the journal in their order, by the layer while it runs and by the
-//! next start from the journal, and comes to the same both times. No files, no clock.
+//! This is a pure function of the journal's events, so the next process computes the same result.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// The unit that the kernel takes for clean or dirty, in bytes.
+/// The kernel tracks dirty data in pages of this size.
 pub(super) const PAGE: u64 = 4096;
 
-/// Something that happened to the files, in the words of the journal. Files are known by inode,
-/// since names change.
+/// An entry of the journal. Files are identified by inode, because names change.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Event {
-    /// Bytes are about to be written.
+    /// A write is about to happen.
     Writes {
         inode: u64,
         at: u64,
-        /// How many.
+        /// The length of the write.
         bytes: u64,
-        /// The length of the file before.
+        /// The file's length before it.
         length: u64,
-        /// What stands there now, up to the end of the file.
+        /// The bytes that it overwrites.
         before: Vec<u8>,
     },
-    /// A file is about to get shorter.
+    /// A truncation is about to happen.
     Cuts {
         inode: u64,
-        /// The length of the file before.
+        /// The file's length before it.
         length: u64,
-        /// Its new length.
         to: u64,
-        /// What stands behind that, without the zeros at its end.
+        /// The removed bytes, without trailing zeros.
         tail: Vec<u8>,
     },
-    /// What was written before event `upto` has been synced.
+    /// The file's writes before event `upto` are durable.
     Synced { inode: u64, upto: u64 },
-    /// A sync failed: the kernel takes the pages for clean.
+    /// The kernel marks the file's pages as clean without writing them.
     SyncFailed { inode: u64 },
-    /// A name is about to change.
+    /// A directory is about to change.
     Names(Naming),
-    /// The names in a folder that changed before event `upto` have been synced.
+    /// The directory's changes before event `upto` are durable.
     NamesSynced { dir: PathBuf, upto: u64 },
-    /// All names and cuts before event `upto` are on disk, since a file system with a journal writes them
-    /// in their order.
+    /// All directory changes and truncations before event `upto` are durable.
     JournalSynced { upto: u64 },
-    /// The kernel wrote back what was dirty before event `upto`, because it was old or there was much of
-    /// it.
+    /// All bytes written before event `upto` are durable.
     WrittenBack { upto: u64 },
 }
 
-/// A change of names. What a name stood for before is kept under a number.
+/// A directory change. A file that it unlinks is kept under a number.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Naming {
-    /// A new file.
     Created { path: PathBuf },
-    /// A file is gone.
     Removed { path: PathBuf, kept: Kept },
-    /// A file has another name, which another file may have had.
     Renamed { from: PathBuf, to: PathBuf, replaced: Option<Kept> },
 }
 
-/// A file without a name, until the folder is synced.
+/// An unlinked file that a power failure could restore.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) struct Kept {
     pub(super) number: u64,
-    /// 0 for a file that has other names, too.
+    /// 0 if the file has other hard links.
     pub(super) inode: u64,
 }
 
@@ -80,7 +72,7 @@ impl Naming {
         super::parent(path) == dir
     }
 
-    /// The file that nobody can reach any more once this is on disk.
+    /// The file that becomes unreachable when this change is durable.
     pub(super) fn kept(&self) -> Option<Kept> {
         match self {
             Naming::Created { .. } => None,
@@ -90,29 +82,34 @@ impl Naming {
     }
 }
 
-/// One thing to be undone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Undo {
-    /// Bytes of one page.
     Bytes(Bytes),
-    /// The length of a file was less.
-    Length { inode: u64, length: u64 },
-    /// A file was longer.
-    Cut { inode: u64, length: u64, to: u64, tail: Vec<u8> },
-    /// Names were others.
+    /// Restores the length of a file that has grown.
+    Length {
+        inode: u64,
+        length: u64,
+    },
+    /// Restores a truncated file.
+    Cut {
+        inode: u64,
+        length: u64,
+        to: u64,
+        tail: Vec<u8>,
+    },
     Names(Naming),
 }
 
-/// Bytes of one page that were overwritten.
+/// The overwritten bytes of one page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Bytes {
     pub(super) inode: u64,
     pub(super) at: u64,
-    /// How many were written.
+    /// The length of the write.
     pub(super) bytes: u64,
-    /// What stood there before, up to the end of the file then.
+    /// The old bytes, up to the old end of the file.
     pub(super) before: Vec<u8>,
-    /// The kernel takes the page for clean though it is not on disk.
+    /// The page counts as clean although it is not on disk.
     clean: bool,
 }
 
@@ -122,19 +119,18 @@ impl Bytes {
     }
 }
 
-/// Everything to be undone, oldest first, each with the number of its event.
+/// The undo actions, oldest first, each with the number of its event.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     undo: Vec<(u64, Undo)>,
 }
 
 impl Pending {
-    /// Whether all is on disk.
     pub(super) fn is_empty(&self) -> bool {
         self.undo.is_empty()
     }
 
-    /// How many bytes are not on disk.
+    /// The number of bytes that are not durable.
     pub(super) fn bytes(&self) -> u64 {
         let bytes = self.undo.iter().map(|(_, undo)| match undo {
             Undo::Bytes(bytes) => bytes.bytes,
@@ -143,12 +139,11 @@ impl Pending {
         bytes.sum()
     }
 
-    /// Everything to be undone, the latest last.
     pub(super) fn all(&self) -> impl DoubleEndedIterator<Item = &Undo> {
         self.undo.iter().map(|(_, undo)| undo)
     }
 
-    /// Takes in an event, the `number`th. Returns the files that are gone for good by it.
+    /// Applies an event. Returns the kept files that can now be deleted.
     pub(super) fn take(&mut self, number: u64, event: Event) -> Vec<Kept> {
         match event {
             Event::Writes { inode, at, bytes, length, before } => {
@@ -233,7 +228,7 @@ impl Pending {
         });
     }
 
-    /// Forgets changes of names that are on disk, and the files that nobody can reach any more by them.
+    /// Drops the durable directory changes, and the files that they make unreachable.
     fn names_synced(&mut self, on_disk: impl Fn(u64, &Naming) -> bool) -> Vec<Kept> {
         let mut gone = Vec::new();
         self.undo.retain(|(number, undo)| match undo {
@@ -243,7 +238,7 @@ impl Pending {
             }
             _ => true,
         });
-        // Their numbers may be given out again.
+        // Their inode numbers can be reused.
         let forgotten = |inode: u64| gone.iter().any(|kept| kept.inode == inode);
         self.undo.retain(|(_, undo)| match undo {
             Undo::Bytes(bytes) => !forgotten(bytes.inode),

@@ -1,7 +1,6 @@
-//! `DIR/report`: what the layer did on orders, counted over all lives of the node.
+//! `DIR/report`: counts of the faults that took effect, over all starts of the node.
 //!
-//! JSON, replaced as a whole whenever something was done on orders, and only then: writes and syncs
-//! that went well are not counted. The harness takes it as evidence.
+//! The harness uses it as evidence. It is replaced atomically after each fault.
 
 use std::fs;
 use std::io;
@@ -9,34 +8,28 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// The version of the format.
 const VERSION: u32 = 1;
 
-/// The counters.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Report {
     version: u32,
-    /// Power cuts that were carried out.
     pub(super) power_cuts: u64,
-    /// Bytes that power cuts changed back, where they differed.
+    /// Bytes that power failures changed back.
     pub(super) lost_bytes: u64,
-    /// New files, renames and removals that power cuts undid.
+    /// Creations, renames and removals that power failures undid.
     pub(super) lost_names: u64,
-    /// Sectors with something unsynced in them that torn power cuts left on disk.
+    /// Unsynced sectors that survived a torn power failure.
     pub(super) kept_sectors: u64,
-    /// Calls that were answered with `ENOSPC`.
+    /// Calls that failed with `ENOSPC`.
     pub(super) refused: u64,
-    /// Writes that were answered with `EIO`.
     pub(super) failed_writes: u64,
-    /// Syncs that were answered with `EIO`.
     pub(super) failed_syncs: u64,
-    /// Syncs that were late, and by how much together, in milliseconds.
+    /// Delayed syncs, and their total delay.
     pub(super) late_syncs: u64,
     pub(super) late_ms: u64,
-    /// Syncs that did not return while that was ordered.
     pub(super) stalled_syncs: u64,
-    /// Bytes that were not on disk when a sync last stalled.
+    /// The unsynced bytes when a sync last stalled.
     pub(super) unsynced_bytes: u64,
 }
 
@@ -60,11 +53,8 @@ impl Default for Report {
 }
 
 impl Report {
-    /// The report of earlier lives; an empty one when there is none.
-    ///
-    /// # Errors
-    ///
-    /// `InvalidData` for what is no report of this version.
+    /// An empty report if there is no file. Fails with `InvalidData` if it is malformed or has
+    /// another version.
     pub(super) fn read(folder: &Path) -> io::Result<Report> {
         let path = path_in(folder);
         let bytes = match fs::read(&path) {
@@ -83,7 +73,6 @@ impl Report {
         Ok(report)
     }
 
-    /// Puts the report in place of the one before.
     pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
         let unfinished = folder.join("report.tmp");
         fs::write(&unfinished, serde_json::to_vec(self)?)?;

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::Disk;
 
-/// A data directory and its orders. A kill of the process is a disk that is dropped.
+/// A data directory and its orders. Dropping a [`Disk`] stands for killing the process.
 pub struct Machine {
     folder: TempDir,
     power_cuts: u64,
@@ -33,12 +33,12 @@ impl Machine {
         self.folder.path().join("orders")
     }
 
-    /// A process starts.
+    /// Opens the disk, as a starting process does.
     pub fn start(&self) -> Disk {
         Disk::faulty(&self.folder_of_orders(), &self.data()).expect("a disk")
     }
 
-    /// Gives orders, in place of those before.
+    /// Replaces the orders.
     pub fn order(&self, mut orders: Value) {
         orders["version"] = json!(1);
         let unfinished = self.folder.path().join("orders.tmp");
@@ -46,7 +46,7 @@ impl Machine {
         fs::rename(unfinished, self.folder_of_orders().join("orders")).expect("orders");
     }
 
-    /// The power is cut; the next start undoes what was not synced.
+    /// Orders a power failure, which the next start carries out.
     pub fn cut_power(&mut self, torn: Option<u64>) {
         self.power_cuts += 1;
         self.order(json!({ "power-cut": { "number": self.power_cuts, "torn": torn } }));

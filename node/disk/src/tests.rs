@@ -1,5 +1,4 @@
-//! The layer on real files: what survives a kill, what survives a loss of power, and what a call
-//! answers under each order.
+//! What survives a kill and a power failure, and how calls fail under each order.
 
 use std::fs;
 use std::io;
@@ -23,7 +22,7 @@ impl Machine {
 }
 
 #[test]
-fn a_kill_loses_nothing_and_a_power_cut_all_that_was_not_synced() {
+fn a_kill_loses_nothing_and_a_power_failure_loses_all_unsynced_data() {
     let mut machine = Machine::new();
     let disk = machine.start();
     let file = machine.write(&disk, "a", "first");
@@ -57,7 +56,7 @@ fn names_are_lost_until_their_folder_is_synced_and_bytes_until_their_file_is() {
     disk.replace(&dir.join("kept"), &[b"old"]).expect("replaced");
     machine.write(&disk, "gone", "g").sync_all().expect("synced");
     disk.sync_dir(&dir).expect("synced");
-    // Everything from here on is synced in its file and in no folder.
+    // From here on files are synced, but their directory is not.
     machine.write(&disk, "kept.tmp", "new").sync_all().expect("synced");
     disk.rename(&dir.join("kept.tmp"), &dir.join("kept")).expect("renamed");
     disk.remove(&dir.join("gone")).expect("removed");
@@ -69,7 +68,7 @@ fn names_are_lost_until_their_folder_is_synced_and_bytes_until_their_file_is() {
     assert_eq!(machine.read("kept").as_deref(), Some("old"));
     assert_eq!(machine.read("gone").as_deref(), Some("g"));
     assert_eq!((machine.read("unnamed"), machine.read("kept.tmp")), (None, None));
-    // The other way round: the name is synced and the bytes are not.
+    // Now the name is synced, but the bytes are not.
     machine.write(&disk, "empty", "text");
     disk.sync_dir(&dir).expect("synced");
     drop(disk);
@@ -117,7 +116,7 @@ fn after_a_failed_sync_only_pages_that_are_written_again_reach_the_disk() {
     let error = file.sync_data().expect_err("it fails");
     assert_eq!(error.raw_os_error(), Some(nix::libc::EIO));
     machine.order(json!({}));
-    // The second page becomes dirty again, by a byte elsewhere in it.
+    // Writing another byte of the second page makes it dirty again.
     file.write_all_at(b"x", 4096 + 100).expect("written");
     file.sync_data().expect("the kernel knows of no dirty page but one");
     assert_eq!(machine.read("a").expect("it is there").matches("new").count(), 3);
@@ -169,7 +168,7 @@ fn a_torn_power_cut_keeps_whole_sectors_and_a_prefix_of_the_writes_to_each() {
 }
 
 #[test]
-fn a_full_disk_refuses_growth_or_every_write_and_takes_them_again() {
+fn a_full_disk_refuses_growth_or_all_writes_until_the_order_ends() {
     let machine = Machine::new();
     let disk = machine.start();
     let file = machine.write(&disk, "a", "12345678");
@@ -235,7 +234,7 @@ fn a_folder_that_was_used_with_faults_is_refused_without_them_and_by_a_second_pr
 }
 
 #[test]
-fn an_event_that_was_cut_off_was_not_carried_out_and_is_not_undone() {
+fn an_incomplete_event_is_not_undone() {
     let mut machine = Machine::new();
     let disk = machine.start();
     let file = machine.write(&disk, "a", "12345678");
@@ -256,9 +255,9 @@ fn an_event_that_was_cut_off_was_not_carried_out_and_is_not_undone() {
     }
 }
 
-/// What a program does through the file system that is mounted under it.
+/// These are the calls of the FUSE file system.
 #[test]
-fn with_a_journal_any_sync_keeps_all_names_and_a_cut_file_is_whole_again() {
+fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is_undone() {
     let mut machine = Machine::new();
     let start = |machine: &Machine| {
         Faulty::open(&machine.folder_of_orders(), &machine.data()).expect("a layer")

@@ -1,10 +1,8 @@
-//! A loss of power, carried out: what was not on disk is undone, all of it or a part.
+//! Simulates a power failure by undoing all or part of the pending changes.
 //!
-//! Torn, some of it had got to the disk on its own, as the kernel and the drive write back in any
-//! order. A sector of 512 bytes is written whole or not (what drives promise), each sector for
-//! itself; of several writes to one sector those up to some point are there. Names change in
-//! their order, since file systems journal them, so the first few changes are there. A length is
-//! there or not.
+//! In a torn failure some changes have reached the disk. Each 512-byte sector keeps a random prefix
+//! of the writes to it. Directory changes are journaled, so a prefix of them survives. A change of
+//! length survives or not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -20,22 +18,21 @@ use rand_xoshiro::rand_core::SeedableRng;
 use super::journal::Journal;
 use super::pending::{Bytes, Naming, Undo};
 
-/// The unit that a drive writes whole, in bytes.
+/// A drive writes a sector atomically.
 const SECTOR: u64 = 512;
 
-/// What a loss of power cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Loss {
-    /// Bytes that are others than before.
+    /// The bytes that changed back.
     pub(super) bytes: u64,
-    /// Changes of names that were undone.
+    /// The directory changes that were undone.
     pub(super) names: u64,
-    /// Sectors whose last unsynced write stayed.
+    /// The sectors whose last unsynced write survived.
     pub(super) kept_sectors: u64,
 }
 
-/// Undoes what is pending in a data directory; torn, what chance decides. Doing it twice comes to
-/// the same, so being killed in the middle of it does no harm.
+/// With a seed in `torn`, a random part survives. This is idempotent, so the process may be killed
+/// during it.
 pub(super) fn undo(journal: &mut Journal, data: &Path, torn: Option<u64>) -> Result<Loss> {
     let mut wanted = BTreeSet::new();
     let mut names = 0;
@@ -69,7 +66,7 @@ pub(super) fn undo(journal: &mut Journal, data: &Path, torn: Option<u64>) -> Res
     Ok(power_cut.loss)
 }
 
-/// Opens the files of some numbers, wherever they are.
+/// Opens the files with these inode numbers, searching recursively.
 fn find(dir: &Path, wanted: &BTreeSet<u64>, files: &mut BTreeMap<u64, fs::File>) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
@@ -86,12 +83,13 @@ fn find(dir: &Path, wanted: &BTreeSet<u64>, files: &mut BTreeMap<u64, fs::File>)
 
 struct PowerCut {
     files: BTreeMap<u64, fs::File>,
-    /// Decides what had got to the disk; without it nothing had.
+    /// Selects what survives; `None` if nothing does.
     chance: Option<Xoshiro256PlusPlus>,
-    /// How many changes of names are left, and how many of all are on disk.
+    /// The number of directory changes that are left to visit, and of those that survive.
     names: u64,
     on_disk: u64,
-    /// Sectors and files (as sector `u64::MAX`) of which a write is on disk, and so all before it.
+    /// The sectors of which a write survives, and so all earlier ones. Sector `u64::MAX` is a
+    /// file's length.
     settled: BTreeSet<(u64, u64)>,
     loss: Loss,
 }
@@ -130,8 +128,7 @@ impl PowerCut {
         }
     }
 
-    /// Whether this write of a sector, and so every earlier one, is on disk. Asked once for each,
-    /// the latest first.
+    /// Whether a write survives. Must be called once per write, newest first.
     fn is_on_disk(&mut self, sector: (u64, u64)) -> bool {
         if self.settled.contains(&sector) {
             return true;
@@ -162,11 +159,10 @@ impl PowerCut {
     }
 }
 
-/// Puts bytes back where others were written, zeros behind the end of what was there. Returns how
-/// many were different.
+/// Restores the old bytes, with zeros after their end. Returns how many bytes changed.
 fn put_back(file: &fs::File, from: u64, to: u64, before: &[u8]) -> io::Result<u64> {
     let length = file.metadata()?.len();
-    // What is behind the end needs no undoing.
+    // Bytes after the end of the file need no undo.
     let size = to.min(length).saturating_sub(from) as usize;
     let mut now = vec![0; size];
     file.read_exact_at(&mut now, from)?;
@@ -179,7 +175,7 @@ fn put_back(file: &fs::File, from: u64, to: u64, before: &[u8]) -> io::Result<u6
     Ok(different as u64)
 }
 
-/// Undoes a change of names, of which the process may have done a part only.
+/// Undoes a directory change, which the process may have only partly made.
 fn names(naming: &Naming, journal: &Journal) -> io::Result<()> {
     match naming {
         Naming::Created { path } if path.is_dir() && !path.is_symlink() => fs::remove_dir(path),

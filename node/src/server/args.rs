@@ -100,11 +100,11 @@ pub struct NodeArgs {
     #[arg(long)]
     record_inputs: bool,
 
-    /// Read from a file, before every look at a clock, how wrong it is
+    /// File that skews the clocks of this node; it is read at every clock reading
     #[arg(long, value_name = "FILE", hide = true)]
     clock_control: Option<PathBuf>,
 
-    /// Take orders to fail as a disk does, from a folder; on one data directory always or never
+    /// Directory with orders for disk faults; use it always or never with one data directory
     #[arg(long, value_name = "DIR", hide = true)]
     disk_faults: Option<PathBuf>,
 
@@ -210,13 +210,13 @@ pub fn run(args: NodeArgs) -> ExitCode {
     }
 }
 
-/// Prints what settings may show, or, without decoration, why they are refused.
+/// Prints the prediction as JSON, or the plain reason why the settings are refused.
 #[expect(clippy::print_stderr, reason = "this is the command's output")]
 fn predicted(args: &NodeArgs, nodes: u16) -> ExitCode {
     match prediction(&args.profile, &args.overrides, nodes) {
         Ok(mut prediction) => {
             if !args.bugs.is_empty() {
-                // A seeded bug promises nothing.
+                // With a seeded bug not even progress is guaranteed.
                 prediction["progress"] = false.into();
             }
             print(&format!("{prediction:#}"));
@@ -229,7 +229,7 @@ fn predicted(args: &NodeArgs, nodes: u16) -> ExitCode {
     }
 }
 
-/// Prints a line on stdout. A reader that has gone away, such as `head`, has seen enough.
+/// Ignores a closed pipe, as after `| head`.
 fn print(line: &str) {
     use std::io::Write;
     writeln!(std::io::stdout().lock(), "{line}").ok();
@@ -256,9 +256,8 @@ fn run_to_end(config: NodeConfig) -> Result<()> {
         .block_on(serve(config, single_leader::open))
 }
 
-/// One line per event, with the wall clock as a label.
 fn log_to_stderr() {
-    // Whoever linked the node may have set up its own log.
+    // The program that links this crate may have installed a logger already.
     let _ = tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .with_ansi(false)
@@ -284,7 +283,7 @@ impl NodeArgs {
         let peers: Vec<Peer> = self.peers.into_iter().map(|PeerArg(peer)| peer).collect();
         let peer_listen = match self.peer_listen {
             Some(address) => address,
-            // Nobody will dial it.
+            // A cluster of one node gets no connections.
             None if peers.is_empty() && !self.join => SocketAddr::from(([127, 0, 0, 1], 0)),
             None => {
                 bail!("--peer-listen: expected an address, because the cluster has other nodes")

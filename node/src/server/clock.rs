@@ -1,22 +1,18 @@
-//! The node's two clocks, and the one place where they are read.
+//! The two clocks of a node.
 //!
-//! The *steady* clock never goes back and counts from the node's start; timers, leases and promises
-//! of votes rest on it. It goes on while the machine is suspended: leases and promises would
-//! otherwise be longer than they are. The *wall* clock tells the time of day, steps when somebody
-//! sets it, and no protection rests on it.
+//! The *steady* clock is monotonic and counts from the node's start. Timers and leases use it, so
+//! it includes time during which the machine is suspended. The *wall* clock can step, and no
+//! protection depends on it.
 //!
-//! With `--clock-control FILE` both can be made wrong from outside: the file is read before every
-//! reading of a clock, so what it says holds from the next reading on. Without it there is no file
-//! and nothing to look at.
+//! `--clock-control FILE` skews both. The file is read before every reading of a clock:
 //!
 //! ```text
 //! {"version":1,"rate":0.25,"wall-offset-ms":-5000,"steady-offset-ms":0}
 //! ```
 //!
-//! `rate` is how much time passes on both clocks in a second. When it changes, the steady clock goes
-//! on from where it is, and the wall clock is set right again, up to `wall-offset-ms`, as a time
-//! service would. `steady-offset-ms` puts the steady clock ahead, for ever: one that went back would
-//! be none. A file that is not there makes nothing wrong.
+//! `rate` is the speed of both clocks. When it changes, the steady clock continues from its current
+//! value, and the wall clock is reset to the true time plus `wall-offset-ms`. `steady-offset-ms`
+//! can only grow. A missing file means no skew.
 
 use std::fs;
 use std::io;
@@ -31,16 +27,14 @@ use tracing::warn;
 
 use crate::types::{Now, WallTime};
 
-/// How long a node with a clock that can be made wrong sleeps at most, so that it notices.
+/// With a control file, the node wakes at least this often to read it.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// The slowest and the fastest rate: beyond them the node would stand still, or do nothing but
-/// keep time.
+/// Outside this range the node would stand still or only run timers.
 const RATE: std::ops::RangeInclusive<f64> = 0.01..=100.0;
 
 const VERSION: u32 = 1;
 
-/// The clocks of a node.
 #[derive(Debug)]
 pub(crate) struct Clock {
     started: Now,
@@ -48,7 +42,7 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// Starts the steady clock. The file makes both wrong.
+    /// Starts the steady clock at zero.
     pub(crate) fn start(control: Option<&Path>) -> Result<Clock> {
         let started = since_boot()?;
         let skew = control.map(|file| {
@@ -58,7 +52,7 @@ impl Clock {
         Ok(Clock { started, skew })
     }
 
-    /// Time since the start, by the steady clock.
+    /// The steady clock.
     pub(crate) fn now(&self) -> Result<Now> {
         let real = since_boot()?;
         let Some(skew) = &self.skew else { return Ok(real.saturating_sub(self.started)) };
@@ -67,7 +61,6 @@ impl Clock {
         Ok(skew.shows(real).saturating_sub(self.started))
     }
 
-    /// The time of day, by the wall clock.
     pub(crate) fn wall(&self) -> WallTime {
         let real = WallTime::of_this_machine();
         let (Some(skew), Ok(boot)) = (&self.skew, since_boot()) else { return real };
@@ -75,7 +68,7 @@ impl Clock {
         WallTime(real.0.saturating_add_signed(ahead))
     }
 
-    /// How long to sleep until the steady clock shows a time.
+    /// The real time until the steady clock reaches `due`.
     pub(crate) fn until(&self, due: Now) -> Result<Duration> {
         let left = due.saturating_sub(self.now()?);
         let Some(skew) = &self.skew else { return Ok(left) };
@@ -89,7 +82,7 @@ fn since_boot() -> Result<Now> {
     Ok(time.into())
 }
 
-/// What the file says.
+/// The content of the control file.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct Control {
@@ -106,14 +99,14 @@ fn one() -> f64 {
     1.0
 }
 
-/// How clocks are wrong.
 #[derive(Debug)]
 struct Skew {
     file: PathBuf,
     /// The file as it was last read.
     text: Vec<u8>,
     control: Control,
-    /// When the rate last changed, and what the steady clock showed then, without its offset.
+    /// The real time of the last change of rate, and the steady clock at that time, without its
+    /// offset.
     since: Now,
     showed: Now,
 }
@@ -125,7 +118,7 @@ impl Skew {
         Skew { file, text: Vec::new(), control, since: now, showed: now }
     }
 
-    /// Looks whether the file says something else.
+    /// Reads the file again, and applies any change.
     fn look(&mut self, real: Now) -> Result<()> {
         let text = match fs::read(&self.file) {
             Ok(text) => text,
@@ -137,7 +130,7 @@ impl Skew {
         }
         let shown = self.file.display();
         let control = match text.is_empty() {
-            // Somebody took the file away: time goes on, and an offset of the steady clock stays.
+            // The file was deleted. The steady clock keeps its offset, because it cannot go back.
             true => Control { rate: 1.0, wall_offset_ms: 0, ..self.control },
             false => serde_json::from_slice::<Control>(&text)
                 .with_context(|| format!("--clock-control {shown}"))?,
@@ -178,7 +171,7 @@ impl Skew {
         self.runs(real) + Duration::from_millis(self.control.steady_offset_ms)
     }
 
-    /// By how many microseconds the wall clock is ahead.
+    /// In microseconds.
     fn wall_ahead(&self, real: Now) -> i64 {
         let passed = real.saturating_sub(self.since).as_micros() as f64;
         let drifted = (passed * (self.control.rate - 1.0)) as i64;
@@ -192,7 +185,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// A skew that is told something at ten seconds after the machine's start.
+    /// A skew that starts ten seconds after the machine has booted.
     struct Told {
         folder: tempfile::TempDir,
         skew: Skew,
@@ -212,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_nobody_makes_wrong_shows_the_time() {
+    fn a_clock_without_a_control_file_shows_the_true_time() {
         let mut told = Told::new();
         told.skew.look(11 * SECOND).expect("there is no file");
         assert_eq!(
@@ -226,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_holds_from_when_it_is_told_and_the_steady_clock_never_goes_back() {
+    fn a_rate_applies_from_its_change_and_the_steady_clock_never_goes_back() {
         let mut told = Told::new();
         told.tell(20 * SECOND, r#"{"version":1,"rate":0.25}"#).expect("a rate");
         assert_eq!(told.skew.shows(28 * SECOND), 22 * SECOND);
@@ -240,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_move_the_wall_clock_to_and_fro_and_the_steady_clock_ahead_only() {
+    fn offsets_move_the_wall_clock_both_ways_and_the_steady_clock_only_forward() {
         let mut told = Told::new();
         let text = r#"{"version":1,"wall-offset-ms":-3600000,"steady-offset-ms":5000}"#;
         told.tell(20 * SECOND, text).expect("offsets");
@@ -257,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_stops_the_node_with_the_reason() {
+    fn an_invalid_control_file_is_an_error_with_the_reason() {
         for (text, reason) in [
             ("{}", "missing field `version`"),
             (r#"{"version":2}"#, "expected version 1, got 2"),

@@ -1,14 +1,11 @@
-//! The lock service of `election=lease`: a store of our own or etcd, asked over HTTP.
+//! The HTTP client for the lock service of `election=lease`, which is another cluster of this store
+//! or etcd.
 //!
-//! The core decides when to ask and what an answer is worth (`single_leader/election/lease.rs`); this
-//! file knows how to ask. It names the lock, its holder and its time to live, tries the addresses
-//! it was given one after the other, and turns whatever comes back into a [`LockResponse`]. To ask
-//! twice harms nothing: an acquisition by the holder is a renewal, and everything else names the
-//! token it is about.
+//! It tries the given addresses in turn. Repeating a request is harmless: a second acquire by the
+//! holder is a renewal, and the other requests name their token.
 //!
-//! etcd is asked through its JSON gateway. Its lock is a key under a lease: a transaction creates
-//! the key if it is absent, and the revision of that transaction is the fencing token, as in
-//! etcd's own `concurrency` package.
+//! In etcd the lock is a key with a lease. A transaction creates the key if it is absent, and its
+//! revision is the fencing token, as in etcd's `concurrency` package.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -25,10 +22,10 @@ use tracing::warn;
 
 use crate::replica::{LockRequest, LockResponse};
 
-/// How a lock service is spoken to.
+/// The API of a lock service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A cluster of our own: `/lock` of docs/http-api.md.
+    /// A cluster of this store.
     Store,
     /// etcd 3.4 or later.
     Etcd,
@@ -46,28 +43,23 @@ impl FromStr for Kind {
     }
 }
 
-/// Where and how the lock of a cluster is asked for, on behalf of one life of one node.
+/// The client of one process of one node.
 #[derive(Debug)]
 pub(crate) struct LockService {
     kind: Kind,
-    /// Where it can be reached; any will do.
     bases: Vec<Url>,
-    /// Which of them answered last.
+    /// The index of the address that responded last.
     preferred: Cell<usize>,
     cluster: String,
     holder: String,
     ttl: Duration,
     client: Client,
-    /// etcd's leases by the token of the grant that they carry.
+    /// The ids of etcd's leases, by fencing token.
     leases: RefCell<BTreeMap<u64, String>>,
 }
 
 impl LockService {
-    /// A service that nobody has asked yet. The holder must be a name that no other node and no
-    /// other life of this one uses.
-    ///
-    /// # Errors
-    /// When no HTTP client can be made.
+    /// `holder` must be unique to this process.
     pub(crate) fn new(
         kind: Kind,
         bases: Vec<Url>,
@@ -76,7 +68,7 @@ impl LockService {
         ttl: Duration,
     ) -> Result<Self> {
         ensure!(!bases.is_empty(), "a lock service needs an address");
-        // A third of the lease may pass until the next renewal is due: time to try two addresses.
+        // A renewal is due every third of the time to live, which leaves time to try two addresses.
         let limit = (ttl / 6).max(Duration::from_millis(50));
         let client = Client::builder()
             .redirect(Policy::none())
@@ -99,7 +91,7 @@ impl LockService {
         })
     }
 
-    /// Asks, and waits for the answer of the first address that has one.
+    /// Returns the first response from any address.
     pub(crate) async fn ask(&self, ask: LockRequest) -> LockResponse {
         let first = self.preferred.get();
         let mut failed = Vec::new();
@@ -166,7 +158,7 @@ impl LockService {
     }
 
     async fn acquire_from_etcd(&self, base: &Url) -> Result<LockResponse> {
-        // etcd counts whole seconds; a longer lease there is a safe one here.
+        // etcd counts whole seconds. Rounding up is safe.
         let seconds = self.ttl.as_millis().div_ceil(1000);
         let granted =
             self.etcd(base, &["lease", "grant"], json!({"TTL": seconds.to_string()})).await?;
@@ -189,17 +181,17 @@ impl LockService {
         if held["value"] != value {
             return Ok(LockResponse::NotHeld);
         }
-        // An earlier request got it, and its answer was lost.
+        // An earlier request got the lock, and its response was lost.
         let lease = held["lease"].as_str().context("expected a key under a lease")?;
         let token = number(&held["create_revision"])?;
         self.leases.borrow_mut().insert(token, lease.to_string());
         Ok(held_if(self.keep_alive(base, lease).await?, Some(token)))
     }
 
-    /// Whether there still was a lease to be kept.
+    /// Returns whether the lease still existed.
     async fn keep_alive(&self, base: &Url, lease: &str) -> Result<bool> {
         let answer = self.etcd(base, &["lease", "keepalive"], json!({"ID": lease})).await?;
-        // etcd leaves a time to live of zero out.
+        // etcd omits a time to live of zero.
         Ok(number(&answer["result"]["TTL"]).is_ok_and(|seconds| seconds > 0))
     }
 
@@ -235,7 +227,7 @@ fn held_if(done: bool, token: Option<u64>) -> LockResponse {
     }
 }
 
-/// A number as etcd's gateway writes it, in a string.
+/// etcd's JSON gateway writes numbers as strings.
 fn number(value: &Value) -> Result<u64> {
     let text = value.as_str().context("expected a number in a string")?;
     text.parse().with_context(|| format!("expected a number, got \"{text}\""))

@@ -1,90 +1,59 @@
-//! Seeded bugs: mistakes that replicated stores really made, each one line of code that `--bug`
-//! turns on, so that the simulation, the log's tests and the harness can prove that they would
-//! catch it.
+//! Seeded bugs: mistakes that real replicated stores have made, each enabled by `--bug`.
 //!
-//! A bug is not a switch. With a switch off the store says what may happen; a bug breaks a
-//! protection that the settings claim to be on. Its line stands where the protection stands, as
-//! `self.has_bug(Bug::...)` or `bugs.has(Bug::...)`; this file is the list: what the mistake
-//! is, where its line stands and what it causes. `docs/seeded-bugs.md` says who catches it.
+//! They show that the simulation and the harness would notice such a mistake. Unlike a switch, a
+//! bug breaks a protection that the settings claim to have. `docs/seeded-bugs.md` says which test
+//! finds each.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A mistake that can be seeded. [`BUGS`] says what each is.
+/// [`BUGS`] describes each variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "`BUGS` describes each variant")]
 pub enum Bug {
-    /// What waits for the disk is said at once: an acknowledgement, and the leader's count of
-    /// itself.
     AcknowledgeBeforeFsync,
-    /// The leader takes its own disk for a majority.
     AcknowledgeBeforeReplication,
-    /// A compare-and-set is answered by what the leader held when it arrived.
     CompareBeforeReplication,
-    /// A leader begins without an entry of its own and commits an older epoch's by counting
-    /// (Raft, figure 8).
     CommitOlderEpoch,
-    /// A follower commits what it holds up to the leader's position, whether it matches or not.
     CommitUnmatched,
-    /// A vote is given and what is written down does not name it.
     VoteNotPersisted,
-    /// Who asks for a vote in this epoch gets one, also the second.
     VoteTwice,
-    /// Half of the cluster is taken for a majority of votes.
     ElectByHalf,
-    /// A change of the members is begun before the last one is settled, whoever is left.
     ChangeTwiceAtOnce,
-    /// A new leader changes the members before it has committed an entry of its own.
     ChangeBeforeOwnCommit,
-    /// Logs are compared by length alone, so that a long stale one beats a short fresh one.
     LongerLogWins,
-    /// A follower obeys whoever speaks last, also a leader of an earlier epoch.
     AcceptLowerEpoch,
-    /// A follower cuts its log behind the place a message speaks of, though what follows agrees.
     TruncateWithoutConflict,
-    /// A read joins the round that is under way, whose answers may be older than the read.
     StaleReadIndex,
-    /// A new leader serves reads before it knows how far its predecessors had committed.
     ReadBeforeOwnCommit,
-    /// A leader trusts its lease to the last moment, whatever the clocks of others do.
     LeaseWithoutMargin,
-    /// A follower answers a linearizable read from its own state.
     StaleFollowerRead,
-    /// A deposed leader says of writes on their way that they certainly did not happen.
     DefiniteWhenUnknown,
-    /// Requests that are passed on are numbered from zero in every life, so that a late answer
-    /// finds a stranger.
     ReuseRequestNumber,
-    /// A restart applies what its log holds and forgets that it did.
     ApplyTwice,
-    /// A snapshot leaves out the idempotency keys.
     SnapshotWithoutKeys,
-    /// A snapshot leaves out the change of the last entry that it stands for.
     SnapshotWithoutLastEntry,
-    /// What did not fit into a segment is not written into the next.
     LoseEntryAtSegmentEnd,
-    /// What can be read of a torn frame is taken, though it was never whole.
     ResurrectTornTail,
-    /// A frame is believed whatever its checksum says.
     SkipChecksum,
 }
 
-/// A row of the list.
+/// The description of a bug.
 #[derive(Clone, Copy, Debug)]
 pub struct Seeded {
-    /// Which.
+    /// The variant.
     pub bug: Bug,
     /// Its name on the command line.
     pub name: &'static str,
-    /// The mistake, in one sentence.
+    /// One sentence for users.
     pub meaning: &'static str,
-    /// The file below `node/src` and the function in which its line stands.
+    /// The file below `node/src` and the function that contain the bug.
     pub place: &'static str,
-    /// What is seen of it in the end, as verdicts call it: what its directed run shows, if it has one.
+    /// The anomaly that it causes, by its name in verdicts.
     pub anomaly: &'static str,
 }
 
-/// Every bug: first those of acknowledgement and commit, then of elections, of followers, of
-/// reads, of requests, of snapshots and of the log.
+/// In the order of [`Bug`].
 pub const BUGS: [Seeded; 25] = [
     Seeded {
         bug: Bug::AcknowledgeBeforeFsync,
@@ -276,31 +245,31 @@ pub const BUGS: [Seeded; 25] = [
     },
 ];
 
-/// The bugs of a node; usually none.
+/// A set of bugs.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Bugs(u32);
 
 impl Bugs {
-    /// None.
+    /// The empty set.
     pub const NONE: Bugs = Bugs(0);
 
-    /// Whether a bug is among them. With none of them that is one comparison with zero.
+    /// Whether the set contains a bug.
     pub fn has(self, bug: Bug) -> bool {
         self.0 & (1 << bug as u32) != 0
     }
 
-    /// These and another one.
+    /// The set with one more bug.
     #[must_use]
     pub fn with(self, bug: Bug) -> Self {
         Bugs(self.0 | (1 << bug as u32))
     }
 
-    /// Whether there is none.
+    /// Whether no bug is enabled.
     pub fn is_empty(self) -> bool {
         self == Bugs::NONE
     }
 
-    /// Those that are among them, in the order of the list.
+    /// The descriptions of the enabled bugs.
     pub fn rows(self) -> impl Iterator<Item = &'static Seeded> {
         BUGS.iter().filter(move |row| self.has(row.bug))
     }
@@ -329,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_bug_has_one_row_and_a_name_that_means_it() {
+    fn every_bug_has_one_row_and_its_name_parses() {
         for (at, row) in BUGS.iter().enumerate() {
             assert_eq!(row.bug as usize, at, "{}: the list is in the order of the enum", row.name);
             assert_eq!(row.name.parse(), Ok(row.bug));
@@ -341,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_of_the_docs_names_every_bug() {
+    fn the_documentation_lists_every_bug() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/seeded-bugs.md");
         let page = std::fs::read_to_string(path).expect("the page is there");
         for row in BUGS {
@@ -349,9 +318,8 @@ mod tests {
         }
     }
 
-    /// The line of a bug stands where the list says, and nowhere but in one function.
     #[test]
-    fn the_line_of_every_bug_stands_where_the_list_says() {
+    fn every_bug_is_in_the_function_that_its_row_names() {
         for row in BUGS {
             let (file, function) = row.place.split_once(", ").expect("a file and a function");
             let path = format!("{}/src/{file}", env!("CARGO_MANIFEST_DIR"));

@@ -1,4 +1,4 @@
-//! `--describe`: profiles and switches as JSON, for whoever writes suites or documentation.
+//! The JSON of `--describe` and `--predict`.
 
 use serde_json::{Map, Value, json};
 
@@ -11,7 +11,7 @@ const DESCRIBE_VERSION: u32 = 1;
 /// The version of the JSON that [`prediction`] returns.
 const PREDICT_VERSION: u32 = 1;
 
-/// Of how many nodes the predictions of a description speak.
+/// The cluster size for the predictions in [`describe`].
 const DESCRIBED_NODES: u16 = 3;
 
 /// What `--predict` says of one choice of settings in a cluster of so many nodes:
@@ -40,16 +40,7 @@ pub fn prediction(profile: &str, overrides: &[String], nodes: u16) -> Result<Val
     }))
 }
 
-/// Every profile with its meaning and values, every switch with its meaning and possible values,
-/// and every bug that can be seeded:
-///
-/// ```json
-/// {"describe": 1,
-///  "profiles": [{"name": "raft", "meaning": "...", "settings": {"fencing": "on"},
-///                "may_show": [{"anomaly": "stale-read", "switches": ["reads"], "why": "..."}]}],
-///  "switches": [{"name": "fencing", "meaning": "...", "values": "on, off"}],
-///  "bugs": [{"name": "vote-twice", "meaning": "...", "place": "...", "anomaly": "lost-write"}]}
-/// ```
+/// All profiles, switches and seeded bugs, each with its meaning.
 pub fn describe() -> Value {
     let profiles: Vec<Value> = PROFILES
         .iter()

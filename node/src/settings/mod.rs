@@ -1,8 +1,7 @@
-//! Every protection of the store as a switch, the profiles that set them all, and the combinations
-//! that make no sense.
+//! The protections of the store as switches, the profiles that set them, and the refused
+//! combinations.
 //!
-//! A profile is a row of values, nothing else: no code outside this file knows a profile's name,
-//! and two profiles run the same lines. A value that is not implemented does not exist.
+//! A profile is only a set of values. No code outside this module knows a profile's name.
 
 mod bugs;
 mod describe;
@@ -32,25 +31,24 @@ pub enum Replication {
     Quorum,
     /// When it is on the leader's disk; followers get it afterwards (MySQL's and Redis's default).
     Async,
-    /// When the leader's disk has it and so many followers have confirmed it; if they do not within
-    /// a time, the leader goes on alone until they have caught up (MySQL semi-synchronous).
+    /// When the leader and `replicas` followers have it, or the leader alone after `fallback`
+    /// (MySQL semi-synchronous replication).
     SemiSync,
-    /// When the leader's disk has it and every standby that counts has confirmed it, however long
-    /// that takes (PostgreSQL `synchronous_standby_names`).
+    /// When the leader and all standbys have it, however long that takes (PostgreSQL
+    /// `synchronous_standby_names`).
     Sync,
-    /// When every follower that keeps up has confirmed it; one that falls behind is no longer
-    /// waited for (Kafka `acks=all` with `min.insync.replicas`).
+    /// When all in-sync replicas have it (Kafka `acks=all` with `min.insync.replicas`).
     Isr,
 }
 
 /// What a follower must have done with a write before its confirmation counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// It has it in memory (PostgreSQL `remote_write`, Kafka).
+    /// Stored it in memory (PostgreSQL `remote_write`, Kafka).
     Received,
-    /// It has it on disk (PostgreSQL `on`).
+    /// Synced it to disk (PostgreSQL `on`).
     Durable,
-    /// Reads at the follower see it (PostgreSQL `remote_apply`).
+    /// Applied it, so that reads see it (PostgreSQL `remote_apply`).
     Applied,
 }
 
@@ -59,88 +57,85 @@ pub enum Level {
 pub enum WaitPoint {
     /// After the followers have confirmed it (MySQL `AFTER_SYNC`).
     AfterSync,
-    /// Before: only the answer to its writer waits (MySQL `AFTER_COMMIT`).
+    /// Before they confirm it; only the writer waits (MySQL `AFTER_COMMIT`).
     AfterCommit,
 }
 
-/// Whose confirmation synchronous replication waits for.
+/// The followers for which synchronous replication waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standbys {
-    /// Every follower's.
+    /// All followers.
     All,
-    /// These nodes', the leader itself excepted. Numbers of nodes, ascending, never empty.
+    /// These node numbers, except the leader's own. Ascending and never empty.
     Named(Vec<u16>),
 }
 
-/// Whether semi-synchronous replication goes on alone when no follower confirms.
+/// When semi-synchronous replication falls back to asynchronous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fallback {
-    /// It waits for ever.
+    /// The leader waits indefinitely.
     Never,
-    /// It does after so long without a confirmation.
+    /// After this time without a confirmation.
     After(Duration),
 }
 
-/// How a leader is chosen when none is heard.
+/// How a new leader is selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
     /// By votes, one per node and epoch (Raft, section 5.2), after a pre-vote.
     Raft,
-    /// A majority agrees on who leads in each epoch (Lamport, "Paxos made simple", 2001), after a
-    /// pre-vote.
+    /// A majority agrees on the leader of each epoch with Paxos, after a pre-vote.
     Paxos,
-    /// The freshest log among those that answer in time stands.
+    /// The most recent log among the nodes that respond in time.
     MostRecent,
-    /// Whoever has served longest of those that answer in time stands.
+    /// The longest uptime among the nodes that respond in time.
     Seniority,
-    /// The highest number among those that answer stands (Garcia-Molina, "Elections in a
-    /// distributed computing system", 1982).
+    /// The highest number among the nodes that respond in time.
     Bully,
-    /// The highest number on a token that went round the ring stands (Chang and Roberts, 1979).
+    /// The best node that a token finds on its way around the ring.
     Ring,
-    /// Nobody stands unless an operator says so.
+    /// The node that an operator promotes.
     Manual,
-    /// Whoever holds a lock with a time to live in a lock service (Chubby, Kubernetes).
+    /// The node that gets a lock in a lock service (Chubby, Kubernetes).
     Lease,
 }
 
 /// How long a leader may be silent before it is suspected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Suspicion {
-    /// As long as the election timeout says.
+    /// The election timeout.
     Fixed,
-    /// As long as its silences so far make usual (Jacobson, "Congestion avoidance and control",
-    /// 1988), at least the election timeout, at most [`Settings::suspicion_max`].
+    /// Estimated from past silences, between the election timeout and [`Settings::suspicion_max`].
     Adaptive,
 }
 
-/// Which way entries travel to the followers.
+/// How entries travel to the followers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Topology {
-    /// From the leader to each.
+    /// From the leader to each follower.
     Star,
-    /// From the leader to one, which hands them on to the next (MySQL `log_replica_updates`,
-    /// PostgreSQL cascading replication).
+    /// From each follower to the next (MySQL `log_replica_updates`, PostgreSQL cascading
+    /// replication).
     Chain,
 }
 
-/// What the winner of an election begins with.
+/// Which entries a new leader keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromoteBy {
-    /// All that it has received.
+    /// All in its log.
     Received,
-    /// What it has applied; the rest is cut.
+    /// Only the applied ones.
     Applied,
 }
 
-/// When a leader gives way that has come into contact with a later claimant.
+/// When a leader steps down after it has heard of a later one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Demote {
     /// At once.
     OnContact,
-    /// After it has gone on serving for this long.
+    /// After this delay.
     After(Duration),
-    /// Not by itself: only its end, by a crash or an operator, ends its leadership.
+    /// Only when its process ends.
     Never,
 }
 
@@ -149,185 +144,114 @@ pub enum Demote {
 pub enum Reads {
     /// At the leader, after a majority has confirmed it since the read arrived (Raft, section 8).
     ReadIndex,
-    /// At the leader, without asking while a majority has confirmed it so recently that nobody
-    /// else can have been elected (Raft thesis, section 6.4.1); with a round otherwise.
+    /// At the leader, without a round while it has a lease (Raft thesis, section 6.4.1).
     Lease,
-    /// At whoever takes itself for the leader.
+    /// At any node that believes it is the leader.
     Leader,
-    /// At whatever node is asked, from what it has applied (MySQL and Redis replicas).
+    /// At any node, from its applied state (MySQL and Redis replicas).
     Any,
 }
 
 /// What a follower does with a request for the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Routing {
-    /// Passes it on, one hop, once.
+    /// It forwards the request, once.
     Forward,
-    /// Answers who leads.
+    /// It tells the client which node leads.
     Redirect,
 }
 
-/// What the log holds of a statement.
+/// How the log stores a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
-    /// The statement: every node finds out for itself what it writes (MySQL
-    /// `binlog_format=STATEMENT`).
+    /// As text, which each node evaluates (MySQL `binlog_format=STATEMENT`).
     Statement,
-    /// What it wrote at the leader (`ROW`).
+    /// As the leader's result (`ROW`).
     Row,
-    /// The statement if that comes to the same everywhere, otherwise the row (`MIXED`).
+    /// As text if it is deterministic, and otherwise as a row (`MIXED`).
     Mixed,
 }
 
-/// Whether the log waits for the disk.
+/// When the log is synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fsync {
     /// `fdatasync` before anything depends on a record.
     Always,
-    /// So often, and nobody waits for it; a power loss takes what came since (Redis
-    /// `appendfsync everysec`).
+    /// At this interval, without waiting for it (Redis `appendfsync everysec`).
     Interval(Duration),
-    /// Never; a power loss takes what the kernel had not written yet.
+    /// When the kernel decides.
     Never,
 }
 
-/// All switches. [`Settings::check`] says whether they make sense together.
+/// The values of all switches. [`SWITCHES`] describes each field under the same name, and
+/// [`Settings::check`] validates the combination.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "`SWITCHES` describes each field")]
 pub struct Settings {
-    /// When a write is acknowledged.
     pub replication: Replication,
-    /// What a follower must have done before its confirmation counts.
     pub level: Level,
-    /// When a write that waits for followers becomes visible.
     pub wait_point: WaitPoint,
-    /// How many followers semi-synchronous replication waits for.
     pub replicas: u16,
-    /// Whether semi-synchronous replication goes on alone.
     pub fallback: Fallback,
-    /// Whose confirmation synchronous replication waits for.
     pub standbys: Standbys,
-    /// The smallest in-sync set, leader included, that may acknowledge.
     pub min_in_sync: u16,
-    /// How long a follower may fall behind and still belong to the in-sync set.
     pub replica_lag: Duration,
-    /// Whether a majority may elect a node that lacks what a shrunken in-sync set acknowledged.
     pub unclean_election: bool,
-    /// How a leader is chosen.
     pub election: Election,
-    /// Whether an election needs a majority, and a leader contact with one.
     pub majority: bool,
-    /// Whether the winner of an election must hold the best log of a majority.
     pub completeness: bool,
-    /// Whether a vote is on disk before it is given.
     pub durable_vote: bool,
-    /// Whether entries are accepted only behind the very entry they follow at the leader.
     pub log_matching: bool,
-    /// Whether a leader begins with an entry of its own and commits earlier ones only through it.
     pub commit_own_epoch: bool,
-    /// Whether a promise to a later epoch refuses earlier leaders.
     pub fencing: bool,
-    /// When a leader gives way to a later claimant.
     pub demote: Demote,
-    /// Whether a node that led when it ended leads again as soon as it is started.
     pub resume: bool,
-    /// Which way entries travel to the followers.
     pub topology: Topology,
-    /// How long after its leader wrote an entry a follower applies it.
     pub apply_delay: Duration,
-    /// What the winner of an election begins with.
     pub promote_by: PromoteBy,
-    /// Where the strongest reads are served.
     pub reads: Reads,
-    /// By how much a lease is shorter than the time for which followers promise their votes.
     pub lease_margin: Duration,
-    /// What a follower does with a request for the leader.
     pub routing: Routing,
-    /// Whether a write that is sent again under its idempotency key is done once.
     pub idempotency: bool,
-    /// Whether a protected resource refuses a write whose fencing token is smaller than one that
-    /// it has seen.
     pub resource_tokens: bool,
-    /// What the log holds of a statement.
     pub log_format: LogFormat,
-    /// Whether the log waits for the disk.
     pub fsync: Fsync,
-    /// After how many entries the state machine is saved and the log behind it let go.
     pub snapshot_entries: u64,
-    /// The time to live of the lock that a leader holds with `election=lease`.
     pub lock_ttl: Duration,
-    /// How long before its lock runs out a leader stops serving; `None` is not at all.
+    /// `None` is `lock-margin=off`.
     pub lock_margin: Option<Duration>,
-    /// How often a leader makes itself heard.
     pub heartbeat: Duration,
-    /// The shortest silence after which a leader is suspected; the longest is twice this.
     pub election_timeout: Duration,
-    /// Whether the silence that is tolerated follows the ones that were observed.
     pub suspicion: Suspicion,
-    /// The most that is tolerated then; the longest silence before suspicion is twice this.
     pub suspicion_max: Duration,
-    /// How long a node that would claim leadership waits for the positions of others.
     pub ask_window: Duration,
-    /// The same for a node that has met no leader since it started, so that a cluster that is
-    /// being started waits for its slower half.
     pub start_grace: Duration,
-    /// Mistakes seeded on purpose, for whoever tests a judge. No profile has any.
+    /// No profile has any.
     pub bugs: Bugs,
 }
 
-/// Why a configuration is refused.
+/// Why settings are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum ConfigError {
-    /// No such profile.
     #[error("profile: expected one of {expected}, got \"{got}\"")]
-    Profile {
-        /// Those that exist.
-        expected: String,
-        /// What was given.
-        got: String,
-    },
-    /// `--set` without an equals sign.
+    Profile { expected: String, got: String },
     #[error("--set: expected NAME=VALUE, such as fencing=off, got \"{0}\"")]
     Assignment(String),
-    /// No such switch.
     #[error("--set: unknown switch \"{0}\"; help: --describe prints all switches")]
     Switch(String),
-    /// The switch has no such value.
     #[error("{name}: expected {expected}, got \"{got}\"")]
-    Value {
-        /// The switch.
-        name: &'static str,
-        /// Its values.
-        expected: &'static str,
-        /// What was given.
-        got: String,
-    },
-    /// The values make no sense in a cluster of these nodes.
+    Value { name: &'static str, expected: &'static str, got: String },
+    /// The values do not fit a cluster of these nodes.
     #[error("{what}: expected {expected}; help: {help}")]
-    Cluster {
-        /// The switch with its value.
-        what: String,
-        /// What a cluster of this size offers.
-        expected: String,
-        /// What to set instead.
-        help: &'static str,
-    },
-    /// The values make no sense together.
+    Cluster { what: String, expected: String, help: &'static str },
+    /// The values contradict each other.
     #[error("{what}: {why}; help: {help}")]
-    Invalid {
-        /// The switches.
-        what: String,
-        /// Why they do not go together.
-        why: &'static str,
-        /// What to set instead.
-        help: &'static str,
-    },
+    Invalid { what: String, why: &'static str, help: &'static str },
 }
 
 impl Settings {
-    /// The values of a profile.
-    ///
-    /// # Errors
-    /// When there is no such profile.
+    /// The values of the profile with this name.
     pub fn profile(name: &str) -> Result<Self, ConfigError> {
         let profile = PROFILES.iter().find(|profile| profile.name == name);
         let profile = profile.ok_or_else(|| ConfigError::Profile {
@@ -337,10 +261,7 @@ impl Settings {
         Ok((profile.row)())
     }
 
-    /// A profile with some of its switches overridden by `name=value`, checked.
-    ///
-    /// # Errors
-    /// When the profile, a switch or a value does not exist, or the values make no sense together.
+    /// Applies `name=value` overrides to a profile, and validates the result.
     pub fn resolve(profile: &str, overrides: &[String]) -> Result<Self, ConfigError> {
         let mut settings = Self::profile(profile)?;
         for assignment in overrides {
@@ -357,14 +278,14 @@ impl Settings {
         self.replication == Replication::Isr
     }
 
-    /// By how much two clocks may come to differ while an election timeout passes: one part in a
-    /// hundred, ten times what a kernel lets a clock be slewed or a bad quartz drifts.
+    /// The assumed drift between two clocks in one election timeout: 1 percent, which is ten times
+    /// the kernel's largest slew rate.
     pub fn clocks_differ_by(&self) -> Duration {
         self.election_timeout / 100
     }
 
-    /// The longest silence of a leader before it is suspected, and of a majority before a leader
-    /// gives up.
+    /// The longest silence before a follower suspects its leader, or a leader steps down for lack
+    /// of a majority.
     pub fn election_timeout_max(&self) -> Duration {
         match self.suspicion {
             Suspicion::Fixed => 2 * self.election_timeout,

@@ -1,9 +1,7 @@
-//! What may go wrong under which settings, said before anything is run.
-//!
-//! The textbooks' answers as data: settings in, anomalies out, each with the switches it comes from
-//! and the reason. An empty answer is a promise. The simulation holds the promises and finds the
-//! anomalies; `workloads/suites/protections.yaml` does the same with real processes, and
-//! `docs/protections.md` lays the two side by side.
+//! Predicts which anomalies a combination of settings allows.
+//! An empty prediction is a guarantee. The simulation checks the guarantees and searches for the
+//! predicted anomalies; `workloads/suites/protections.yaml` does the same with real processes, and
+//! `docs/protections.md` compares the two.
 
 use serde::Serialize;
 
@@ -28,19 +26,17 @@ pub enum Anomaly {
 /// An anomaly that may occur.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Prediction {
-    /// Its name, as verdicts call it.
+    /// The kind of anomaly.
     pub anomaly: Anomaly,
     /// The switches that allow it, by name.
     pub switches: Vec<&'static str>,
-    /// How it comes about.
+    /// How it occurs.
     pub why: String,
-    /// Whether it comes about although nothing goes wrong: no crash, no cut, nothing late beyond
-    /// what is usual.
+    /// Whether it can occur without crashes, partitions or unusual delays.
     pub without_faults: bool,
 }
 
-/// Everything that may be found in a cluster of so many nodes; empty if these settings keep every
-/// promise.
+/// Returns the anomalies that a cluster of this size may show; empty if the settings are safe.
 pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     let holders = holders(settings, nodes);
     let compared = compared(settings, nodes);
@@ -59,7 +55,7 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
             ),
         );
     }
-    // Whoever confirms a write to a leader that is deposed already must be one of few.
+    // A deposed leader can only collect confirmations from a minority.
     if !settings.fencing && settings.majority && holders < nodes {
         may(
             Anomaly::LostWrite,
@@ -109,7 +105,7 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     found
 }
 
-/// What happens although nothing goes wrong in the cluster.
+/// Anomalies that need no fault.
 fn by_itself(settings: &Settings, nodes: u16) -> Vec<Prediction> {
     let mut found = Vec::new();
     let mut may = |anomaly, switch, why: &str| {
@@ -155,7 +151,7 @@ fn holders(settings: &Settings, nodes: u16) -> u16 {
     }
 }
 
-/// Of how many nodes, itself included, the winner of an election is sure to hold every entry.
+/// The number of nodes, itself included, whose entries an election winner is guaranteed to hold.
 fn compared(settings: &Settings, nodes: u16) -> u16 {
     if !settings.completeness {
         return 1;
@@ -168,7 +164,7 @@ fn compared(settings: &Settings, nodes: u16) -> u16 {
     }
 }
 
-/// The quieter rules of Raft.
+/// Anomalies from disabling Raft's less obvious safety rules.
 fn quiet_rules(settings: &Settings, may: &mut impl FnMut(Anomaly, &[&'static str], String)) {
     if !settings.durable_vote {
         may(
@@ -199,7 +195,7 @@ fn quiet_rules(settings: &Settings, may: &mut impl FnMut(Anomaly, &[&'static str
     }
 }
 
-/// What a crash or a power failure takes.
+/// Anomalies from crashes and power failures.
 fn disks(settings: &Settings, may: &mut impl FnMut(Anomaly, &[&'static str], String)) {
     if settings.level == Level::Received {
         may(
@@ -227,8 +223,8 @@ fn reads(
     holders: u16,
     may: &mut impl FnMut(Anomaly, &[&'static str], String),
 ) {
-    // If every node must confirm a write, nothing newer exists while an old leader is left out.
-    // And whoever stops serving before its lock can go to another never answers beside another.
+    // If every node must confirm a write, nothing commits without the old leader. A leader that
+    // stops serving before its lease expires never overlaps with its successor.
     let leased = settings.election == Election::Lease;
     if settings.reads == Reads::Leader && holders < nodes && leased {
         if settings.lock_margin.is_none_or(|margin| margin < settings.lock_ttl / 100) {
@@ -295,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn every_protection_that_is_off_is_predicted_to_cost_something() {
+    fn every_disabled_protection_predicts_an_anomaly() {
         assert!(anomalies("raft", &[]).is_empty());
         for switch in [
             "replication=async",
@@ -320,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn every_profile_is_predicted_to_lose_what_its_model_documents() {
+    fn every_profile_predicts_the_anomalies_that_its_model_documents() {
         let all = ["lost-update", "lost-write", "stale-read"];
         for (profile, expected) in [
             ("raft", &[][..]),
@@ -358,7 +354,8 @@ mod tests {
             } else if line.starts_with("control") {
                 let mut predicted = suite_anomalies(&target);
                 if target.contains("weak-reads") {
-                    // No setting of the node: the clients forget to ask (docs/protections.md).
+                    // Caused by clients that omit their session token, not by a node setting
+                    // (docs/protections.md).
                     predicted.extend([("read-your-writes", true), ("stale-read", false)]);
                 }
                 let expected = expected.take().expect("a canary expects something");
@@ -369,7 +366,7 @@ mod tests {
         assert!(canaries >= 10, "only {canaries} canaries were read");
     }
 
-    /// What is predicted of a target, each with whether it comes about without any fault.
+    /// The anomalies predicted for a target, each with whether it occurs without faults.
     fn suite_anomalies(line: &str) -> BTreeSet<(&'static str, bool)> {
         let word = line.split_once("profile: ").expect("a profile").1;
         let profile = word.split([',', ' ', '}']).next().expect("a word");

@@ -1,6 +1,5 @@
-//! The profiles: named rows of values for all switches.
-//!
-//! A profile is data. `docs/protections.md` says which real system's knobs each one mirrors.
+//! Profiles: named presets for all switches.
+//! `docs/protections.md` says which real system's configuration each one mirrors.
 
 use std::time::Duration;
 
@@ -10,14 +9,14 @@ use super::{
 };
 use crate::settings::Bugs;
 
-/// The named rows of values.
+/// A named preset.
 #[derive(Clone, Copy, Debug)]
 pub struct Profile {
     /// Its name on the command line.
     pub name: &'static str,
-    /// What it stands for, in one sentence.
+    /// A one-sentence description.
     pub meaning: &'static str,
-    /// Its values.
+    /// Builds the profile's settings.
     pub(super) row: fn() -> Settings,
 }
 

@@ -23,10 +23,9 @@ pub struct Switch {
 }
 
 impl Switch {
-    /// The switch of a name.
-    ///
+    /// Looks up a switch by name.
     /// # Errors
-    /// When there is none.
+    /// If no switch has that name.
     pub fn named(name: &str) -> Result<&'static Switch, ConfigError> {
         SWITCHES
             .iter()
@@ -34,15 +33,14 @@ impl Switch {
             .ok_or_else(|| ConfigError::Switch(name.to_string()))
     }
 
-    /// Its value in some settings.
+    /// Formats the switch's value in `settings`.
     pub fn get(&self, settings: &Settings) -> String {
         (self.read)(settings)
     }
 
-    /// Sets it.
-    ///
+    /// Parses a value and stores it in `settings`.
     /// # Errors
-    /// When it has no such value.
+    /// If the value is invalid for this switch.
     pub fn set(&self, settings: &mut Settings, value: &str) -> Result<(), ConfigError> {
         (self.write)(settings, value).ok_or_else(|| ConfigError::Value {
             name: self.name,
@@ -81,7 +79,7 @@ macro_rules! on_off {
     };
 }
 
-/// A switch that is a length of time.
+/// A switch whose value is a duration.
 macro_rules! span {
     ($name:literal, $field:ident, $meaning:literal) => {
         Switch {
@@ -404,7 +402,7 @@ pub static SWITCHES: &[Switch] = &[
     ),
 ];
 
-/// Nodes such as `n1,n3`, each once.
+/// Parses a list of distinct nodes such as `n1,n3`.
 fn named(text: &str) -> Option<Standbys> {
     let numbers = text.split(',').map(|name| name.trim().strip_prefix('n')?.parse().ok());
     let mut nodes: Vec<u16> = numbers.collect::<Option<_>>()?;

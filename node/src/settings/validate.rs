@@ -1,4 +1,4 @@
-//! The combinations of values that make no sense, each with the reason for which it is refused.
+//! The combinations of values that are refused, each with its reason.
 
 use std::time::Duration;
 
@@ -10,10 +10,7 @@ use crate::settings::CHAIN_TIMEOUT_HEARTBEATS;
 use crate::state::{TTL_MAX, TTL_MIN};
 
 impl Settings {
-    /// Refuses combinations that make no sense, with the reason.
-    ///
-    /// # Errors
-    /// [`ConfigError::Invalid`] with the first that was found.
+    /// Returns [`ConfigError::Invalid`] for the first rule that the values break.
     pub fn check(&self) -> Result<(), ConfigError> {
         for (holds, switches, why, help) in self.rules() {
             if holds {
@@ -29,11 +26,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Refuses values that a cluster of these nodes cannot satisfy, such as a standby that is not
-    /// one of them. `nodes` are the numbers of all nodes.
-    ///
-    /// # Errors
-    /// [`ConfigError::Cluster`] with the first that was found.
+    /// Checks the values against the numbers of all nodes, for example that each standby is one of
+    /// them.
     pub fn check_cluster(&self, nodes: &[u16]) -> Result<(), ConfigError> {
         let refuse = |name: &str, expected: String, help| {
             let value = Switch::named(name).map(|switch| switch.get(self)).unwrap_or_default();
@@ -71,11 +65,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Refuses to change the members of a running cluster of so many voters into these where the
-    /// settings do not keep what they promise meanwhile.
-    ///
-    /// # Errors
-    /// [`ConfigError::Invalid`] or [`ConfigError::Cluster`] with the first that was found.
+    /// Checks that the settings keep their guarantees while `before` voters are changed into the
+    /// nodes `after`.
     pub fn check_change(&self, before: usize, after: &[u16]) -> Result<(), ConfigError> {
         let shown = |name: &str| {
             let value = Switch::named(name).map(|switch| switch.get(self)).unwrap_or_default();
@@ -96,8 +87,8 @@ impl Settings {
             });
         }
         self.check_cluster(after)?;
-        // A majority of the next configuration meets every majority of this one, and nothing
-        // smaller. Whoever promises nothing beyond the leader's disk has nothing to lose by that.
+        // A majority of the next configuration intersects every majority of this one, but not every
+        // smaller set. Settings that already allow lost writes need no check.
         let (count, most) = (after.len(), before.max(after.len()));
         let (name, acknowledge) = match self.replication {
             Replication::Isr if !self.unclean_election => {
@@ -126,7 +117,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Every combination that is refused: whether it is given, which switches, why, what to do.
+    /// Each rule: whether it is broken, its switches, the reason, and the advice.
     fn rules(&self) -> [(bool, &'static [&'static str], &'static str, &'static str); 30] {
         let raft = self.election == Election::Raft;
         let lone = [Election::Raft, Election::Paxos, Election::Manual, Election::Lease];
@@ -343,14 +334,14 @@ mod tests {
     }
 
     #[test]
-    fn every_profile_makes_sense() {
+    fn every_profile_is_valid() {
         for profile in PROFILES {
             Settings::resolve(profile.name, &[]).expect("a profile makes sense");
         }
     }
 
     #[test]
-    fn nonsense_is_refused_with_the_reason() {
+    fn invalid_settings_are_refused_with_the_reason() {
         let cases: &[(&str, &[&str], &str)] = &[
             ("raft", &["majority=off"], "election=raft, majority=off: "),
             ("raft", &["election=paxos", "majority=off"], "election=paxos, majority=off: two"),
@@ -416,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn every_switch_reads_back_what_was_set() {
+    fn every_switch_parses_the_value_that_it_prints() {
         for profile in PROFILES {
             let settings = Settings::profile(profile.name).expect("it exists");
             for switch in SWITCHES {
@@ -428,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_cluster_cannot_satisfy_is_refused_when_its_nodes_are_known() {
+    fn settings_that_do_not_fit_the_cluster_are_refused() {
         let cases: &[(&[&str], &str)] = &[
             (&["replication=semi-sync", "replicas=3"], "replicas=3: expected at most 2, "),
             (&["replication=isr", "min-in-sync=4"], "min-in-sync=4: expected at most 3, "),

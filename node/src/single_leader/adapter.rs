@@ -126,7 +126,7 @@ impl PurgePoints {
     }
 }
 
-/// One line of JSON for each truncated entry; `docs/store-on-disk.md` has an example.
+/// One line of JSON for each truncated entry.
 fn archive_lines(entries: &[Entry], committed: u64, winner: LeaderId) -> Vec<u8> {
     let mut lines = Vec::new();
     for Entry { id, written, change } in entries {

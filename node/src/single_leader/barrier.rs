@@ -1,10 +1,8 @@
-//! The durability barrier: what may only be said once it is on disk waits here, and nowhere else.
+//! The durability barrier: every action that depends on the disk waits here.
 //!
-//! The core gathers what must be written ([`WalRecord`]s) while it handles inputs, and hands them to the
-//! log as one batch under one token. Whatever depends on them, such as a vote, an
-//! acknowledgement, the leader's own count towards a commit or a claim, is held under the token
-//! and released by [`Barrier::on_flushed`] alone. Tokens are flushed in the order in which they were
-//! submitted.
+//! The records of one batch of inputs are written together under one token. A vote, a confirmation
+//! or any other action that depends on them is held until that token is flushed. Tokens are flushed
+//! in order.
 
 use std::collections::VecDeque;
 
@@ -14,40 +12,34 @@ use super::message::Message;
 use crate::storage::wal::Token;
 use crate::types::{EntryId, LeaderId, NodeId};
 
-/// Something that depends on what was written before it.
+/// An action that must wait until the records before it are on disk.
 #[derive(Clone, Debug)]
 pub(crate) enum AfterSync {
-    /// A message that speaks of durable things.
     Send(NodeId, Message),
-    /// The log is on disk up to this entry.
+    /// Count the log as durable up to this entry.
     Durable(EntryId),
-    /// The node's vote for itself in this epoch counts.
+    /// Count the node's own vote, promise or acceptance in an epoch.
     OwnVote(u64),
-    /// The node's promise to its own ballot in this epoch counts.
     OwnPromise(u64, Ballot),
-    /// The node's acceptance of its own proposal in this epoch counts.
     OwnAcceptance(u64, Ballot),
-    /// The node's claim is on disk, so it may act on it.
+    /// Start leading without votes.
     Lead(LeaderId),
-    /// That the node votes is on disk, so it does.
     BecomeVoter,
 }
 
 impl AfterSync {
-    /// Whether it says that entries are on this disk.
     pub(crate) fn confirms_entries(&self) -> bool {
         matches!(self, AfterSync::Durable(_) | AfterSync::Send(_, Message::Matched { .. }))
     }
 }
 
-/// Notes on their way to disk and what waits for them.
 #[derive(Debug, Default)]
 pub(crate) struct Barrier {
     gathered: Vec<WalRecord>,
     submitted: Token,
     flushed: Token,
     held: VecDeque<(Token, AfterSync)>,
-    /// The memory of all notes since the start, and of those that are on disk.
+    /// The memory of all records since the start, and of those that are on disk.
     written_bytes: u64,
     flushed_bytes: u64,
     /// `written_bytes` at the end of each batch that is not on disk yet.
@@ -58,7 +50,6 @@ pub(crate) struct Barrier {
 const HELD_MAX: usize = 65_536;
 
 impl Barrier {
-    /// Adds to the batch that is being gathered.
     pub(crate) fn write(&mut self, record: WalRecord) {
         self.written_bytes += ENTRY_OVERHEAD;
         if let WalRecord::Entry(entry) = &record {
@@ -67,7 +58,7 @@ impl Barrier {
         self.gathered.push(record);
     }
 
-    /// The memory of the notes that are not on disk yet.
+    /// The memory of the records that are not on disk yet.
     pub(crate) fn unflushed_bytes(&self) -> u64 {
         self.written_bytes - self.flushed_bytes
     }
@@ -82,18 +73,16 @@ impl Barrier {
         self.held.len()
     }
 
-    /// The token of the newest note written.
+    /// The token of the last record that was written.
     pub(crate) fn newest(&self) -> Token {
         if self.gathered.is_empty() { self.submitted } else { Token(self.submitted.0 + 1) }
     }
 
-    /// Whether everything up to a token is on disk.
     pub(crate) fn is_flushed(&self, token: Token) -> bool {
         token <= self.flushed
     }
 
-    /// Holds something until all that was written so far is on disk. Gives it back if it is
-    /// already.
+    /// Holds an action until all records so far are on disk. Returns it if they already are.
     pub(crate) fn hold(&mut self, held: AfterSync) -> Option<AfterSync> {
         let token = self.newest();
         if self.is_flushed(token) {
@@ -105,7 +94,7 @@ impl Barrier {
         None
     }
 
-    /// Closes the batch: what the log must now write, if anything.
+    /// Ends the batch, and returns its records if it has any.
     pub(crate) fn submit(&mut self) -> Option<(Vec<WalRecord>, Token)> {
         if self.gathered.is_empty() {
             return None;
@@ -115,7 +104,7 @@ impl Barrier {
         Some((std::mem::take(&mut self.gathered), self.submitted))
     }
 
-    /// The log reports that a batch and all before it are on disk. Returns what that releases.
+    /// Returns the actions that are now due.
     pub(crate) fn on_flushed(&mut self, token: Token) -> Vec<AfterSync> {
         self.flushed = self.flushed.max(token);
         let batches = self.batch_ends.partition_point(|(batch, _)| *batch <= token);

@@ -1,8 +1,7 @@
-//! What a log comes to at a point: the state as it was after some entry, from the snapshot and the
-//! entries behind it. Called by `crate::single_leader::restore`, on a data directory that no node is using.
+//! Point-in-time recovery: the state after some entry, computed from the snapshot and the log.
 //!
-//! Which entries were committed does not stand in the log. So a late point may lie behind writes
-//! that were never acknowledged and that a leader would have cut.
+//! The log does not record which entries were committed, so a late point can include writes that
+//! were never acknowledged.
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,16 +15,14 @@ use super::log::{Entry, RecoveredState, Snapshot};
 use crate::state::{ApplyContext, Command};
 use crate::types::{EntryId, Gtid, WallTime};
 
-/// Up to where a log is replayed.
+/// The last entry to replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Point {
-    /// All that is there.
     End,
-    /// Up to and with the entry at this index.
     Index(u64),
-    /// Up to and with this very entry.
+    /// Like an index, but the entry there must be this one.
     Gtid(Gtid),
-    /// Up to the first entry that was written later than this, and without it.
+    /// The last entry before the first one that was written after this time.
     Time(WallTime),
 }
 
@@ -57,63 +54,35 @@ impl fmt::Display for Point {
     }
 }
 
-/// A point that a log does not lead to.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum PointError {
-    /// The snapshot stands for everything up to a later point.
     #[error(
         "{point}: expected a point at or after {snapshot} of {written}, because a snapshot \
          replaced all earlier entries; help: use an older copy of the data directory"
     )]
-    BeforeSnapshot {
-        /// What was asked.
-        point: Point,
-        /// The last entry in the snapshot.
-        snapshot: EntryId,
-        /// When that was written.
-        written: WallTime,
-    },
-    /// The log ends before it.
+    BeforeSnapshot { point: Point, snapshot: EntryId, written: WallTime },
     #[error("{point}: expected a point in the log, which ends with entry {last}")]
-    BeyondEnd {
-        /// What was asked.
-        point: Point,
-        /// The last index.
-        last: u64,
-    },
-    /// Another entry stands at its index.
+    BeyondEnd { point: Point, last: u64 },
     #[error(
         "{point}: the log holds {found} at this place; help: if the entry was removed from the \
          log, it is archived in lost+found"
     )]
-    Another {
-        /// What was asked.
-        point: Point,
-        /// What stands there.
-        found: Gtid,
-    },
+    Another { point: Point, found: Gtid },
 }
 
-/// A state with what leads to it.
 #[derive(Clone, Debug)]
 pub(crate) struct Replayed {
-    /// The state after the last entry that was replayed.
     pub(crate) snapshot: Snapshot,
-    /// The first entry that was not.
+    /// The first entry that was not replayed.
     pub(crate) next: Option<Entry>,
-    /// How many statements were evaluated here, and so may have come to something else than they
-    /// did before.
+    /// The number of nondeterministic statements, whose results may differ from the original ones.
     pub(crate) evaluated: u64,
-    /// What the node had promised at the end of its log.
+    /// As at the end of the log.
     pub(crate) hard: HardState,
 }
 
 impl RecoveredState {
-    /// Replays the log up to a point. A statement is evaluated anew, at the time at which its
-    /// entry was written.
-    ///
-    /// # Errors
-    /// When the log does not lead there.
+    /// Statements are evaluated again, with the time of their entry.
     pub(crate) fn replay_to(&self, point: Point) -> Result<Replayed, PointError> {
         let last = self.index_of(point)?;
         let mut snapshot = Snapshot::clone(&self.snapshot);
@@ -135,7 +104,6 @@ impl RecoveredState {
         Ok(Replayed { snapshot, next, evaluated, hard: self.hard })
     }
 
-    /// The last index that belongs to a point.
     fn index_of(&self, point: Point) -> Result<u64, PointError> {
         let (first, end) = (self.snapshot.last.index, self.log.last_index());
         let before = || PointError::BeforeSnapshot {
@@ -195,7 +163,7 @@ mod tests {
         WalRecord::Entry(Entry { id: id(index), written, change: Encoded::new(&command.into()) })
     }
 
-    /// Seven entries, of which a snapshot stands for the first so many.
+    /// Seven entries, of which this many are in a snapshot.
     fn log(snapshot: u64) -> RecoveredState {
         let mut state = State::default();
         let mut epochs = EpochCache::default();
@@ -249,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_point_that_the_log_does_not_lead_to_is_refused_with_what_is_there() {
+    fn a_point_outside_the_log_is_refused_with_the_available_range() {
         let log = log(3);
         for early in [Point::Index(2), Point::Gtid(Gtid(id(2))), Point::Time(WallTime(2_999))] {
             let error = value(&log, early, "k").expect_err("it is gone");
@@ -264,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_point_is_read_in_all_its_spellings() {
+    fn all_forms_of_a_point_are_parsed() {
         assert_eq!("end".parse(), Ok(Point::End));
         assert_eq!("17".parse(), Ok(Point::Index(17)));
         assert_eq!("n1@1:4".parse(), Ok(Point::Gtid(Gtid(id(4)))));

@@ -1,7 +1,6 @@
-//! `--replay-to`: what a data directory came to at a point, printed or written as a new one.
+//! `--replay-to`: prints the state of a data directory at some point, or writes it to a new one.
 //!
-//! It starts no node and changes nothing in the directory: a torn tail stays where it is. The
-//! directory is locked meanwhile, so it is refused while a node runs on it.
+//! The directory is not changed. It is locked, so this fails while a node runs on it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,11 +20,8 @@ use crate::storage::wal::{self, Identity, Options};
 use crate::types::Gtid;
 use splitbrain_disk::Disk;
 
-/// Replays the log of a data directory and says what it comes to, as JSON. With `into` the state
-/// goes into a new data directory of the same node, and the values are left out.
-///
-/// # Errors
-/// When the directory cannot be read, does not lead to the point, or the new one exists.
+/// Returns a report as JSON. With `into`, the values go into a new data directory instead of the
+/// report.
 pub(crate) fn restore(
     data_dir: &Path,
     identity: Identity,
@@ -84,8 +80,8 @@ fn values(replayed: &Replayed) -> Result<BTreeMap<Arc<str>, Arc<str>>> {
     }
 }
 
-/// A data directory whose snapshot is the state and whose log begins behind it. What the node had
-/// promised to epochs stays, so that none is used a second time.
+/// Writes the state as a snapshot with an empty log. The hard state is kept, so that no epoch is
+/// used twice.
 fn write(into: &Path, identity: Identity, replayed: Replayed) -> Result<()> {
     let shown = into.display();
     let taken = into.exists() && fs::read_dir(into).map_or(true, |mut all| all.next().is_some());
@@ -94,7 +90,7 @@ fn write(into: &Path, identity: Identity, replayed: Replayed) -> Result<()> {
     let Replayed { snapshot, hard, .. } = replayed;
     let base = snapshot.last;
     let context = || format!("cannot write into {shown}");
-    // The log names the snapshot, so the snapshot is there first.
+    // The log refers to the snapshot, so the snapshot is written first.
     if base.index > 0 {
         let image = snapshot.encode();
         snapshot_file::write(&Disk::default(), &into.join("snapshot"), identity, true, &image)

@@ -1,4 +1,4 @@
-//! What the state machine can be told and asked, and what it answers; with the limits on each.
+//! The commands and queries of the state machine, its answers, and their size limits.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -10,39 +10,31 @@ use super::lock::{LockAction, LockCommand, LockView};
 use super::resource::ResourceWrite;
 use super::statement::{Row, Statement};
 
-/// Longest key in bytes. Keys are compared on every descent of the map and stand in URLs, whose
-/// length clients and proxies limit to about twice this.
+/// Keys appear in URLs, which clients and proxies limit to about twice this.
 pub(crate) const KEY_BYTES_MAX: usize = 4 << 10;
 
-/// Longest value in bytes. A write is one entry in one frame; larger values would hold up the
-/// heartbeats behind them.
+/// A write travels in one frame, and a larger one would delay the heartbeats behind it.
 pub(crate) const VALUE_BYTES_MAX: usize = 64 << 10;
 
-/// Most entries in one list. A list is one snapshot, so it is built in one go while everything
-/// else waits: this many take some tens of milliseconds.
+/// A list is built in the event loop. This many entries take tens of milliseconds.
 pub(crate) const LIST_ENTRIES_MAX: usize = 100_000;
 
-/// Most bytes of keys and values in one list, so that a forwarded list fits into a frame.
+/// Counts keys and values. A forwarded list must fit into one frame.
 pub(crate) const LIST_BYTES_MAX: usize = 8 << 20;
 
-/// Longest idempotency key in bytes. Clients send a UUID or the like.
 pub(crate) const IDEMPOTENCY_KEY_BYTES_MAX: usize = 128;
 
-/// Most comparisons and most operations of each side of a transaction: etcd's default too. A
-/// transaction is carried out in one go while everything else waits.
+/// The most comparisons, and the most operations in each branch; etcd has the same default.
 pub(crate) const TRANSACTION_MAX: usize = 128;
 
-/// Most bytes of keys and values in the results of a transaction: they are kept with its
-/// idempotency key, and travel in one frame.
+/// The results of a transaction are kept with its idempotency key, and travel in one frame.
 pub(crate) const RESULTS_BYTES_MAX: usize = 1 << 20;
 
-/// What an entry of the log holds: a command and, if its client gave one, the idempotency key
-/// under which the client may send it again. It is encoded once, by the leader.
+/// The content of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Change {
-    /// What to do.
     pub(crate) command: Command,
-    /// The key; `None` is a command that is done as often as it is sent.
+    /// The idempotency key. A change without one is executed every time it is sent.
     pub(crate) key: Option<Arc<str>>,
 }
 
@@ -52,81 +44,59 @@ impl From<Command> for Change {
     }
 }
 
-/// A change of the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Command {
-    /// Changes nothing. A leader begins its epoch with it.
+    /// The first entry of a leader, and the marker of a new disk.
     Noop,
-    /// Writes a key, whatever it held.
     Put {
-        /// What is written.
         key: Arc<str>,
-        /// Its new value.
         value: Arc<str>,
     },
-    /// Writes a key if it holds what is expected.
+    /// `None` expects the key to be absent.
     CompareAndSet {
-        /// What is compared and written.
         key: Arc<str>,
-        /// What it must hold; `None` is absent.
         expect: Option<Arc<str>>,
-        /// Its new value.
         value: Arc<str>,
     },
-    /// Removes a key.
     Delete {
-        /// What is removed.
         key: Arc<str>,
     },
-    /// Adds to the integer that a key holds; absent is zero.
+    /// An absent key counts as 0.
     Increment {
-        /// What is changed.
         key: Arc<str>,
-        /// How much is added; it may be negative.
         by: i64,
     },
-    /// Adds an element to the end of the list that a key holds; absent is an empty list.
+    /// An absent key counts as an empty list.
     Append {
-        /// What is changed.
         key: Arc<str>,
-        /// The new element.
         value: Arc<str>,
     },
-    /// Compares, and then does one thing or another, all of it or nothing.
     Transaction(Transaction),
-    /// Changes a lock.
     Lock(LockCommand),
-    /// Writes a protected resource.
     Resource(ResourceWrite),
-    /// Says how a value comes about; whoever applies it finds out the value.
+    /// A statement that each node evaluates when it applies it.
     Statement(Statement),
-    /// A statement with what it really writes, found out by the leader.
+    /// A statement that the leader has evaluated.
     Row {
-        /// What was asked.
         statement: Statement,
-        /// What it writes.
         row: Row,
     },
-    /// Says which nodes are the cluster. The core obeys it as soon as it is in the log, and only a
-    /// leader makes it, never a client's write.
-    // The last one: `CONFIGURATION_TAG` is its place.
+    /// The members of the cluster. Only a leader creates this.
+    // Its position in this enum is `CONFIGURATION_TAG`.
     Configuration(Configuration),
 }
 
-/// The first byte of a [`Change`] that names the members of the cluster, so that a log can be
-/// searched for those without every entry being decoded.
+/// The first byte of an encoded configuration, so that a log can be searched without decoding it.
 const CONFIGURATION_TAG: u8 = 11;
 
 impl Change {
-    /// Whether an encoded change names the members of the cluster.
     pub(crate) fn is_configuration(encoded: &[u8]) -> bool {
         encoded.first() == Some(&CONFIGURATION_TAG)
     }
 }
 
 impl Command {
-    /// Whether it can make keys, values or resources larger. Locks have a limit of their own.
     pub(super) fn may_add_data(&self) -> bool {
         match self {
             Command::Noop
@@ -142,7 +112,7 @@ impl Command {
         }
     }
 
-    /// The command as the client sent it: a row's statement.
+    /// The command as the client sent it, before the leader evaluated it.
     pub(crate) fn as_asked(&self) -> Cow<'_, Command> {
         match self {
             Command::Row { statement, .. } => Cow::Owned(Command::Statement(statement.clone())),
@@ -151,208 +121,129 @@ impl Command {
     }
 }
 
-/// Several comparisons and what follows from them, as one change: etcd's transaction.
+/// As in etcd: if all comparisons hold, `success` is executed atomically, and otherwise `failure`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Transaction {
-    /// All of these must hold; none always do.
     #[serde(default)]
     pub(crate) compare: Vec<Comparison>,
-    /// What is done if they hold, in order.
     #[serde(default)]
     pub(crate) success: Vec<Operation>,
-    /// What is done if one does not.
     #[serde(default)]
     pub(crate) failure: Vec<Operation>,
 }
 
-/// What a key must hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Comparison {
-    /// Which key.
     pub(crate) key: Arc<str>,
-    /// How it must stand to the value.
     #[serde(default)]
     pub(crate) op: Relation,
-    /// With what it is compared; `None` is absent, which comes before everything.
-    // Absence is a real expectation, so it must be spelled `null` and not left out.
+    /// `None` stands for an absent key, and sorts before every value.
+    // In JSON it must be an explicit `null`, so that a forgotten field is an error.
     #[serde(deserialize_with = "Option::deserialize")]
     pub(crate) value: Option<Arc<str>>,
 }
 
-/// How two values stand to each other, byte by byte.
+/// Compares the stored value with the given one, byte by byte.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Relation {
-    /// They are the same.
     #[default]
     #[serde(rename = "=")]
     Equal,
-    /// They differ.
     #[serde(rename = "!=")]
     NotEqual,
-    /// The key's comes first.
     #[serde(rename = "<")]
     Less,
-    /// The key's comes second.
     #[serde(rename = ">")]
     Greater,
 }
 
-/// One step of a transaction. It sees what the steps before it did.
+/// One step of a transaction. It sees the effects of earlier steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum Operation {
-    /// As [`Query::Get`].
-    Get {
-        /// Which key.
-        key: Arc<str>,
-    },
-    /// As [`Command::Put`].
-    Put {
-        /// Which key.
-        key: Arc<str>,
-        /// Its new value.
-        value: Arc<str>,
-    },
-    /// As [`Command::Delete`].
-    Delete {
-        /// Which key.
-        key: Arc<str>,
-    },
-    /// As [`Command::Increment`].
-    Increment {
-        /// Which key.
-        key: Arc<str>,
-        /// How much is added.
-        by: i64,
-    },
-    /// As [`Command::Append`].
-    Append {
-        /// Which key.
-        key: Arc<str>,
-        /// The new element.
-        value: Arc<str>,
-    },
+    Get { key: Arc<str> },
+    Put { key: Arc<str>, value: Arc<str> },
+    Delete { key: Arc<str> },
+    Increment { key: Arc<str>, by: i64 },
+    Append { key: Arc<str>, value: Arc<str> },
 }
 
-/// A look at the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Query {
-    /// One key.
     Get {
-        /// Which.
         key: Arc<str>,
     },
-    /// All keys with a prefix, in key order, in one snapshot.
+    /// All keys with a prefix, in key order, from one consistent state.
     List {
-        /// Their common beginning.
         prefix: Arc<str>,
     },
-    /// One lock.
     Lock {
-        /// Which.
         name: Arc<str>,
     },
-    /// One protected resource.
     Resource {
-        /// Which.
         name: Arc<str>,
     },
 }
 
-/// What the state machine answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Answer {
-    /// To [`Command::Put`], [`Command::Noop`] and [`Command::Configuration`].
     Written,
-    /// To [`Command::CompareAndSet`].
+    /// `observed` is the value before the command; `None` if the key was absent.
     Compared {
-        /// Whether the key held what was expected, and so was written.
         swapped: bool,
-        /// What it held just before; `None` is absent.
         observed: Option<Arc<str>>,
     },
-    /// To [`Command::Delete`].
     Deleted {
-        /// Whether there was something to remove.
         existed: bool,
     },
-    /// To [`Query::Get`], `None` is absent; to [`Command::Increment`] the new value; to
-    /// [`Command::Statement`] too, `None` if its condition did not hold.
+    /// The value of a get, the sum of an increment, or the value that a statement wrote.
     Value(Option<Arc<str>>),
-    /// To [`Query::List`].
     Entries(Vec<(Arc<str>, Arc<str>)>),
-    /// To [`Command::Append`].
     Appended {
-        /// How many elements the list now has.
         length: u64,
     },
-    /// To [`Command::Transaction`].
     Transacted {
-        /// Whether all comparisons held.
         succeeded: bool,
-        /// The answers to the operations that were carried out.
         #[serde(deserialize_with = "crate::codec::nested")]
         results: Vec<Answer>,
     },
-    /// To a change whose idempotency key was known: nothing was done this time.
+    /// The idempotency key was known: the index and the answer of the first execution.
     Repeated {
-        /// The index of the entry that did it.
         first: u64,
-        /// The answer it had.
         #[serde(deserialize_with = "crate::codec::nested")]
         answer: Box<Answer>,
     },
-    /// To a change that could not be carried out. Nothing was done.
+    /// The command changed nothing.
     Refused(Refusal),
-    /// To [`Command::Lock`] and [`Query::Lock`].
+    /// For a command, `done` says whether it succeeded. `held` is the lock afterwards.
     Lock {
-        /// Of a command: what was asked for, and whether it was done.
         done: Option<(LockAction, bool)>,
-        /// Who holds it now; `None` is nobody.
         held: Option<LockView>,
     },
-    /// To [`Query::Resource`].
+    /// `greatest` is the highest fencing token that the resource has seen.
     Resource {
-        /// What it holds; `None` if it was never written.
         value: Option<Arc<str>>,
-        /// The greatest token that it has checked.
         greatest: Option<u64>,
     },
 }
 
-/// Why the state machine did nothing.
+/// Why a command was refused. `docs/http-api.md` explains each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
-    /// An increment met a value that is no integer of 64 bits.
     NotANumber,
-    /// The sum is no integer of 64 bits.
     Overflow,
-    /// An append met a value that is no list.
     NotAList,
-    /// The new value, or the results of a transaction, would exceed their limit.
     TooLarge,
-    /// The idempotency key came with another command before.
-    KeyReused {
-        /// The index of the entry in which it came.
-        first: u64,
-    },
-    /// As many locks are held as may be.
+    KeyReused { first: u64 },
     TooManyLocks,
-    /// The resource has seen a greater token.
-    StaleToken {
-        /// The one that was given.
-        token: u64,
-        /// The greatest it has seen.
-        greatest: u64,
-    },
-    /// The state has reached [`QUOTA_BYTES`](super::QUOTA_BYTES).
+    StaleToken { token: u64, greatest: u64 },
     QuotaExceeded,
 }
 
 impl Answer {
-    /// About how many bytes it takes to keep it.
+    /// The approximate size in memory.
     pub(crate) fn bytes(&self) -> usize {
         const BARE: usize = 64;
         let text = |text: &Option<Arc<str>>| text.as_ref().map_or(0, |text| text.len());
@@ -379,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_that_names_the_members_is_told_by_its_first_byte() {
+    fn a_configuration_is_recognized_by_its_first_byte() {
         let encoded = |command: Command| {
             postcard::to_allocvec(&Change::from(command)).expect("a change encodes")
         };

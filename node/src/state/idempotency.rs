@@ -1,9 +1,7 @@
-//! Which changes were already carried out: idempotency key to fingerprint, answer and index.
+//! The table of idempotency keys, which lets a client resend a write without executing it twice.
 //!
-//! The table is part of the replicated state machine. It is filled where a change is applied, in
-//! log order, so every node that applies the same entries knows the same keys: a client whose
-//! answer was lost may send its change again, to any node and after any failover, and it is done
-//! once. What is forgotten is decided by the log too, never by a clock: nodes would disagree.
+//! The table is part of the replicated state, so it survives a failover. Keys expire by log index
+//! and by size, never by time, so that all replicas agree.
 
 use std::sync::Arc;
 
@@ -13,17 +11,15 @@ use super::command::{Answer, Command, Refusal};
 use super::pages::{HeapSize, Pages};
 use crate::fnv::fnv1a;
 
-/// For how many entries of the log a key is known. At ten thousand writes per second that is ten
-/// seconds, longer than a client waits by default.
+/// A key expires after this many entries: ten seconds at 10,000 writes per second.
 pub(crate) const IDEMPOTENCY_ENTRIES: u64 = 100_000;
 
-/// Most bytes of keys and answers that are kept; beyond it the oldest are forgotten early.
+/// Above this size of keys and answers, the oldest expire early.
 pub(crate) const IDEMPOTENCY_BYTES: usize = 16 << 20;
 
-/// What a key takes besides its own bytes and its answer: two maps' places and the counters.
+/// The overhead of a row in memory.
 const ROW_BYTES: usize = 96;
 
-/// The table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Vec<(Arc<str>, Row)>", try_from = "Vec<(Arc<str>, Row)>")]
 pub(super) struct Idempotency {
@@ -33,7 +29,7 @@ pub(super) struct Idempotency {
     bytes: usize,
 }
 
-/// What came of the first change with a key.
+/// The first execution of a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Row {
     fingerprint: u64,
@@ -44,7 +40,7 @@ struct Row {
 impl HeapSize for Row {}
 
 impl Idempotency {
-    /// Forgets what is too old for the entry that is applied next.
+    /// Must be called before the entry at `index` is applied.
     pub(super) fn forget_before(&mut self, index: u64) {
         let floor = index.saturating_sub(IDEMPOTENCY_ENTRIES);
         while let Some((&index, key)) = self.order.first()
@@ -58,7 +54,7 @@ impl Idempotency {
         }
     }
 
-    /// The answer to a change that came before under this key, or the refusal of one that did not.
+    /// For a known key, the first answer, or a refusal if the command is a different one.
     pub(super) fn recall(&self, key: &str, command: &Command) -> Option<Answer> {
         let Row { fingerprint, index, answer } = self.rows.get(key)?;
         let first = *index;
@@ -68,7 +64,7 @@ impl Idempotency {
         Some(Answer::Repeated { first, answer: Box::new(answer.clone()) })
     }
 
-    /// Remembers what came of a change. The key must be new.
+    /// The key must be new.
     pub(super) fn remember(&mut self, key: Arc<str>, fingerprint: u64, index: u64, answer: Answer) {
         self.bytes += ROW_BYTES + key.len() + answer.bytes();
         self.order.insert(index, Arc::clone(&key));
@@ -76,13 +72,12 @@ impl Idempotency {
         assert!(before.is_none(), "a known key is answered from the table");
     }
 
-    /// How many keys are known.
     pub(super) fn len(&self) -> usize {
         self.rows.len()
     }
 }
 
-/// In a snapshot the table is its rows, oldest first.
+/// A snapshot holds the rows, oldest first.
 impl From<Idempotency> for Vec<(Arc<str>, Row)> {
     fn from(table: Idempotency) -> Self {
         let Idempotency { rows, order, .. } = table;
@@ -106,11 +101,8 @@ impl TryFrom<Vec<(Arc<str>, Row)>> for Idempotency {
     }
 }
 
-/// What tells a command from another one under the same key. A statement that is sent again may be
-/// another row then, and is the same statement.
-///
-/// # Panics
-/// Never: encoding plain data into memory cannot fail.
+/// Identifies a command. A resent statement is the same command even if it evaluates to another
+/// row.
 pub(super) fn fingerprint_of(command: &Command) -> u64 {
     fnv1a(&postcard::to_allocvec(&*command.as_asked()).expect("a command encodes"))
 }
@@ -130,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_is_sent_again_is_done_once_and_answered_as_before() {
+    fn a_resent_change_is_executed_once_and_gets_the_same_answer() {
         let mut state = State::default();
         assert_eq!(state.apply(1, increment("a", 5)), value("5"));
         assert_eq!(state.apply(2, increment("b", 5)), value("10"));
@@ -140,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_comes_with_another_change_is_refused_and_nothing_is_done() {
+    fn a_key_that_is_reused_for_another_change_is_refused() {
         let mut state = State::default();
         state.apply(1, increment("a", 5));
         let refused = Answer::Refused(Refusal::KeyReused { first: 1 });
@@ -149,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_that_is_sent_again_is_the_same_one_whatever_row_it_became() {
+    fn a_resent_statement_is_recognized_even_if_it_evaluates_to_another_row() {
         let mut state = State::default();
         let statement: Statement = "set id = uuid()".parse().expect("it is a statement");
         let row = |id: &str| {
@@ -176,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_forgotten_by_its_distance_in_the_log_and_not_before() {
+    fn a_key_expires_by_its_distance_in_the_log() {
         let mut table = Idempotency::default();
         table.remember("a".into(), 1, 10, Answer::Written);
         table.remember("b".into(), 1, 11, Answer::Written);

@@ -1,26 +1,13 @@
-//! Locks with a time to live, and the fencing tokens that make them safe to rely on.
+//! Locks with a time to live and a fencing token.
 //!
-//! Who holds what is decided where commands are applied, in log order, so every replica agrees.
-//! Time is not: a replica that let a lock run out by its own clock would disagree with the others.
-//! So a lock ends in the log alone, with a release or with [`LockCommand::Expire`], which the
-//! leader proposes when its own clock says that the time to live has passed since it applied the
-//! last grant or renewal (`single_leader/lease_timers.rs`). An expiry names the grant or renewal that it
-//! ends; if a later renewal stands before it in the log, it does nothing. A new leader does not
-//! know how much time the old one had counted, and gives every lock a full time to live anew, as
-//! etcd does with its leases: a lock may live longer than asked for, never shorter.
+//! Replicas must agree, so none of them looks at its clock. A lock ends only by a log entry: a
+//! release, or an expiry that the leader proposes (`single_leader/leader/lock_timers.rs`). An
+//! expiry has no effect if a renewal precedes it in the log.
 //!
-//! A holder counts from the moment it *sent* its request, which is before any leader applied it, so
-//! a holder whose clock runs at the same rate knows that its lock has run out before it is given to
-//! another. It cannot know it in time to stop: it may be paused between the look at its clock and
-//! the write. That is what the *token* is for (Kleppmann, "How to do distributed locking", 2016;
-//! Burrows, "The Chubby lock service", 2006, section 2.4, where it is called a sequencer): every
-//! grant has one that is greater than all before it, and a resource that has seen a greater token
-//! refuses the holder of a smaller one (`resource.rs`).
-//!
-//! The token is the index of the entry that granted the lock. An index is used once, whatever
-//! leader appends it and whatever snapshot stands for it, as long as no committed entry is lost:
-//! with settings that lose acknowledged writes tokens can come twice, and there fencing by them
-//! fails with everything else.
+//! A holder can be paused between checking its lock and writing. So each grant has a token that is
+//! higher than all earlier ones, and a resource refuses lower tokens (`resource.rs`; Kleppmann,
+//! "How to do distributed locking", 2016). The token is the index of the grant's entry. With
+//! settings that lose committed entries it can therefore repeat.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,62 +17,43 @@ use serde::{Deserialize, Serialize};
 
 use super::command::{Answer, Refusal};
 
-/// Longest name of a lock, of its holder and of a resource, in bytes. Names are kept in memory and
-/// in snapshots, and a path of a file system with a host name fits.
+/// The limit for the names of locks, holders and resources.
 pub(crate) const NAME_BYTES_MAX: usize = 256;
 
-/// Most locks that are held at a time. Each is a timer at the leader, and a new leader sets all of
-/// them at once: this many take a few milliseconds.
+/// A new leader starts a timer for each lock. This many take a few milliseconds.
 pub(crate) const LOCKS_MAX: usize = 10_000;
 
-/// Shortest time to live. An expiry passes the log and a renewal the network; what is shorter than
-/// a few of their round trips runs out under a healthy holder.
+/// A shorter lock would expire under a healthy holder, because a renewal takes a few round trips.
 pub(crate) const TTL_MIN: Duration = Duration::from_millis(100);
 
-/// Longest time to live: so long does a holder that died keep everybody else out.
 pub(crate) const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// A change of a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LockCommand {
-    /// Takes a lock that is free. For its holder it is a renewal: token and time to live stay.
+    /// If the holder already has the lock, this renews it with its old token and time to live.
     Acquire {
-        /// Which.
         name: Arc<str>,
-        /// For whom.
         holder: Arc<str>,
-        /// For how many milliseconds, from [`TTL_MIN`] to [`TTL_MAX`].
         ttl_ms: u32,
     },
-    /// Begins the time to live anew.
     Renew {
-        /// Which.
         name: Arc<str>,
-        /// Who holds it.
         holder: Arc<str>,
-        /// Under which token.
         token: u64,
     },
-    /// Gives it back.
     Release {
-        /// Which.
         name: Arc<str>,
-        /// Who holds it.
         holder: Arc<str>,
-        /// Under which token.
         token: u64,
     },
-    /// Ends a lock whose time has passed. Only a leader says so.
+    /// Only a leader proposes this. `renewed` is the [`Lock::renewed`] whose time has passed.
     Expire {
-        /// Which.
         name: Arc<str>,
-        /// [`Lock::renewed`] of the grant or renewal whose time has passed.
         renewed: u64,
     },
 }
 
 impl LockCommand {
-    /// Which lock it is about.
     pub(crate) fn name(&self) -> &Arc<str> {
         match self {
             LockCommand::Acquire { name, .. }
@@ -96,53 +64,41 @@ impl LockCommand {
     }
 }
 
-/// A lock that is held.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lock {
-    /// By whom.
     pub(crate) holder: Arc<str>,
-    /// The fencing token: the index of the entry that granted it.
+    /// The index of the entry that granted the lock.
     pub(crate) token: u64,
-    /// Its time to live in milliseconds.
     pub(crate) ttl_ms: u32,
-    /// The index of the entry that last began its time to live.
+    /// The index of the last grant or renewal.
     pub(crate) renewed: u64,
 }
 
 impl Lock {
-    /// Its time to live.
     pub(crate) fn ttl(&self) -> Duration {
         Duration::from_millis(self.ttl_ms.into())
     }
 }
 
-/// A lock as an answer tells it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LockView {
-    /// The lease.
     pub(crate) lock: Lock,
-    /// About how many milliseconds it has left, as its leader counts them. Other nodes count
-    /// nothing.
+    /// Only the leader knows this.
     pub(crate) left_ms: Option<u32>,
 }
 
-/// What a change of a lock was.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LockAction {
-    /// [`LockCommand::Acquire`].
     Acquire,
-    /// [`LockCommand::Renew`].
     Renew,
-    /// [`LockCommand::Release`] or [`LockCommand::Expire`].
+    /// A release or an expiry.
     Release,
 }
 
-/// All locks that are held.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Locks(BTreeMap<Arc<str>, Lock>);
 
 impl Locks {
-    /// Carries out a command that stands at an index.
     pub(super) fn carry_out(&mut self, index: u64, command: LockCommand) -> Answer {
         let (name, act, done) = match command {
             LockCommand::Acquire { name, holder, ttl_ms } => {
@@ -157,8 +113,8 @@ impl Locks {
                 });
                 let done = lock.holder == holder;
                 if done {
-                    // The time to live stays too: a late request must not shorten what the holder
-                    // has been told since.
+                    // A delayed request must not shorten the time to live that the holder was told
+                    // since.
                     lock.renewed = index;
                 }
                 (name, LockAction::Acquire, done)
@@ -208,12 +164,11 @@ mod tests {
     use super::*;
     use crate::state::{Command, State};
 
-    /// A state that is told one command after the other.
     #[derive(Default)]
     struct Bench(State);
 
     impl Bench {
-        /// Whether it was done, and the holder and token after it.
+        /// Returns whether the command succeeded, and the holder and token after it.
         fn tell(&mut self, command: LockCommand) -> (bool, Option<(String, u64)>) {
             let index = self.0.applied() + 1;
             let answer = self.0.apply(index, Command::Lock(command).into());
@@ -246,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_is_granted_to_one_and_again_to_the_same_under_the_same_token() {
+    fn a_lock_has_one_holder_whose_second_acquire_keeps_the_token() {
         let mut bench = Bench::default();
         assert_eq!(bench.acquire("a"), (true, held("a", 1)));
         assert_eq!(bench.acquire("b"), (false, held("a", 1)));
@@ -254,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn every_grant_has_a_greater_token_however_the_one_before_ended() {
+    fn every_grant_has_a_higher_token_after_a_release_or_an_expiry() {
         let mut bench = Bench::default();
         bench.acquire("a");
         assert_eq!(bench.tell(release("a", 1)), (true, None));
@@ -264,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_holder_under_its_token_renews_and_releases() {
+    fn renewal_and_release_need_the_holder_and_its_token() {
         let mut bench = Bench::default();
         bench.acquire("a");
         for other in [renew("b", 1), release("b", 1), renew("a", 2), release("a", 2)] {
@@ -276,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expiry_that_a_renewal_overtook_does_nothing() {
+    fn an_expiry_after_a_renewal_does_nothing() {
         let mut bench = Bench::default();
         bench.acquire("a");
         bench.tell(renew("a", 1));

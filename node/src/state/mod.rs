@@ -1,12 +1,8 @@
-//! The state machine: an ordered map from key to value, changed by commands in log order, beside it
-//! locks and protected resources, the idempotency keys of the changes that were carried out, and
-//! which nodes are the cluster.
+//! The replicated state machine: an ordered map, locks, protected resources, idempotency keys and
+//! the members of the cluster.
 //!
-//! It is deterministic and pure: every node that applies the same entries holds the same map. The
-//! one exception is on purpose, a statement that was logged as such (`statement.rs`), which looks
-//! at the [`ApplyContext`] that come with it. The reply to a command is computed where it is applied.
-//! A snapshot holds all of it (`single_leader/snapshot.rs`) and is a clone, which shares what neither has
-//! changed since (`pages.rs`).
+//! It is deterministic, except for statements that are logged as text (`statement.rs`). A snapshot
+//! is a clone, which is cheap because of copy-on-write (`pages.rs`).
 
 mod command;
 mod configuration;
@@ -48,14 +44,13 @@ use resource::Resources;
 /// the largest size that a follower accepts.
 pub(crate) const QUOTA_BYTES: usize = 768 << 20;
 
-/// The map after some prefix of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct State {
     values: Values,
     locks: Locks,
     resources: Resources,
     idempotency: Idempotency,
-    /// Which nodes are the cluster, and which entry said so; `None` if none has.
+    /// The last applied configuration and its index; `None` while the initial one is in effect.
     configuration: Option<(u64, Arc<Configuration>)>,
     applied: u64,
 }
@@ -66,8 +61,6 @@ impl State {
         self.applied
     }
 
-    /// Which nodes are the cluster as far as was applied, and the index of the entry that said so;
-    /// `None` if no entry has, so that it is still the founders.
     pub(crate) fn configuration(&self) -> Option<(u64, Arc<Configuration>)> {
         self.configuration.clone()
     }
@@ -80,18 +73,16 @@ impl State {
         self.configuration.as_ref().is_none_or(valid)
     }
 
-    /// How many keys there are.
+    /// The number of keys.
     pub(crate) fn len(&self) -> usize {
         self.values.len()
     }
 
-    /// How many idempotency keys are known.
     pub(crate) fn idempotency_keys(&self) -> usize {
         self.idempotency.len()
     }
 
-    /// Applies the change of the next entry and computes its reply. A statement looks at the
-    /// surroundings of whoever applies it; everything else comes out the same everywhere.
+    /// Applies the next entry. Only statements use the context.
     pub(crate) fn apply_in(
         &mut self,
         index: u64,
@@ -135,35 +126,32 @@ impl State {
         }
     }
 
-    /// A lock that is held.
     pub(crate) fn lock(&self, name: &str) -> Option<&Lock> {
         self.locks.get(name)
     }
 
-    /// Every lock that is held, by name.
     pub(crate) fn locks(&self) -> impl Iterator<Item = (&Arc<str>, &Lock)> {
         self.locks.iter()
     }
 
-    /// The same in 1970 and with dice that always fall the same, for changes that do not look.
+    /// Applies an entry with a fixed clock and seed.
     #[cfg(test)]
     pub(crate) fn apply(&mut self, index: u64, change: Change) -> Answer {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(0);
         self.apply_in(index, change, &mut ApplyContext { now: 0, rng: &mut rng })
     }
 
-    /// Carries a change out as if it had never been applied: `Bug::ApplyTwice`.
+    /// For the bug `apply-twice`.
     pub(crate) fn apply_uncounted(&mut self, change: Change, context: &mut ApplyContext<'_>) {
         self.carry_out(self.applied, change.command, context);
     }
 
-    /// Loses the idempotency keys: `Bug::SnapshotWithoutKeys`.
+    /// For the bug `snapshot-without-keys`.
     pub(crate) fn forget_keys(&mut self) {
         self.idempotency = Idempotency::default();
     }
 
-    /// Looks at the map. `None` if a list would exceed [`LIST_ENTRIES_MAX`] or
-    /// [`LIST_BYTES_MAX`].
+    /// Returns `None` if a list would exceed [`LIST_ENTRIES_MAX`] or [`LIST_BYTES_MAX`].
     pub(crate) fn read(&self, query: &Query) -> Option<Answer> {
         match query {
             Query::Get { key } => Some(Answer::Value(self.values.get(key).cloned())),

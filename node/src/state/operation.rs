@@ -1,8 +1,7 @@
-//! What commands do to the map: single ones at once, transactions on a draft that is kept whole or
-//! dropped whole.
+//! Executes commands on the map. A transaction works on a draft, which is kept or dropped whole.
 //!
-//! Values are text. An integer is its decimal text, a list is a JSON array of strings, so that any
-//! client can read both with a plain get.
+//! Values are strings. Integers are stored in decimal and lists as JSON arrays, so a plain get can
+//! read both.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -15,10 +14,9 @@ use super::command::{
 use super::pages::Pages;
 use super::statement::{ApplyContext, Row};
 
-/// The map of the state machine.
 pub(super) type Values = Pages<Arc<str>, Arc<str>>;
 
-/// Carries out a command. A refused one has changed nothing.
+/// A refused command changes nothing.
 pub(super) fn carry_out(
     values: &mut Values,
     command: Command,
@@ -91,7 +89,7 @@ fn incremented(value: Option<&Arc<str>>, by: i64) -> Result<Arc<str>, Refusal> {
     Ok(Arc::from(sum.to_string()))
 }
 
-/// The list with one more element, and its length.
+/// Returns the new list and its length.
 fn appended(value: Option<&Arc<str>>, element: &str) -> Result<(Arc<str>, u64), Refusal> {
     let mut list: Vec<Cow<'_, str>> = match value {
         Some(text) => serde_json::from_str(text).map_err(|_| Refusal::NotAList)?,
@@ -139,10 +137,10 @@ fn holds(values: &Values, comparison: &Comparison) -> bool {
     }
 }
 
-/// The map as a transaction sees it, without touching it yet.
+/// The map with the uncommitted changes of a transaction.
 struct Draft<'a> {
     values: &'a Values,
-    /// `None` is removed.
+    /// `None` marks a deleted key.
     changed: BTreeMap<Arc<str>, Option<Arc<str>>>,
 }
 
@@ -187,7 +185,6 @@ mod tests {
 
     use super::*;
 
-    /// For commands that say everything themselves.
     fn carry_out(values: &mut Values, command: Command) -> Answer {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(0);
         super::carry_out(values, command, &mut ApplyContext { now: 0, rng: &mut rng })
@@ -202,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn an_increment_counts_from_zero_and_refuses_what_is_no_number_or_too_great() {
+    fn an_increment_starts_at_zero_and_refuses_other_values_and_overflows() {
         let mut map = values(&[("word", "seven"), ("most", "9223372036854775807")]);
         let before = map.clone();
         let add = |map: &mut Values, key: &str, by| {
@@ -217,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_keeps_every_element_as_it_was_and_refuses_to_outgrow_a_value() {
+    fn an_append_preserves_elements_and_respects_the_size_limit() {
         let mut map = values(&[("text", "a,b")]);
         let add = |map: &mut Values, key: &str, value: &str| {
             carry_out(map, Command::Append { key: key.into(), value: value.into() })
@@ -236,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_does_what_its_comparisons_decide_and_its_steps_see_each_other() {
+    fn a_transaction_runs_the_branch_that_its_comparisons_select_and_reads_its_own_writes() {
         let mut map = values(&[("a", "1"), ("b", "2")]);
         let move_on = transaction(
             r#"{"compare": [{"key": "a", "value": "1"}, {"key": "b", "op": ">", "value": "1"},
@@ -256,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_with_one_step_that_is_refused_does_nothing_at_all() {
+    fn a_transaction_with_a_refused_step_changes_nothing() {
         let mut map = values(&[("a", "1"), ("word", "seven")]);
         let before = map.clone();
         let answer = carry_out(
@@ -271,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_whose_results_would_be_too_large_does_nothing_at_all() {
+    fn a_transaction_with_too_large_results_changes_nothing() {
         let mut map = values(&[("a", &"x".repeat(VALUE_BYTES_MAX))]);
         let get = Operation::Get { key: "a".into() };
         let put = Operation::Put { key: "b".into(), value: "1".into() };

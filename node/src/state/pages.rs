@@ -1,8 +1,7 @@
-//! An ordered map whose clones share what neither has changed since.
+//! An ordered map with copy-on-write pages.
 //!
-//! A snapshot is a clone of the state, taken between two requests, so it must not cost a step for
-//! every key. The entries stand in pages. A clone copies the list of pages, and whoever changes a
-//! page that is shared copies that page first (copy on write).
+//! A snapshot is a clone that is taken in the event loop, so it must not copy every key. A clone
+//! copies only the list of pages, and a shared page is copied when it is first changed.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -13,16 +12,15 @@ use std::sync::Arc;
 use serde::de::{Deserialize, Deserializer};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-/// Most entries of a page. A clone costs a step for every hundred entries or so, and the first
-/// change of a page behind it a copy of some microseconds.
+/// Copying a page of this size takes a few microseconds.
 const PAGE_ENTRIES_MAX: usize = 256;
 
 type Page<K, V> = Arc<BTreeMap<K, V>>;
 
-/// The map. `K::default()` must be the least key.
+/// `K::default()` must be the lowest key.
 #[derive(Clone)]
 pub(super) struct Pages<K, V> {
-    /// Every page by its bound: it holds the keys from there to the next bound. None is empty.
+    /// By lower bound. No page is empty.
     pages: BTreeMap<K, Page<K, V>>,
     len: usize,
     bytes: usize,
@@ -53,7 +51,6 @@ impl<K, V> Default for Pages<K, V> {
 }
 
 impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
-    /// How many entries there are.
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -63,7 +60,6 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
         self.bytes + self.len * ENTRY_OVERHEAD
     }
 
-    /// The value of a key.
     pub(super) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -72,7 +68,7 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
         page.get(key)
     }
 
-    /// Sets the value of a key, and returns the one before.
+    /// Returns the previous value.
     pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let key_bytes = key.heap_size();
         self.bytes += key_bytes + value.heap_size();
@@ -94,12 +90,11 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
         before
     }
 
-    /// Removes a key, and returns its value.
     pub(super) fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
     {
-        // A page that lacks the key stays shared.
+        // Do not copy a shared page that lacks the key.
         self.get(key)?;
         let (bound, page) = self.pages.range_mut::<Q, _>((Unbounded, Included(key))).next_back()?;
         let page = Arc::make_mut(page);
@@ -113,18 +108,15 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
         Some(before)
     }
 
-    /// The entries in order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.pages.values().flat_map(|page| page.iter())
     }
 
-    /// The entries from a key on, in order.
     pub(super) fn iter_from<'a>(&'a self, key: &'a K) -> impl Iterator<Item = (&'a K, &'a V)> {
         let bound = self.pages.range(..=key).next_back().map_or(key, |(bound, _)| bound);
         self.pages.range(bound..).flat_map(move |(_, page)| page.range(key..))
     }
 
-    /// The entry with the least key.
     pub(super) fn first(&self) -> Option<(&K, &V)> {
         self.pages.first_key_value()?.1.first_key_value()
     }
@@ -142,7 +134,7 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> FromIterator<(K, 
     }
 }
 
-/// Where the pages end says nothing about what they hold.
+/// The page boundaries do not matter.
 impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize + PartialEq> PartialEq
     for Pages<K, V>
 {
@@ -161,7 +153,7 @@ impl<K: Ord + Clone + Default + HeapSize + fmt::Debug, V: Clone + HeapSize + fmt
     }
 }
 
-/// As any map, so that a snapshot does not know of pages.
+/// The same encoding as that of any map.
 impl<K, V> Serialize for Pages<K, V>
 where
     K: Ord + Clone + Default + HeapSize + Serialize,
@@ -196,7 +188,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_does_what_an_ordered_map_does(
+        fn pages_behave_like_a_btree_map(
             steps in prop::collection::vec((0..2000_u64, prop::option::weighted(0.6, 0..9_u8)), 0..4000),
             from in 0..2000_u64,
         ) {

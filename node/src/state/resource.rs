@@ -1,15 +1,9 @@
-//! Protected resources: values that are written under a fencing token.
+//! Protected resources: values that are written with a fencing token.
 //!
-//! A resource stands for whatever a lock protects outside of the lock service: a file server, an
-//! object store, a device. It knows nothing of locks. It remembers the greatest token that it has
-//! seen and refuses a smaller one, so a holder that was paused until its lock had gone to another
-//! cannot overwrite what the other wrote; before the other's first write it still can, as nobody
-//! knows better (Kleppmann, "How to do distributed locking", 2016).
-//!
-//! Resources are part of the replicated state, because such a check is worth no more than the
-//! memory it relies on: a server that forgot the greatest token, or two that remember different
-//! ones, would let the old holder in. With `resource-tokens=ignored` the leader drops the tokens
-//! before it appends, and the last write wins, whoever sent it.
+//! A resource represents what a lock protects, such as a file server. It knows nothing of locks. It
+//! refuses a token below the highest that it has seen, so a paused former holder cannot overwrite
+//! its successor's write. Resources are replicated because the check is only safe if that token is
+//! never forgotten.
 
 use std::sync::Arc;
 
@@ -18,22 +12,18 @@ use serde::{Deserialize, Serialize};
 use super::command::{Answer, Refusal};
 use super::pages::{HeapSize, Pages};
 
-/// A write to a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ResourceWrite {
-    /// Which.
     pub(crate) name: Arc<str>,
-    /// Its new value.
     pub(crate) value: Arc<str>,
-    /// The token of the writer's lock; `None` is one that is not checked.
+    /// `None` is not checked. With `resource-tokens=ignored` the leader removes all tokens.
     pub(crate) token: Option<u64>,
 }
 
-/// What a resource remembers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Resource {
     value: Arc<str>,
-    /// The greatest token that was checked.
+    /// The highest token that was checked.
     greatest: Option<u64>,
 }
 
@@ -43,7 +33,6 @@ impl HeapSize for Resource {
     }
 }
 
-/// All resources.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Resources(Pages<Arc<str>, Resource>);
 
@@ -52,7 +41,6 @@ impl Resources {
         self.0.bytes()
     }
 
-    /// Writes, unless a greater token was seen.
     pub(super) fn write(&mut self, write: ResourceWrite) -> Answer {
         let ResourceWrite { name, value, token } = write;
         let mut resource = self.0.get(&name).cloned().unwrap_or_default();
@@ -85,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_smaller_token_than_the_greatest_is_refused_and_the_same_is_not() {
+    fn a_lower_token_is_refused_and_an_equal_one_is_accepted() {
         let mut resources = Resources::default();
         for token in [3, 3, 7] {
             let value = token.to_string();

@@ -1,20 +1,17 @@
-//! Statements: writes that say how a value comes about instead of saying the value.
+//! Statements: writes whose value is computed, as in SQL.
 //!
 //! ```text
 //! statement = "set" KEY "=" value [ "where now() <" MICROSECONDS ]  |  "counter" KEY
 //! value     = "now()" | "rand()" | "uuid()" | 'TEXT' | INTEGER | KEY ("+" | "-") INTEGER
 //! ```
 //!
-//! Words stand apart. A key is letters, digits and `/ _ - . @ :`; a quote inside a text is doubled.
-//! `now()` is microseconds since 1970, `rand()` a number from 0 to below 1, `uuid()` a random UUID
-//! (RFC 9562, version 4). A sum is of the key that is set, where absent counts as 0, and
-//! `counter k` is short for `set k = k + 1`. What `where` does not let happen changes nothing.
+//! Words are separated by spaces. A key has letters, digits and `/ _ - . @ :`, and a quote in a
+//! string is doubled. `now()` is microseconds since 1970, `rand()` is in `[0, 1)`, and `uuid()` is
+//! a version 4 UUID. `counter k` means `set k = k + 1`, where an absent key counts as 0.
 //!
-//! A statement becomes a *row*, what it really writes, in one place: [`Statement::row`]. Where that
-//! happens is the switch `log-format`: at every node when it applies the statement, or once, at the
-//! leader, before it is logged. A row never says what a sum comes to: when a leader logs it, the
-//! entries before it may not be applied yet. It says what is added, which is the same everywhere,
-//! since all nodes apply the log in one order.
+//! [`Statement::row`] evaluates a statement. `log-format` decides whether each node does that, or
+//! only the leader. A row holds the addend of a sum and not its result, because the leader may not
+//! have applied the preceding entries yet.
 
 use std::fmt;
 use std::str::FromStr;
@@ -26,57 +23,46 @@ use serde::{Deserialize, Serialize};
 
 use super::command::KEY_BYTES_MAX;
 
-/// What a node has that others have not: its clock and its randomness, at one moment.
+/// The inputs of a statement that differ between nodes.
 #[derive(Debug)]
 pub(crate) struct ApplyContext<'a> {
-    /// Its wall clock, in microseconds since 1970.
+    /// The wall clock, in microseconds since 1970.
     pub(crate) now: u64,
-    /// Where its randomness comes from.
     pub(crate) rng: &'a mut Xoshiro256PlusPlus,
 }
 
-/// A write of one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Statement {
-    /// Which key.
     pub(crate) key: Arc<str>,
-    /// How its value comes about.
     pub(crate) value: Expression,
-    /// It happens only while the clock is before this, in microseconds since 1970.
+    /// The condition `where now() < before`.
     pub(crate) before: Option<u64>,
 }
 
-/// How a value comes about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Expression {
-    /// `now()`
     Now,
-    /// `rand()`
     Random,
-    /// `uuid()`
     Uuid,
-    /// A text or an integer.
     Literal(Arc<str>),
-    /// What the key holds and so much.
+    /// The key's current value plus this.
     Sum(i64),
 }
 
-/// What a statement really writes.
+/// An evaluated statement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Row {
-    /// Nothing: its condition did not hold.
+    /// The condition was false.
     Nothing,
-    /// This value.
     Value(Arc<str>),
-    /// So much is added.
     Sum(i64),
 }
 
 impl Statement {
-    /// Whether it writes the same wherever and whenever it is carried out in the same log.
+    /// Whether all nodes evaluate it to the same row.
     pub(crate) fn is_deterministic(&self) -> bool {
         let value = match &self.value {
             Expression::Now | Expression::Random | Expression::Uuid => false,
@@ -85,7 +71,6 @@ impl Statement {
         value && self.before.is_none()
     }
 
-    /// What it writes here and now.
     pub(crate) fn row(&self, context: &mut ApplyContext<'_>) -> Row {
         let ApplyContext { now, rng } = context;
         if self.before.is_some_and(|before| *now >= before) {
@@ -181,8 +166,7 @@ fn key(word: &str) -> Result<Arc<str>, String> {
     Ok(Arc::from(word))
 }
 
-/// The words of a statement. A text is one word that begins with its quote and does not end with
-/// it.
+/// Splits a statement into words. A string literal is one word that keeps only its opening quote.
 fn words(text: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut rest = text.trim_start();
@@ -231,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_is_read_as_it_is_written() {
+    fn a_statement_is_parsed_and_printed_alike() {
         for text in [
             "set s/17 = now()",
             "set a = rand()",
@@ -248,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_statement_is_refused_with_what_was_expected() {
+    fn a_malformed_statement_is_refused_with_what_was_expected() {
         for (text, expected) in [
             ("", "expected `set KEY"),
             ("drop a", "expected `set KEY"),
@@ -269,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_depends_on_the_node_is_told_from_what_does_not() {
+    fn statements_that_use_the_clock_or_randomness_are_not_deterministic() {
         for text in ["counter a", "set a = 1", "set a = 'now()'"] {
             assert!(statement(text).is_deterministic(), "{text}");
             assert_eq!(row(text, 1, 1), row(text, 2, 2), "{text}");

@@ -1,4 +1,4 @@
-//! The snapshot on disk: one file, replaced as a whole, and the thread that writes it.
+//! The snapshot file, and the thread that writes it.
 //!
 //! ```text
 //!  0  "SPLITSNP"
@@ -7,13 +7,11 @@
 //! 16  cluster    u64
 //! 24  received   u32   1 if another node sent it, else 0
 //! 28  crc32c     u32   of bytes 0..28
-//! 32  the image: see `single_leader/snapshot.rs`, with a version and a checksum of its own
+//! 32  the image: see `single_leader/log/snapshot.rs`, with a version and a checksum of its own
 //! ```
 //!
-//! A file is written under another name, synced and renamed, and its folder synced: there is always
-//! the old one or the new one. Saving is done in a thread of its own, one after the other, so that
-//! the log goes on meanwhile. A full disk costs the snapshot and not the node: it tries again, and
-//! the log grows until it can.
+//! The file is replaced atomically. If the disk is full, the thread retries, and the log grows
+//! until it succeeds.
 
 use std::fs;
 use std::io;
@@ -33,10 +31,9 @@ const FORMAT_VERSION: u32 = 1;
 const SUMMED: usize = 28;
 const HEADER_BYTES: usize = 32;
 
-/// How long a node waits before it tries again to save a snapshot on a full disk.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// What became of a snapshot that was to be saved: its number, and how many bytes it takes.
+/// The number of a saved snapshot and the size of its image.
 pub(crate) type Written = io::Result<(u64, u64)>;
 
 /// The content of the file.
@@ -47,7 +44,7 @@ pub(crate) struct Stored {
     pub(crate) stands_alone: bool,
 }
 
-/// Hands snapshots to the thread. The thread ends with it.
+/// The handle of the thread, which ends when this is dropped.
 pub(crate) struct SnapshotFile {
     sender: Sender<Job>,
 }
@@ -73,8 +70,7 @@ impl Saving {
 }
 
 impl SnapshotFile {
-    /// Reads the snapshot in a folder, if there is one, and starts the thread, which reports to
-    /// `written`.
+    /// Reads the snapshot in a directory and starts the thread, which reports to `written`.
     pub(crate) fn open(
         disk: &Disk,
         dir: &Path,
@@ -84,7 +80,7 @@ impl SnapshotFile {
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let path = dir.join("snapshot");
         let saved = read(&path, identity).with_context(|| format!("in {}", path.display()))?;
-        // The name may be newer than what the disk has, if the last sync of the folder failed.
+        // The rename may not be durable yet, if the last sync of the directory failed.
         disk.sync_dir(dir).with_context(|| format!("cannot sync {}", dir.display()))?;
         let (sender, jobs) = mpsc::channel::<Job>();
         let disk = disk.clone();
@@ -137,7 +133,7 @@ impl SnapshotFile {
     }
 }
 
-/// Puts a snapshot's image in place, whole or not at all.
+/// Replaces the file atomically.
 pub(crate) fn write(
     disk: &Disk,
     path: &Path,
@@ -148,8 +144,7 @@ pub(crate) fn write(
     disk.replace(path, &[&header(identity, stands_alone), image])
 }
 
-/// Whether it is for want of space. Nothing is lost by that: the file that was being written is none
-/// yet, and what it stands for is in the log.
+/// A full disk loses nothing: the old snapshot and the log are still there.
 fn is_full(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
@@ -166,7 +161,6 @@ fn header(identity: Identity, stands_alone: bool) -> Vec<u8> {
     bytes
 }
 
-/// Reads the snapshot in a file. A file that is not there is the state before the first entry.
 pub(crate) fn read(path: &Path, identity: Identity) -> Result<Stored> {
     let mut bytes = match fs::read(path) {
         Ok(bytes) => bytes,

@@ -1,4 +1,4 @@
-//! How a message travels: length, checksum, payload.
+//! The wire format.
 //!
 //! ```text
 //! 0  length of the payload   u32 little-endian
@@ -6,9 +6,8 @@
 //! 8  payload                 postcard
 //! ```
 //!
-//! The first frame of a connection is a [`Hello`], all others are messages, which the core
-//! decodes and validates. Memory for a frame is taken as its bytes arrive, not when its length is
-//! announced, and large frames of all connections share one budget.
+//! The first frame of a connection is a [`Hello`]; all others are opaque. Memory for a frame is
+//! allocated as its bytes arrive, and the large frames of all connections share one budget.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -22,14 +21,12 @@ use tokio::time::timeout;
 
 use crate::types::NodeId;
 
-/// Largest payload. The largest message is a forwarded list, whose size the state machine limits
-/// to half of this; a damaged or hostile length cannot ask for more memory.
+/// The largest message is a forwarded list, which the state machine limits to half of this.
 pub(crate) const FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Largest payload of a frame from somebody who has not said hello.
 pub(super) const HELLO_BYTES_MAX: usize = 128;
 
-/// The version of frames and messages. Nodes of different versions do not talk.
+/// The version of frames and messages. Nodes of different versions refuse each other.
 pub(crate) const PROTOCOL_VERSION: u16 = 9;
 
 /// The size in which a payload is read. The first piece does not count against the budget, so
@@ -46,31 +43,26 @@ const MAGIC: [u8; 8] = *b"SPLITNET";
 pub(crate) struct Hello {
     magic: [u8; 8],
     version: u16,
-    /// The cluster's number.
     pub(crate) cluster: u64,
-    /// Who dials.
     pub(crate) from: NodeId,
-    /// Whom it means to reach.
     pub(crate) to: NodeId,
-    /// Where clients reach who dials, for those that are told to ask it.
+    /// The sender's address for clients, used in redirects.
     pub(crate) clients: SocketAddr,
-    /// Where nodes reach who dials, for those that must dial back and were told no other way.
+    /// The sender's address for nodes that know no other.
     pub(crate) peers: SocketAddr,
 }
 
 impl Hello {
-    /// What a node says of itself; to whom it says it is still open.
+    /// The receiver is set by [`Hello::addressed_to`].
     pub(crate) fn of(cluster: u64, from: NodeId, clients: SocketAddr, peers: SocketAddr) -> Self {
         let to = NodeId::default();
         Hello { magic: MAGIC, version: PROTOCOL_VERSION, cluster, from, to, clients, peers }
     }
 
-    /// The same, said to a node.
     pub(super) fn addressed_to(self, to: NodeId) -> Self {
         Hello { to, ..self }
     }
 
-    /// Whether the dialler belongs here.
     pub(super) fn check(&self, cluster: u64, me: NodeId) -> Result<(), FrameError> {
         if self.magic != MAGIC {
             return Err(FrameError::Magic);
@@ -88,31 +80,24 @@ impl Hello {
     }
 }
 
-/// Why a frame is refused. The connection ends with it.
+/// Each of these ends the connection.
 #[derive(Debug, Error)]
 pub(crate) enum FrameError {
-    /// The connection ended or failed.
     #[error("connection: {0}")]
     Io(#[from] std::io::Error),
-    /// The length is beyond the limit.
     #[error("frame: expected at most {limit} bytes, got a length of {got}")]
     Length { limit: usize, got: usize },
-    /// The payload is not what was sent.
     #[error("frame: expected checksum {expected:08x}, got {got:08x}")]
     Checksum { expected: u32, got: u32 },
     /// The sender stopped in the middle of a large frame, or the budget is used up.
     #[error("frame: expected progress within {PIECE_TIMEOUT:?}")]
     Stalled,
-    /// Not one of ours.
     #[error("hello: expected a splitbrain node, got something else")]
     Magic,
-    /// Another version.
     #[error("hello: expected protocol version {PROTOCOL_VERSION}, got {got}")]
     Version { got: u16 },
-    /// A node of another cluster.
     #[error("hello: expected a node of cluster {expected:016x}, got {got:016x}")]
     Cluster { expected: u64, got: u64 },
-    /// Somebody else was meant.
     #[error(
         "hello: this is {me}, but the other node wanted to reach {got}; help: check the --peer \
          addresses of that node"
@@ -120,10 +105,6 @@ pub(crate) enum FrameError {
     Addressee { me: NodeId, got: NodeId },
 }
 
-/// The frame of a hello or a message.
-///
-/// # Panics
-/// Never: encoding plain data into memory cannot fail.
 pub(crate) fn encode<T: Serialize>(payload: &T) -> Vec<u8> {
     crate::codec::frame(&crate::codec::encode(payload))
 }
@@ -164,7 +145,6 @@ pub(super) async fn read(
     Ok((payload, reserved))
 }
 
-/// The hello of a payload.
 pub(super) fn decode_hello(payload: &[u8]) -> Result<Hello, FrameError> {
     postcard::from_bytes(payload).map_err(|_| FrameError::Magic)
 }
@@ -208,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hello_for_somebody_else_is_refused() {
+    fn a_hello_for_another_node_cluster_or_version_is_refused() {
         let clients = SocketAddr::from(([0xff; 16], 7001));
         let hello = Hello { to: NodeId(2), ..Hello::of(7, NodeId(1), clients, clients) };
         let last = NodeId(u16::MAX);
@@ -225,7 +205,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_an_error_or_a_message_and_never_a_panic(bytes: Vec<u8>) {
+        fn arbitrary_bytes_cause_no_panic(bytes: Vec<u8>) {
             let _ = decode_hello(&bytes);
             if let Ok(payload) = read_all(&bytes, HELLO_BYTES_MAX) {
                 prop_assert!(payload.len() <= HELLO_BYTES_MAX);

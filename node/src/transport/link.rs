@@ -1,13 +1,11 @@
-//! The sending end of a directed link: a bounded queue and the connection that drains it.
+//! The sending end of a link: a bounded queue and the connection that drains it.
 //!
-//! Nothing is sent twice and nothing in part: what was being written when a connection broke is
-//! lost, what was still queued is dropped whole. Without a connection nothing is queued, since it
-//! would be outdated by the time there is one.
+//! No frame is sent twice. When a connection breaks, the frames being written may be lost and the
+//! queued ones are dropped. Nothing is queued without a connection, because it would be outdated.
 //!
-//! A connection whose other end is gone without a word takes bytes for ever. Two signs tell: the
-//! peer has dialled this node anew, so it has lost connections, and perhaps this one too; or nothing
-//! at all has been heard of it for a long time although it was sent something. Either way this end
-//! dials anew. That loses no more than any broken connection does, so it may be wrong now and then.
+//! A half-open connection accepts bytes indefinitely. So the link reconnects when the peer has
+//! reconnected, or when the peer stays silent although it was sent something. A wrong guess costs
+//! no more than any broken connection.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -27,36 +25,31 @@ use super::frame::{Hello, encode};
 use super::{Event, Inbox, LinkState, Liveness, Peer};
 use crate::types::NodeId;
 
-/// Most bytes that wait for a connection that makes no progress. The core itself sends no more
-/// than its window ahead of answers; this bounds what comes on top, such as forwards.
+/// The replica limits its own window of entries; this also bounds forwards and their responses.
 const QUEUE_BYTES_MAX: usize = 8 << 20;
 
-/// Bytes handed to the kernel at a time.
+/// The bytes passed to the kernel at a time.
 const WRITE_BYTES: usize = 256 << 10;
 
-/// A write that makes no progress for this long means a dead peer or a full path to it; a fresh
-/// connection has at least a chance.
+/// A write without progress for this long ends the connection.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
 
-/// A connection that is younger than this is not given up because the peer has dialled: two nodes
-/// that lost each other dial at about the same time, and the answer to a dial must not be a dial.
+/// A younger connection is kept when the peer connects. Otherwise two nodes would make each other
+/// reconnect forever.
 const SETTLED_AFTER: Duration = Duration::from_secs(1);
 
-/// A peer of which nothing is heard for so long, although it was sent something, is dialled anew.
-/// Followers and leaders answer one another many times a second, and a busy machine, a full disk or
-/// a pause seldom takes longer; beside the quarter of an hour in which TCP itself gives up it is
-/// short. Wrong, it costs one connection each time.
+/// A peer that was sent something and stays silent for this long gets a new connection. Healthy
+/// nodes respond many times per second, and TCP itself would take 15 minutes to give up.
 const SILENT_AFTER: Duration = Duration::from_secs(5);
 
-/// How often that is looked at.
+/// How often the silence is checked.
 const LISTEN_EVERY: Duration = Duration::from_millis(500);
 
-/// Between attempts to connect: doubles from the first to the last, so that a peer that is gone
-/// costs little and one that comes back is found quickly.
+/// The delay between connection attempts doubles from the first value to the last.
 const BACKOFF_FIRST: Duration = Duration::from_millis(10);
 const BACKOFF_LAST: Duration = Duration::from_millis(150);
 
-/// The sending end of one directed link. Cheap to clone.
+/// Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     shared: Arc<Shared>,
@@ -67,13 +60,12 @@ struct Shared {
     outbox: Mutex<Outbox>,
     wake: Notify,
     state: Arc<LinkState>,
-    /// Whether the connection that it has, or tries to make, is its last.
+    /// Whether the link must not reconnect.
     retired: AtomicBool,
-    /// Whether that is over.
+    /// Whether its last connection has ended.
     ended: AtomicBool,
-    /// Signs of life of the peer, on whatever connection.
     liveness: Arc<Liveness>,
-    /// Since when it owes a sign of life, as [`Liveness::now`] counts; 0 if it does not.
+    /// When the first unanswered frame was sent, by [`Liveness::now`]; 0 if there is none.
     reply_expected_since: AtomicU64,
 }
 
@@ -87,14 +79,13 @@ struct Outbox {
 #[derive(Debug)]
 struct Frame {
     bytes: Vec<u8>,
-    /// A heartbeat: a later one makes it pointless.
+    /// The next replaceable frame supersedes this one, as a heartbeat does.
     replaceable: bool,
-    /// The forward in it, whose fate somebody waits for.
     receipt: Option<u64>,
 }
 
 impl Link {
-    /// Starts the task that keeps a connection to the peer and sends what is queued.
+    /// Spawns the task that keeps a connection to the peer.
     pub(crate) fn start(
         hello: Hello,
         peer: Peer,
@@ -116,22 +107,20 @@ impl Link {
         link
     }
 
-    /// Lets the connection that it has, or tries to make, be its last.
+    /// The current connection, or the current attempt, is the last.
     pub(crate) fn retire(&self) {
         self.shared.retired.store(true, Relaxed);
     }
 
-    /// Whether it was told to retire.
     pub(crate) fn has_retired(&self) -> bool {
         self.shared.retired.load(Relaxed)
     }
 
-    /// Whether it has retired and its last connection has ended.
     pub(crate) fn has_ended(&self) -> bool {
         self.shared.ended.load(Relaxed)
     }
 
-    /// Queues a message. Returns the forwards that were dropped, unsent, on this occasion.
+    /// Queues a frame. Returns the receipts of the frames that this call dropped.
     pub(crate) fn send(&self, payload: &[u8], replaceable: bool, receipt: Option<u64>) -> Vec<u64> {
         let mut unsent = Vec::new();
         let mut outbox = self.outbox();
@@ -166,7 +155,7 @@ impl Link {
                 let why = self.drain(stream).await;
                 info!("lost the connection to {}: {why}", peer.node);
                 let unsent = self.set_connected(false);
-                // What was dropped whole is known not to have been sent; the rest may be lost.
+                // The queued frames were certainly not sent. Earlier ones may be lost.
                 if !report(&inbox, peer.node, unsent).await {
                     return;
                 }
@@ -179,7 +168,7 @@ impl Link {
         }
     }
 
-    /// Sends until the connection ends; returns why it did.
+    /// Sends until the connection ends, and returns the reason.
     async fn drain(&self, stream: TcpStream) -> String {
         let (reader, mut writer) = stream.into_split();
         self.shared.reply_expected_since.store(0, Relaxed);
@@ -190,14 +179,14 @@ impl Link {
         }
     }
 
-    /// Waits for a sign that the other end of the connection is gone; returns which.
+    /// Waits for a sign that the connection is half open, and returns it.
     async fn abandoned(&self) -> String {
         let Shared { liveness, reply_expected_since, .. } = &*self.shared;
         let made = Instant::now();
         let mut dials = liveness.watch_dials();
         loop {
             tokio::select! {
-                // The sender lives as long as the pulse, which is ours.
+                // This cannot fail, because `liveness` owns the sender.
                 _ = dials.changed() => {
                     if made.elapsed() >= SETTLED_AFTER {
                         return "the other node opened a new connection".to_string();
@@ -213,7 +202,6 @@ impl Link {
         }
     }
 
-    /// Something was sent, so the peer owes a sign of life from now on, unless it owed one already.
     fn expect_reply(&self) {
         let Shared { liveness, reply_expected_since, .. } = &*self.shared;
         let since = reply_expected_since.load(Relaxed);
@@ -236,7 +224,7 @@ impl Link {
         }
     }
 
-    /// Moves queued frames into the buffer, whole ones only. Whether there were any.
+    /// Moves whole frames into the buffer. Returns whether there were any.
     fn take_frames(&self, buffer: &mut Vec<u8>) -> bool {
         buffer.clear();
         let mut outbox = self.outbox();
@@ -252,7 +240,7 @@ impl Link {
         !buffer.is_empty()
     }
 
-    /// Empties the queue; returns the forwards that were in it.
+    /// Empties the queue, and returns the receipts of its frames.
     fn set_connected(&self, connected: bool) -> Vec<u64> {
         self.shared.state.connected.store(connected, Relaxed);
         let mut outbox = self.outbox();
@@ -281,7 +269,7 @@ impl Outbox {
     }
 }
 
-/// Tells the core what a lost connection means. Whether anybody listens.
+/// Returns false if the inbox is closed.
 async fn report(inbox: &Inbox, peer: NodeId, unsent: Vec<u64>) -> bool {
     for receipt in unsent {
         if inbox.send(Event::Unsent(receipt)).await.is_err() {
@@ -295,7 +283,7 @@ async fn connect(address: SocketAddr, hello: Hello) -> Option<TcpStream> {
     let attempt = async {
         let mut stream = TcpStream::connect(address).await?;
         if stream.local_addr()? == stream.peer_addr()? {
-            // The kernel may connect a socket to itself when nobody listens.
+            // The kernel can connect a socket to itself if no process listens on the port.
             return Err(std::io::Error::other("the connection leads back to this node"));
         }
         stream.set_nodelay(true)?;
@@ -312,7 +300,7 @@ async fn connect(address: SocketAddr, hello: Hello) -> Option<TcpStream> {
     }
 }
 
-/// Writes all of it, or says why not. A peer that takes a little of it now and then is alive.
+/// The timeout restarts with every byte that the peer accepts.
 async fn write_all(writer: &mut OwnedWriteHalf, buffer: &[u8]) -> Result<(), String> {
     let mut rest = buffer;
     while !rest.is_empty() {
@@ -326,7 +314,7 @@ async fn write_all(writer: &mut OwnedWriteHalf, buffer: &[u8]) -> Result<(), Str
     Ok(())
 }
 
-/// Waits for the other side to end the connection. Nothing is ever sent on it in this direction.
+/// Waits until the peer closes the connection. A peer never writes to it.
 async fn ended(mut reader: OwnedReadHalf) -> String {
     let mut byte = [0; 1];
     match reader.read(&mut byte).await {
@@ -343,7 +331,7 @@ mod tests {
 
     use super::*;
 
-    /// A peer that takes connections and never says a word.
+    /// A peer that accepts connections and sends nothing.
     struct Mute {
         listener: TcpListener,
         liveness: Arc<Liveness>,
@@ -363,13 +351,13 @@ mod tests {
             Mute { listener, liveness, link, _inputs: inputs }
         }
 
-        /// The next connection, in so many seconds at most.
+        /// Accepts the next connection within this many seconds.
         async fn dialled(&self, within: u64) -> TcpStream {
             let accepted = timeout(Duration::from_secs(within), self.listener.accept()).await;
             accepted.expect("it is dialled").unwrap().0
         }
 
-        /// Sends until there is a connection that takes it.
+        /// Waits for the connection, and sends a frame.
         async fn send(&self) {
             while !self.link.outbox().connected {
                 sleep(Duration::from_millis(1)).await;
@@ -379,12 +367,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_dials_anew_is_dialled_anew_unless_it_was_just_now() {
+    async fn a_link_reconnects_when_the_peer_does_unless_it_has_just_connected() {
         let mute = Mute::new().await;
         let _first = mute.dialled(60).await;
         mute.send().await;
         mute.liveness.on_frame();
-        // As at a start, when everybody dials everybody.
+        // At startup all nodes connect at once.
         mute.liveness.dialled();
         let early = timeout(SETTLED_AFTER / 2, mute.listener.accept()).await;
         assert!(early.is_err(), "a dial is no answer to a dial");
@@ -395,7 +383,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_is_sent_something_and_never_heard_is_dialled_anew() {
+    async fn a_link_reconnects_when_the_peer_does_not_respond() {
         let mute = Mute::new().await;
         let _first = mute.dialled(60).await;
         mute.send().await;
@@ -405,7 +393,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_is_sent_nothing_owes_nothing() {
+    async fn an_idle_link_stays_connected() {
         let mute = Mute::new().await;
         let _first = mute.dialled(60).await;
         let again = timeout(SILENT_AFTER + 2 * LISTEN_EVERY, mute.listener.accept()).await;

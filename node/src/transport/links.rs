@@ -1,10 +1,8 @@
-//! All links from this node: whom it dials, where, and from when on no more. The core says who the
-//! members are; the runtime tells this file, and sends through it.
+//! All outgoing links of a node.
 //!
-//! A member is dialled as soon as it is one. Somebody else is dialled when there is something to
-//! say to it, since that is an answer: a leader that this node has not heard of yet, or a node that
-//! was removed and does not know. Who is no member any more is not dialled again once the
-//! connection has ended.
+//! A member is connected as soon as it is known, and reconnected as long as it is one. Any other
+//! node gets a single connection when there is a response for it: it may be a leader that this node
+//! does not know yet, or a removed node.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,17 +12,17 @@ use super::{AdvertisedAddresses, Hello, Inbox, Link, LinkState, LivenessTable, P
 use crate::state::Configuration;
 use crate::types::NodeId;
 
-/// What `/metrics` says of the links, by the node that they lead to.
+/// For `/metrics`.
 pub(crate) type LinkStates = Arc<Mutex<BTreeMap<NodeId, Arc<LinkState>>>>;
 
-/// Where other nodes are dialled. The first that knows of a node is right.
+/// The sources of peer addresses. The order of priority is `dial`, the configuration, `peers`,
+/// `advertised`.
 #[derive(Debug)]
 pub(crate) struct AddressBook {
-    /// `--dial`: there, whoever says otherwise, since a proxy stands between.
+    /// `--dial`, for example the address of a proxy.
     pub(crate) dial: BTreeMap<NodeId, SocketAddr>,
-    /// `--peer`: for nodes that nobody has added with an address.
+    /// `--peer`.
     pub(crate) peers: BTreeMap<NodeId, SocketAddr>,
-    /// What nodes have said of themselves when they dialled this one.
     pub(crate) advertised: Arc<AdvertisedAddresses>,
     /// Whether addresses of other machines may be dialled. Hellos and log entries can name any.
     pub(crate) allow_remote: bool,
@@ -45,10 +43,9 @@ impl AddressBook {
     }
 }
 
-/// The sending ends of all links.
 #[derive(Debug)]
 pub(crate) struct Links {
-    /// What is said to each, but for its name.
+    /// The same for all peers, except for the receiver.
     hello: Hello,
     addresses: AddressBook,
     members: Arc<Configuration>,
@@ -59,7 +56,6 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// None yet.
     pub(crate) fn new(
         hello: Hello,
         addresses: AddressBook,
@@ -70,12 +66,10 @@ impl Links {
         Links { hello, addresses, members, open: BTreeMap::new(), states, inbox, liveness }
     }
 
-    /// What `/metrics` reads.
     pub(crate) fn states(&self) -> LinkStates {
         Arc::clone(&self.states)
     }
 
-    /// These are the members from here on.
     pub(crate) fn set_members(&mut self, members: Arc<Configuration>) {
         self.members = Arc::clone(&members);
         self.open.retain(|node, (_, link)| {
@@ -84,7 +78,7 @@ impl Links {
                 link.retire();
                 states(&self.states).remove(node);
             }
-            // A link that has retired still delivers while its connection stands.
+            // A retired link keeps sending while its connection lasts.
             stays || !link.has_ended()
         });
         let me = self.hello.from;
@@ -93,7 +87,7 @@ impl Links {
         }
     }
 
-    /// Queues a message. Returns the forwards that were dropped, unsent, on this occasion.
+    /// Queues a frame. Returns the receipts of the frames that this call dropped.
     pub(crate) fn send(
         &mut self,
         to: NodeId,
@@ -110,7 +104,7 @@ impl Links {
         }
     }
 
-    /// Starts a link, unless there is one to where the node is now.
+    /// Starts a link, unless there is one to the node's current address.
     fn dial(&mut self, node: NodeId) {
         let Some(address) = self.addresses.to(node, &self.members) else { return };
         if let Some((before, link)) = self.open.get(&node) {
@@ -128,7 +122,6 @@ impl Links {
         let (peer, liveness) = (Peer { node, address }, self.liveness.of(node));
         let link = Link::start(hello, peer, state, self.inbox.clone(), liveness);
         if !is_member {
-            // One connection, for what is to be said.
             link.retire();
         }
         self.open.insert(node, (address, link));

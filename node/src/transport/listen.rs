@@ -17,16 +17,16 @@ use super::frame::{FRAME_BYTES_MAX, FrameError, HELLO_BYTES_MAX, Hello, decode_h
 use super::{Advertised, AdvertisedAddresses, Event, Inbox, Liveness, LivenessTable};
 use crate::types::NodeId;
 
-/// Who dials must say hello within this time, so that silent strangers cost nothing for long.
+/// A connection without a hello is closed after this time.
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
 
-/// Most connections at a time. A peer has one, and for a while after a fault a few old ones.
+/// A peer has one connection, and a few stale ones for a while after a fault.
 const CONNECTIONS_MAX: usize = 256;
 
-/// Bytes read from the kernel at a time.
+/// The bytes read from the kernel at a time.
 const READ_BYTES: usize = 256 << 10;
 
-/// The memory of all large frames that are being read or wait for the core.
+/// The memory of all large frames that are being read or wait in the inbox.
 const BUDGET_BYTES: usize = 8 * FRAME_BYTES_MAX;
 
 /// At the limit, a connection that was silent for this long is closed in favor of a new one.
@@ -41,7 +41,7 @@ struct Listener {
     advertised: Arc<AdvertisedAddresses>,
     liveness: LivenessTable,
     budget: Arc<Semaphore>,
-    /// The number of connections of each peer. The core is told when the last one closes.
+    /// The number of connections of each peer.
     open: RefCell<BTreeMap<NodeId, usize>>,
 }
 
@@ -94,7 +94,7 @@ impl Listener {
         let mut stream = BufReader::with_capacity(READ_BYTES, stream);
         let hello = match timeout(HELLO_WITHIN, self.read_hello(&mut stream)).await {
             Ok(Ok(hello)) => hello,
-            // A proxy whose other side is gone connects and closes without a word.
+            // A proxy whose client is gone connects and closes without sending.
             Ok(Err(FrameError::Io(_))) | Err(_) => return,
             Ok(Err(error)) => return warn!("refused a connection: {error}"),
         };
@@ -117,7 +117,7 @@ impl Listener {
         }
     }
 
-    /// The core decides whether the sender is a member: this node may not know yet that it is.
+    /// The replica decides whether the sender is a member.
     async fn read_hello(&self, stream: &mut BufReader<TcpStream>) -> Result<Hello, FrameError> {
         let (payload, _) = read(stream, HELLO_BYTES_MAX, &self.budget).await?;
         let hello = decode_hello(&payload)?;

@@ -1,9 +1,8 @@
-//! Between nodes: framed TCP, one connection per directed link.
+//! Frames between nodes, over one TCP connection per direction.
 //!
-//! A node dials every other and sends on the connections it dialled; it receives on those it
-//! accepted. So a link can be cut in one direction, and a reply never depends on the connection
-//! that carried the question. Frames may be lost with a connection, never in part and never twice;
-//! the protocol core lives with loss, delay and the order in which connections happen to deliver.
+//! A node sends on the connections that it opened and receives on those that it accepted, so a link
+//! can be cut in one direction. A frame can be lost with its connection, but is never delivered in
+//! part or twice.
 
 mod frame;
 mod link;
@@ -24,41 +23,33 @@ pub(crate) use liveness::{Liveness, LivenessTable};
 
 use crate::types::NodeId;
 
-/// A node to talk to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Peer {
-    /// Who.
     pub(crate) node: NodeId,
-    /// Where to dial. It need not be where the node listens: a proxy may stand between.
+    /// This can be the address of a proxy.
     pub(crate) address: SocketAddr,
 }
 
-/// What `/metrics` says of a link from this node.
+/// The counters of an outgoing link, for `/metrics`.
 #[derive(Debug, Default)]
 pub(crate) struct LinkState {
-    /// Whether there is a connection.
     pub(crate) connected: AtomicBool,
-    /// How often one was made.
     pub(crate) connections: AtomicU64,
-    /// Messages handed to the kernel.
+    /// Frames passed to the kernel.
     pub(crate) sent: AtomicU64,
-    /// Messages dropped without a byte of them sent.
+    /// Frames dropped before their first byte was sent.
     pub(crate) dropped: AtomicU64,
 }
 
-/// Where another node says that it can be reached.
+/// The addresses in a node's hello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Advertised {
-    /// By clients.
     pub(crate) clients: SocketAddr,
-    /// By nodes.
     pub(crate) peers: SocketAddr,
 }
 
-/// What the nodes that have dialled this one have said of themselves.
 pub(crate) type AdvertisedAddresses = Mutex<BTreeMap<NodeId, Advertised>>;
 
-/// Where links put what they received or noticed. The runtime hands it to the core.
 pub(crate) type Inbox = tokio::sync::mpsc::Sender<Event>;
 
 #[derive(Debug)]

@@ -31,8 +31,8 @@ fn a_node_refuses_to_lose_what_it_has_committed_and_says_why() {
         copy(&folder(&cluster, data), &folder(&cluster, before));
         cluster.start_node(node);
     }
-    // The others will elect one of themselves, so an entry of this leader can be none of theirs. On a busy
-    // machine it may lose the lead before it has written one.
+    // The others will elect one of themselves, so they cannot recreate an entry of n1. On a busy
+    // machine n1 may lose its leadership before it has written one.
     cluster.wait_for("an entry of n1", || {
         if cluster.status(1)?["role"] != "leader" {
             return cluster.ask(1, "POST /promote", "").and(None);

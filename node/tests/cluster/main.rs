@@ -1,4 +1,4 @@
-//! Real processes, real disks, real sockets: three nodes on a loopback address of their own.
+//! Tests with real processes, disks and sockets.
 
 mod broken;
 mod hostile;
@@ -51,7 +51,7 @@ fn async_replicated_writes_survive_the_death_of_the_leader_and_of_all() {
 }
 
 #[test]
-fn a_paused_leader_of_the_async_profile_goes_on_acknowledging_and_its_writes_are_lost() {
+fn a_paused_async_leader_keeps_acknowledging_and_its_writes_are_lost() {
     let cluster = Cluster::start(&["--profile", "async", "--set", "demote=after 4s"]);
     let old = cluster.leader_of_equals();
     cluster.signal(old, Signal::SIGSTOP);
@@ -96,7 +96,7 @@ fn a_paused_leader_of_the_raft_profile_acknowledges_nothing_it_cannot_confirm() 
     let new = cluster.leader_other_than(old);
     cluster.write(new, "key", "2");
     cluster.signal(old, Signal::SIGCONT);
-    // Whatever it answers first, forwarded or refused, the old value is not it.
+    // It may forward or refuse the read, but must not return the old value.
     if let Some(value) = cluster.get(old, "key") {
         assert_eq!(value, "2", "{}", cluster.logs());
     }
@@ -105,7 +105,7 @@ fn a_paused_leader_of_the_raft_profile_acknowledges_nothing_it_cannot_confirm() 
 }
 
 #[test]
-fn a_node_that_cannot_save_a_snapshot_ends_as_one_whose_log_fails_and_starts_again() {
+fn a_node_that_cannot_save_a_snapshot_exits_with_the_disk_failure_code_and_restarts() {
     let mut cluster = Cluster::start(&["--profile", "raft", "--set", "snapshot-entries=20"]);
     let leader = cluster.leader_of_equals();
     let follower = 1 + leader % NODES;
@@ -124,7 +124,7 @@ fn a_node_that_cannot_save_a_snapshot_ends_as_one_whose_log_fails_and_starts_aga
     });
     assert_eq!(ended.code(), Some(splitbrain_node::EXIT_DISK_FAILED.into()), "{ended}");
     let log = cluster.logs();
-    // What, why, and the next step.
+    // The message has the failure, its cause, and advice.
     let told = "stopped: cannot save a snapshot: Is a directory (os error 21); help: free space or";
     assert!(log.contains(told), "{log}");
     fs::remove_dir(&in_the_way).expect("it is empty");
@@ -133,12 +133,12 @@ fn a_node_that_cannot_save_a_snapshot_ends_as_one_whose_log_fails_and_starts_aga
     assert_eq!(cluster.read(follower, &acknowledged), "1");
 }
 
-/// The entry that did what an answer speaks of, which may have been asked for again.
+/// The index of the entry that executed a request, which may have been resent.
 fn done_by(answer: &Value) -> &Value {
     answer.get("repeated").unwrap_or(&answer["index"])
 }
 
-/// Increments under one idempotency key through two leaders; what the counter then is.
+/// Sends one increment with the same idempotency key to two leaders. Returns the counter.
 fn incremented_again_after_a_failover(idempotency: &str) -> u64 {
     let switch = format!("idempotency={idempotency}");
     let mut cluster = Cluster::start(&["--profile", "raft", "--set", &switch]);
@@ -170,14 +170,14 @@ fn a_write_that_is_sent_again_after_a_failover_is_recognized() {
 
 #[test]
 fn without_idempotency_a_write_that_is_sent_again_after_a_failover_is_done_again() {
-    // More than twice if an answer was lost: then it was sent once more.
+    // If a response was lost, the request was sent a third time.
     assert!(incremented_again_after_a_failover("off") > 1);
 }
 
 #[test]
-fn an_operator_promotes_a_follower_and_every_acknowledgement_says_what_it_stands_for() {
+fn an_operator_promotes_a_follower_and_each_acknowledgement_names_its_kind() {
     let semi_sync = ["--set", "replication=semi-sync", "--set", "fallback=after 300ms"];
-    // A leader without followers goes on for twice that, which is far more than an answer takes.
+    // A leader without followers continues for twice this time, which is ample for one request.
     let manual = ["--profile", "raft", "--set", "election=manual", "--set", "election-timeout=3s"];
     let mut cluster = Cluster::start(&[&manual[..], &semi_sync[..]].concat());
     let acknowledgement = |cluster: &Cluster, node| {
@@ -185,8 +185,7 @@ fn an_operator_promotes_a_follower_and_every_acknowledgement_says_what_it_stands
         Some(body["acknowledgement"].as_str()?.to_string())
     };
     assert_eq!(cluster.leader_of_equals(), 1, "the first node of a new cluster begins");
-    // It may honestly go alone when processes stand still, and waits again when followers have
-    // caught up.
+    // On a busy machine it may fall back for a while, until the followers have caught up.
     cluster.wait_for("an acknowledgement that stands for a follower, too", || {
         (acknowledgement(&cluster, 1)? == "semi-sync").then_some(())
     });
@@ -197,7 +196,7 @@ fn an_operator_promotes_a_follower_and_every_acknowledgement_says_what_it_stands
     cluster.wait_until_equal();
     assert_eq!(cluster.read(3, "key"), "1");
 
-    // Without followers it goes on alone, and says so until it notices that it should not lead.
+    // Without followers it falls back and reports that, until it steps down.
     cluster.kill_node(1);
     cluster.kill_node(3);
     let alone = cluster.wait_for("an acknowledgement", || acknowledgement(&cluster, 2));
@@ -217,7 +216,7 @@ fn a_node_that_was_away_too_long_for_the_log_catches_up_by_snapshot_while_writes
     let first = retried(&cluster);
     let away = leader % NODES + 1;
     cluster.kill_node(away);
-    // More than two segments of the log, so that the oldest can go.
+    // This fills more than two segments, so that the oldest can be purged.
     let value = "v".repeat(60_000);
     let mut key = 0;
     let mut write = |cluster: &Cluster| {
@@ -236,7 +235,7 @@ fn a_node_that_was_away_too_long_for_the_log_catches_up_by_snapshot_while_writes
     });
     cluster.wait_until_equal();
     assert_eq!(retried(&cluster)["repeated"], *done_by(&first));
-    // Everybody starts again from snapshot and log.
+    // All nodes restart from snapshot and log.
     for node in 1..=NODES {
         cluster.kill_node(node);
     }
@@ -263,7 +262,7 @@ fn a_follower_that_fell_behind_catches_up_from_the_log_while_writes_go_on() {
         writes += 1;
         cluster.write(other, "k", &value);
     };
-    // More than a leader sends ahead of answers.
+    // This exceeds the leader's window.
     (0..300).for_each(|_| write());
     cluster.signal(behind, Signal::SIGCONT);
     let aim = cluster.wait_for("a status", || applied(other));
@@ -278,7 +277,7 @@ fn a_follower_that_fell_behind_catches_up_from_the_log_while_writes_go_on() {
 }
 
 #[test]
-fn a_follower_without_its_disk_learns_everything_from_the_same_leader_and_then_counts_again() {
+fn a_follower_that_lost_its_disk_catches_up_and_counts_again() {
     let mut cluster = Cluster::start(&[]);
     let leader = cluster.leader_of_equals();
     cluster.write(leader, "before", "1");
@@ -292,7 +291,7 @@ fn a_follower_without_its_disk_learns_everything_from_the_same_leader_and_then_c
         (cluster.status(wiped)?["voter"] == true).then_some(())
     });
     cluster.wait_until_equal();
-    // It counts: with the other one gone, nothing could be acknowledged without it.
+    // With the other follower down, no write can be acknowledged without this one.
     cluster.kill_node(other);
     cluster.write(wiped, "after", "3");
     for (key, value) in [("before", "1"), ("meanwhile", "2"), ("after", "3")] {
@@ -300,11 +299,11 @@ fn a_follower_without_its_disk_learns_everything_from_the_same_leader_and_then_c
     }
 }
 
-/// Asks a node for a change of the members until it is made.
+/// Repeats a change of the members until it succeeds.
 fn change_members(cluster: &Cluster, node: u16, request: &str, body: &str) {
     cluster.wait_for(request, || {
         let (status, answer) = cluster.ask(node, request, body)?;
-        // The leader that it was passed on to may have stepped down meanwhile.
+        // The leader to which it was forwarded may have stepped down.
         let passing = ["change-in-progress", "not-leader"].map(|error| answer["error"] == error);
         let begun = passing.contains(&true) || answer["definite"] == false;
         let done = status == 200 || answer["message"].as_str().is_some_and(is_so_already);
@@ -336,7 +335,7 @@ fn a_node_joins_while_writes_go_on_and_takes_the_place_of_the_leader() {
     let (tell, told) = mpsc::channel();
     let mut written = Vec::new();
     std::thread::scope(|scope| {
-        // It ends when nobody listens any more, also if that is because something here failed.
+        // The thread ends when the channel closes, also if the test fails.
         let told = told;
         let put = |count| cluster.put(follower, &format!("during/{count}"), "1").then_some(count);
         scope.spawn(move || (0..).all(|count| tell.send(put(count)).is_ok()));
@@ -366,7 +365,7 @@ fn a_node_joins_while_writes_go_on_and_takes_the_place_of_the_leader() {
     cluster.kill_node(leader);
     cluster.kill_node(4);
     cluster.join_node(4);
-    // The members are in the log and the snapshot of the node that came later, too.
+    // The new node has the members in its log and snapshot too.
     let third = (1..=NODES).find(|node| *node != leader && *node != follower).expect("a third");
     cluster.kill_node(third);
     for count in [written[0], written[written.len() - 1]] {
@@ -399,7 +398,7 @@ fn a_write_is_read_back_at_every_node_by_the_gtid_in_its_answer() {
 }
 
 #[test]
-fn a_redirect_names_the_leader_and_leads_there() {
+fn a_redirect_names_the_leader_and_its_address() {
     let cluster = Cluster::start(&["--set", "routing=redirect"]);
     let (follower, redirected) = cluster.wait_for("a redirect", || {
         let leader = cluster.leader_other_than(0);
@@ -421,11 +420,11 @@ fn a_redirect_names_the_leader_and_leads_there() {
 }
 
 #[test]
-fn a_lock_outlives_its_leader_then_runs_out_and_its_token_is_refused_once_the_next_was_seen() {
+fn a_lock_survives_a_failover_and_its_token_is_refused_after_it_has_expired() {
     let mut cluster = Cluster::start(&["--profile", "raft"]);
     let leader = cluster.leader_other_than(0);
     let acquire = |cluster: &Cluster, node: u16, name: &str, holder: &str| {
-        // The long one does not run out within the test, however busy the machine is.
+        // The long lock does not expire during the test, even on a busy machine.
         let ttl = if name == "long" { 600_000 } else { 1000 };
         let body = format!("{{\"holder\":\"{holder}\",\"ttl_ms\":{ttl}}}");
         let (status, body) = cluster.ask(node, &format!("POST /lock/{name}"), &body)?;
@@ -455,7 +454,7 @@ fn a_lock_outlives_its_leader_then_runs_out_and_its_token_is_refused_once_the_ne
     assert_eq!(write(&cluster, successor, &first["token"], "late"), 409);
 }
 
-/// Three nodes that elect by a lock, and look at its service at these addresses.
+/// Three nodes with `election=lease`, whose lock service is at these addresses.
 fn cluster_by_lock(service: &[String]) -> Cluster {
     let mut arguments = vec!["--set", "election=lease", "--set", "lock-ttl=2s"];
     arguments.extend(["--set", "reads=leader"]);
@@ -465,10 +464,9 @@ fn cluster_by_lock(service: &[String]) -> Cluster {
     Cluster::start(&arguments)
 }
 
-/// A leader is paused until another one leads and has written. When it goes on it may answer
-/// whatever it likes but the old value.
+/// Pauses a leader until its successor has written. It must not return the old value afterwards.
 fn a_leader_that_slept_through_its_lease_serves_nothing_old(cluster: &Cluster) {
-    // A key for each try: what became of an earlier one is not known.
+    // Each attempt uses a new key, because the outcome of earlier ones is unknown.
     let mut keys = (1..).map(|count| format!("x{count}"));
     let (leader, epoch, key) =
         cluster.wait_for("a leader that has written and still leads", || {
@@ -486,7 +484,7 @@ fn a_leader_that_slept_through_its_lease_serves_nothing_old(cluster: &Cluster) {
 }
 
 #[test]
-fn a_leader_by_lock_leads_under_its_token_and_serves_nothing_old_after_its_lease() {
+fn a_lock_holder_leads_under_its_token_and_serves_no_stale_read_after_its_lease() {
     let service = Cluster::start(&["--profile", "raft"]);
     service.leader_other_than(0);
     let addresses: Vec<String> = (1..=NODES)
@@ -503,14 +501,14 @@ fn a_leader_by_lock_leads_under_its_token_and_serves_nothing_old_after_its_lease
 }
 
 #[test]
-fn a_leader_by_lock_in_etcd_serves_nothing_old_after_its_lease() {
+fn a_lock_holder_in_etcd_serves_no_stale_read_after_its_lease() {
     if Command::new("etcd").arg("--version").output().is_err() {
         let line = "SKIPPED: etcd is not on PATH; install it: sudo apt-get install etcd-server";
-        // Not by `eprintln!`, which the test runner would keep to itself.
+        // The test runner would capture `eprintln!`.
         writeln!(std::io::stderr(), "{line}").expect("stderr takes a line");
         return;
     }
-    // Dropped like a node, with its folder.
+    // This kills etcd and removes its directory when dropped.
     let mut service = Cluster {
         address: address_of_its_own(),
         profile: Vec::new(),
@@ -538,9 +536,9 @@ fn a_leader_by_lock_in_etcd_serves_nothing_old_after_its_lease() {
     a_leader_that_slept_through_its_lease_serves_nothing_old(&cluster);
 }
 
-/// The simulation proves things of the core; this holds that a node is that core and nothing else.
+/// This shows that a real node runs the same deterministic code as the simulation.
 #[test]
-fn what_real_nodes_were_fed_makes_a_fresh_core_do_the_same_byte_for_byte() {
+fn recordings_of_real_nodes_replay_byte_for_byte() {
     let mut cluster = Cluster::start(&["--record-inputs", "--set", "snapshot-entries=20"]);
     for at in 0..30 {
         cluster.write(1 + at % NODES, &format!("key/{at}"), "1");

@@ -1,4 +1,4 @@
-//! Three nodes on a loopback address of their own, killed with the test.
+//! A cluster of three real nodes, killed when the test ends.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -13,12 +13,11 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Everything here happens within this time on a machine that is busy with other things.
+/// Long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) const NODES: u16 = 3;
 
-/// A cluster that is killed with the test.
 pub(crate) struct Cluster {
     pub(crate) address: String,
     pub(crate) profile: Vec<String>,
@@ -26,8 +25,7 @@ pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Option<Child>>,
 }
 
-/// Every cluster has an address of its own, so tests and builds on one machine do not meet: this
-/// process begins somewhere, and goes on from there.
+/// Each cluster gets its own loopback address, so that parallel tests do not collide.
 pub(crate) fn address_of_its_own() -> String {
     static NEXT: LazyLock<AtomicU32> = LazyLock::new(|| {
         let nanos = std::time::UNIX_EPOCH.elapsed().expect("a clock").subsec_nanos();
@@ -57,7 +55,7 @@ impl Cluster {
         self.start_with(node, peers);
     }
 
-    /// A node that knows nobody and waits to be added.
+    /// Starts a node that waits to be added.
     pub(crate) fn join_node(&mut self, node: u16) {
         self.start_with(node, vec!["--join".to_string()]);
     }
@@ -95,12 +93,12 @@ impl Cluster {
         kill(Pid::from_raw(child.id() as i32), signal).expect("the signal is sent");
     }
 
-    /// Status code and body of an answer, or `None` if there was none.
+    /// Returns the status and body of the response, if one arrives.
     pub(crate) fn ask(&self, node: u16, request: &str, body: &str) -> Option<(u16, Value)> {
         self.ask_with(node, request, "", body)
     }
 
-    /// The same with more header lines, each with its end.
+    /// `headers` are complete lines.
     pub(crate) fn ask_with(
         &self,
         node: u16,
@@ -136,18 +134,17 @@ impl Cluster {
         (status == 200).then(|| body["value"].clone())
     }
 
-    /// Writes until it is acknowledged: on a busy machine a leader may lose patience with followers
-    /// that answer in time, and with them a write.
+    /// Retries until the write is acknowledged, because a busy machine can cause elections.
     pub(crate) fn write(&self, node: u16, key: &str, value: &str) {
         self.wait_for("a write to be acknowledged", || self.put(node, key, value).then_some(()));
     }
 
-    /// Reads until there is an answer.
+    /// Retries until the read succeeds.
     pub(crate) fn read(&self, node: u16, key: &str) -> Value {
         self.wait_for("a read", || self.get(node, key))
     }
 
-    /// Asks until the answer says more than that it did not work this time.
+    /// Retries while the error is temporary.
     pub(crate) fn answer(
         &self,
         node: u16,
@@ -169,7 +166,7 @@ impl Cluster {
         (1..=NODES).map(|node| self.status(node)).collect()
     }
 
-    /// A node that leads, other than `not`.
+    /// Waits for a leader other than `not`.
     pub(crate) fn leader_other_than(&self, not: u16) -> u16 {
         self.wait_for("a leader", || {
             (1..=NODES)
@@ -190,7 +187,7 @@ impl Cluster {
         })
     }
 
-    /// The same. Returns whom they follow.
+    /// Like [`Cluster::wait_until_equal`], and returns the leader.
     pub(crate) fn leader_of_equals(&self) -> u16 {
         let status = self.wait_until_equal();
         let name = status["leader"].as_str().and_then(|name| name.strip_prefix('n'));
@@ -222,7 +219,6 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for child in self.nodes.iter_mut().flatten() {
-            // It may be gone already.
             let _ = child.kill();
             let _ = child.wait();
         }

@@ -1,4 +1,4 @@
-//! What a successful answer looks like: the content that was asked for, and where it comes from.
+//! The JSON body of a successful response.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::request::{Acknowledgement, RoleName, Source};
 use crate::state::{Answer, LockAction, LockView};
 use crate::types::Gtid;
 
-/// An answer with its source.
+/// The answer, and the fields of its [`Source`].
 #[derive(Debug, Serialize)]
 pub(super) struct Body {
     #[serde(flatten)]
@@ -18,17 +18,13 @@ pub(super) struct Body {
     role: RoleName,
     epoch: u64,
     index: u64,
-    /// The GTID of that entry; `None` before the first.
     gtid: Option<String>,
     leader: Option<String>,
-    /// How far behind the leader's commits the node was; `None` without a leader.
     lag_entries: Option<u64>,
-    /// How old its state was at most; `None` if it cannot tell.
     lag_ms: Option<u64>,
-    /// Only of a write: how it was acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     acknowledgement: Option<Acknowledgement>,
-    /// Only if the idempotency key was known: the index of the entry that did it.
+    /// If the idempotency key was known, the index of the first execution.
     #[serde(skip_serializing_if = "Option::is_none")]
     repeated: Option<u64>,
 }
@@ -47,7 +43,6 @@ enum Content {
     Written {},
 }
 
-/// A lock: what was done, and who holds it now.
 #[derive(Debug, Default, Serialize)]
 struct LockContent {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -86,7 +81,7 @@ impl LockContent {
 }
 
 impl Body {
-    /// The body of an answer, or the error that it is to a client.
+    /// A refused command becomes an error.
     pub(super) fn new(answer: Answer, source: Source) -> Result<Self, ApiError> {
         let (answer, repeated) = match answer {
             Answer::Repeated { first, answer } => (*answer, Some(first)),

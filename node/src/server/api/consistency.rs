@@ -1,4 +1,4 @@
-//! What a read asks for: `?consistency=`, with what each kind needs.
+//! The query parameters of a read: `consistency` and its options.
 
 use serde::Deserialize;
 
@@ -7,11 +7,10 @@ use crate::request::Request;
 use crate::state::Query;
 use crate::types::Gtid;
 
-/// The parameters of every read.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub(super) struct ReadParameters {
-    /// Of a list only.
+    /// Only for lists.
     pub(super) prefix: Option<String>,
     consistency: Consistency,
     max_staleness_ms: Option<u64>,
@@ -29,7 +28,6 @@ enum Consistency {
 }
 
 impl ReadParameters {
-    /// The request that asks a query in this way.
     pub(super) fn request(self, query: Query) -> Result<Request, ApiError> {
         let Self { consistency, max_staleness_ms, after, .. } = self;
         if max_staleness_ms.is_some() && consistency != Consistency::Bounded {

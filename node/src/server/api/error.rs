@@ -1,4 +1,4 @@
-//! How the API says that something did not work: a word, a sentence, and whether it is definite.
+//! Error responses: a status, a code, a message, and whether the failure is definite.
 
 use std::net::SocketAddr;
 use std::sync::PoisonError;
@@ -14,20 +14,18 @@ use crate::state::{LOCKS_MAX, QUOTA_BYTES, RESULTS_BYTES_MAX, Refusal, VALUE_BYT
 use crate::transport::AdvertisedAddresses;
 use crate::types::NodeId;
 
-/// A request that did not end well.
 #[derive(Debug)]
 pub(super) struct ApiError {
     status: StatusCode,
     error: serde_json::Value,
     message: String,
-    /// Whether it certainly did not happen and never will.
+    /// Whether the request certainly had no effect and never will.
     definite: bool,
-    /// Who should be asked instead, and where clients reach it, if that is known.
+    /// The node that the client should ask instead, with its address if known.
     leader: Option<(NodeId, Option<SocketAddr>)>,
 }
 
 impl ApiError {
-    /// The client sent something that cannot be carried out.
     pub(super) fn bad_request(message: impl Into<String>) -> Self {
         // The message may quote a large body, and errors are not charged to the memory budget.
         let message = message.into().chars().take(1024).collect();
@@ -40,7 +38,6 @@ impl ApiError {
         }
     }
 
-    /// Too many requests at a time.
     pub(super) fn overloaded(message: impl Into<String>) -> Self {
         let status = StatusCode::SERVICE_UNAVAILABLE;
         ApiError {
@@ -52,7 +49,7 @@ impl ApiError {
         }
     }
 
-    /// The deadline passed. A write may still happen.
+    /// A write may still take effect.
     pub(super) fn timeout(is_write: bool) -> Self {
         let message = "the request timed out before its outcome was known".to_string();
         let status = StatusCode::GATEWAY_TIMEOUT;
@@ -64,7 +61,6 @@ impl ApiError {
         ApiError { definite: !is_write, ..self }
     }
 
-    /// The node is ending.
     pub(super) fn stopping(is_write: bool) -> Self {
         let message = "the node is stopping".to_string();
         let status = StatusCode::SERVICE_UNAVAILABLE;
@@ -73,7 +69,6 @@ impl ApiError {
 }
 
 impl ApiError {
-    /// The core said no, and perhaps who should be asked instead.
     pub(super) fn failed(failure: Failure, advertised: &AdvertisedAddresses) -> Self {
         let address = failure.leader.and_then(|leader| {
             let known = advertised.lock().unwrap_or_else(PoisonError::into_inner);
@@ -182,7 +177,6 @@ impl IntoResponse for ApiError {
     }
 }
 
-/// A path that does not exist.
 pub(super) async fn no_such_page() -> ApiError {
     let message = "unknown path; expected /kv, /compare-and-set, /increment, /append, \
                    /transaction, /statement, /lock, /resource, /members, /promote, /status, \
@@ -197,7 +191,6 @@ pub(super) async fn no_such_page() -> ApiError {
     }
 }
 
-/// A method that the path does not have.
 pub(super) async fn no_such_method() -> ApiError {
     let message = "this path does not support this method; help: see docs/http-api.md".to_string();
     let status = StatusCode::METHOD_NOT_ALLOWED;

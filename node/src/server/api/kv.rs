@@ -1,4 +1,4 @@
-//! Keys: get, put, delete, compare-and-set, list.
+//! The handlers for keys, and the path of every request to the event loop.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -21,13 +21,11 @@ use super::{Call, IN_FLIGHT_MAX, Shared};
 use crate::request::{Outcome, Request, TIMEOUT_MAX};
 use crate::state::{Change, Command, IDEMPOTENCY_KEY_BYTES_MAX, Query};
 
-/// The header with a client's deadline, in milliseconds from now.
+/// The client's timeout in milliseconds.
 const TIMEOUT_HEADER: &str = "splitbrain-timeout-ms";
 
-/// The header with the key under which a client may send a write again.
 const IDEMPOTENCY_HEADER: &str = "idempotency-key";
 
-/// The deadline of a client that gives none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
 pub(super) type Answered = Result<Response, ApiError>;
@@ -41,7 +39,7 @@ struct PutBody {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CompareAndSetBody {
-    // Absence is a real expectation, so it must be spelled `null` and not left out.
+    // It must be an explicit `null`, so that a forgotten field is an error.
     #[serde(deserialize_with = "Option::deserialize")]
     expect: Option<String>,
     value: String,
@@ -109,7 +107,7 @@ pub(super) async fn compare_and_set(
     write(&shared, &headers, Command::CompareAndSet { key, expect, value }).await
 }
 
-/// Hands a change to the core, with the idempotency key that the client gave.
+/// Submits a command with the client's idempotency key.
 pub(super) async fn write(shared: &Shared, headers: &HeaderMap, command: Command) -> Answered {
     let key = idempotency_key(headers)?;
     ask(shared, headers, Request::Write(Change { command, key })).await
@@ -120,7 +118,7 @@ pub(super) async fn promote(State(shared): State<Arc<Shared>>, headers: HeaderMa
     ask(&shared, &headers, Request::Promote).await
 }
 
-/// Hands a query to the core, read as the parameters say.
+/// Submits a query with the consistency that the parameters select.
 pub(super) async fn read(
     shared: &Shared,
     headers: &HeaderMap,
@@ -134,7 +132,7 @@ pub(super) async fn read(
     ask(shared, headers, parameters.request(query)?).await
 }
 
-/// Hands a request to the core and waits for its outcome, or for the deadline.
+/// Submits a request, and waits for its outcome or the timeout.
 pub(super) async fn ask(shared: &Shared, headers: &HeaderMap, request: Request) -> Answered {
     request.validate().map_err(ApiError::bad_request)?;
     let time_limit = time_limit(headers)?;
@@ -158,7 +156,7 @@ pub(super) async fn ask(shared: &Shared, headers: &HeaderMap, request: Request) 
     }
 }
 
-/// A place among the requests in flight, given back when dropped.
+/// Counts a request as in flight until it is dropped.
 struct InFlight<'a>(&'a Shared);
 
 impl<'a> InFlight<'a> {
@@ -201,7 +199,6 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<Arc<str>>, ApiError> {
     }
 }
 
-/// Reads a body of JSON.
 pub(super) fn parse<T: serde::de::DeserializeOwned>(
     body: Result<Bytes, BytesRejection>,
     example: &str,

@@ -14,7 +14,6 @@ use super::error::ApiError;
 use super::kv::{Answered, Checked, Key, parse, path_key, read, write};
 use crate::state::{Command, LockCommand, Query, ResourceWrite, checked_ttl};
 
-/// The header with the token of the lock under which a resource is written.
 const TOKEN_HEADER: &str = "fencing-token";
 
 #[derive(Deserialize)]
@@ -24,7 +23,7 @@ struct AcquireBody {
     ttl_ms: u64,
 }
 
-/// Who holds a lock: the body of a renewal, the parameters of a release.
+/// The body of a renewal, and the parameters of a release.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Holder {

@@ -1,4 +1,4 @@
-//! Who the members are, and the change of that: `GET`, `POST` and `DELETE /members`.
+//! Adds and removes members.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! HTTP/1.1 with JSON for clients: keys, locks, members, status, metrics. `docs/http-api.md` describes it.
+//! The HTTP API, described in `docs/http-api.md`.
 //!
-//! The API decides nothing. It checks what a client sent, hands it to the core, waits for the
-//! outcome or the deadline, and says of every failure whether it is definite.
+//! It parses and validates a request, passes it to the replica, and waits for the outcome or the
+//! timeout. Every error says whether it is definite.
 
 mod answer;
 mod consistency;
@@ -31,11 +31,10 @@ use crate::settings::{Routing, Settings};
 use crate::transport::{AdvertisedAddresses, LinkStates};
 use crate::types::NodeId;
 
-/// Most requests of clients that this node works on at a time. Beyond it they are turned away,
-/// definitely not done, instead of waiting in memory for a deadline.
+/// Further requests are refused at once instead of waiting in memory.
 const IN_FLIGHT_MAX: usize = 4096;
 
-/// Largest body: a value and an expectation of the largest size, every byte escaped.
+/// This fits a value and an expected value of the largest size, even with every byte escaped.
 const BODY_BYTES_MAX: usize = crate::state::TRANSACTION_BYTES_MAX;
 
 /// A call from an HTTP handler to the event loop.

@@ -1,9 +1,7 @@
-//! The replicated log as the core sees it: the entries behind a snapshot, in memory, by index.
+//! The replicated log in memory, and its snapshots and records.
 //!
-//! What is on disk is the write-ahead log's business; this is its replayed meaning. Entries that a
-//! snapshot stands for are released, so that memory does not grow with the writes of a node's
-//! life. What remains of them is the identity of the last one, the *base*: a log may be joined to
-//! there. Many may be released at once, so their memory is freed bit by bit.
+//! Entries in a snapshot are compacted. Of these the log keeps only the id of the last one, the
+//! *base*.
 
 mod apply;
 mod compaction;
@@ -25,31 +23,29 @@ pub(crate) use snapshot::{IMAGE_BYTES_MAX, Snapshot};
 
 use crate::types::{EntryId, LeaderId};
 
-/// The entries behind the base up to `last_index`, without holes.
+/// The entries after the base, without gaps.
 #[derive(Clone, Debug)]
 pub(crate) struct Log {
-    /// The last entry that was released, or [`EntryId::ORIGIN`].
+    /// The last compacted entry, or [`EntryId::ORIGIN`].
     base: EntryId,
-    /// Bytes of commands up to and with the base, since the log was first in memory.
+    /// [`Slot::end`] of the base.
     base_end: u64,
-    /// Who appended what, from the first entry on.
     epochs: EpochCache,
-    /// Those that are held, behind some that were released and not freed yet.
+    /// The first `compacted` of these are compacted but not yet freed.
     slots: VecDeque<Slot>,
-    /// How many were not freed yet.
     compacted: usize,
 }
 
 /// What an entry counts in memory besides the bytes of its command.
 pub(crate) const ENTRY_OVERHEAD: u64 = 128;
 
-/// Most entries that are freed at once: less than a millisecond's work.
+/// The most entries that are freed in one batch; it takes less than a millisecond.
 const FREED_MAX: usize = 4096;
 
 #[derive(Clone, Debug)]
 struct Slot {
     entry: Entry,
-    /// Bytes of commands up to and with this one, so that the size of any run is a subtraction.
+    /// The running total of command bytes, including this entry.
     end: u64,
 }
 
@@ -60,13 +56,12 @@ impl Default for Log {
 }
 
 impl Log {
-    /// No entries yet behind one that is not held.
     pub(crate) fn starting_after(base: EntryId) -> Self {
         let (epochs, slots) = (EpochCache::default(), VecDeque::new());
         Log { base, base_end: 0, epochs, slots, compacted: 0 }
     }
 
-    /// The log up to the base was this one.
+    /// Takes the history up to the base from a snapshot.
     pub(crate) fn restore_epochs(&mut self, epochs: &EpochCache) {
         self.epochs = epochs.upto(self.base.index);
         for slot in self.slots.range(self.compacted..) {
@@ -74,27 +69,24 @@ impl Log {
         }
     }
 
-    /// Who appended what, from the first entry on, as far as is known.
     pub(crate) fn epochs(&self) -> &EpochCache {
         &self.epochs
     }
 
-    /// The entry before the first that is held.
     pub(crate) fn base(&self) -> EntryId {
         self.base
     }
 
-    /// The index of the last entry, the base's if none is held.
     pub(crate) fn last_index(&self) -> u64 {
         self.base.index + (self.slots.len() - self.compacted) as u64
     }
 
-    /// The identity of the last entry, or the base.
+    /// The last entry, or the base if there is none.
     pub(crate) fn last(&self) -> EntryId {
         self.get(self.last_index()).map_or(self.base, |entry| entry.id)
     }
 
-    /// The identity at an index; `None` before the base and beyond the end.
+    /// `None` before the base and after the end.
     pub(crate) fn id_at(&self, index: u64) -> Option<EntryId> {
         if index == self.base.index {
             return Some(self.base);
@@ -102,18 +94,16 @@ impl Log {
         self.get(index).map(|entry| entry.id)
     }
 
-    /// Whether exactly this entry is held, or is the base.
+    /// The base counts too.
     pub(crate) fn contains(&self, id: EntryId) -> bool {
         self.id_at(id.index) == Some(id)
     }
 
-    /// The entry at an index.
     pub(crate) fn get(&self, index: u64) -> Option<&Entry> {
         let at = usize::try_from(index.checked_sub(self.base.index + 1)?).ok()?;
         self.slots.get(self.compacted + at).map(|slot| &slot.entry)
     }
 
-    /// Adds the next entry. Its index must be the one after the last.
     pub(crate) fn push(&mut self, entry: Entry) {
         assert_eq!(entry.id.index, self.last_index() + 1, "a log has no holes");
         self.epochs.push(entry.id);
@@ -121,14 +111,14 @@ impl Log {
         self.slots.push_back(Slot { entry, end });
     }
 
-    /// Removes and returns all entries after an index.
+    /// Returns the removed entries.
     pub(crate) fn truncate_after(&mut self, index: u64) -> Vec<Entry> {
         let keep = self.end_of(index);
         self.epochs.truncate_after(index.max(self.base.index));
         self.slots.split_off(keep).into_iter().map(|slot| slot.entry).collect()
     }
 
-    /// Releases all entries up to and with one, which becomes the base.
+    /// Makes an entry the base. The memory is freed later, by [`Log::free_some`].
     pub(crate) fn compact(&mut self, base: EntryId) {
         let compacted = self.end_of(base.index);
         self.base_end = self.bytes_upto(base.index);
@@ -136,14 +126,13 @@ impl Log {
         self.compacted = compacted;
     }
 
-    /// Frees some of the entries that were released, if there are any.
     pub(crate) fn free_some(&mut self) {
         let freed = self.compacted.min(FREED_MAX);
         self.slots.drain(..freed);
         self.compacted -= freed;
     }
 
-    /// Bytes of commands in the entries up to and with an index.
+    /// The running total of command bytes at an index.
     pub(crate) fn bytes_upto(&self, index: u64) -> u64 {
         match self.end_of(index) {
             end if end == self.compacted => self.base_end,
@@ -157,8 +146,8 @@ impl Log {
         self.bytes_upto(self.last_index()) - self.bytes_upto(index) + count * ENTRY_OVERHEAD
     }
 
-    /// A run of entries from an index on, at most `count_max` of them and, unless one alone is
-    /// larger, at most `bytes_max` bytes of commands.
+    /// At most `count_max` entries from an index on. They have at most `bytes_max` bytes of
+    /// commands, unless it is a single entry.
     pub(crate) fn slice(&self, from: u64, count_max: usize, bytes_max: u64) -> Vec<Entry> {
         let before = self.bytes_upto(from.saturating_sub(1));
         self.slots
@@ -170,9 +159,8 @@ impl Log {
             .collect()
     }
 
-    /// The last entry at or before `index` that no claim later than `claim` appended: where a log
-    /// that ended its agreement there may still agree with this one. It is the base if none that
-    /// is held will do. Claims never fall along a log, so the search is binary.
+    /// The last entry up to `index` whose leader is not later than `leader_id`, or else the base. A
+    /// log that has an entry of that leader at `index` can match this one at most up to there.
     pub(crate) fn last_not_after(&self, index: u64, leader_id: LeaderId) -> EntryId {
         let older = self.slots.partition_point(|slot| slot.entry.id.leader_id <= leader_id);
         match older.min(self.end_of(index)) {
@@ -181,12 +169,11 @@ impl Log {
         }
     }
 
-    /// All held entries after an index, in order.
     pub(crate) fn after(&self, index: u64) -> impl Iterator<Item = &Entry> {
         self.slots.range(self.end_of(index)..).map(|slot| &slot.entry)
     }
 
-    /// Where in the slots the held entries up to and with an index end.
+    /// The number of slots up to and including an index.
     fn end_of(&self, index: u64) -> usize {
         let offset = usize::try_from(index.saturating_sub(self.base.index)).unwrap_or(usize::MAX);
         self.compacted.saturating_add(offset).min(self.slots.len())
@@ -204,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_after_a_release_is_as_before_and_the_base_keeps_its_identity() {
+    fn compaction_keeps_the_later_entries_and_the_id_of_the_base() {
         let mut whole = Log::default();
         for index in 1..=10 {
             let change = Encoded::new(&Command::Delete { key: index.to_string().into() }.into());
@@ -227,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_log_is_released_at_once_and_freed_bit_by_bit() {
+    fn a_long_log_is_compacted_at_once_and_freed_in_steps() {
         let mut entries = Log::default();
         let change = Encoded::new(&Command::Noop.into());
         let count = 2 * FREED_MAX as u64 + 1;

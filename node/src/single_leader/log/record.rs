@@ -1,9 +1,7 @@
-//! What a node must remember, as records of one append-only log.
+//! The records of the write-ahead log, and the recovery of a node's state from them.
 //!
-//! Entries, hard state and truncations share one order on disk. A truncation is a record too,
-//! never a physical cut: recovery replays the records, so a crash between a truncation and the
-//! entries after it has one meaning. The write-ahead log (`crate::storage::wal`) does not know what is
-//! inside its records; this file does, and the runtime carries the bytes between the two.
+//! Entries, hard state and truncations share one order on disk. A truncation is a record too, so a
+//! crash between it and the following entries is unambiguous.
 
 use std::sync::Arc;
 
@@ -20,86 +18,47 @@ use crate::types::{EntryId, LeaderId};
 /// The version byte of every record's payload.
 pub(crate) const RECORD_VERSION: u8 = 8;
 
-/// One thing written down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WalRecord {
-    /// The next entry of the log.
     Entry(Entry),
-    /// The hard state from here on.
     Hard(HardState),
-    /// Every entry after this index is no longer part of the log.
+    /// Removes all entries after this index.
     Truncate(u64),
-    /// No entry so far is part of the log any more; it begins anew behind this one, up to which a
-    /// snapshot is on disk.
+    /// Removes all entries. The log continues after this one, which ends a snapshot that is on
+    /// disk.
     Reset(EntryId),
-    /// The node's place in the cluster from here on.
     Disk(DiskIdentity),
 }
 
-/// A snapshot as it was found on disk.
+/// The snapshot on disk, or an empty one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Saved {
-    /// What it holds; before the first entry if there was none.
     pub(crate) snapshot: Arc<Snapshot>,
-    /// Whether it came from another node, so that the log may know nothing of it yet.
+    /// Whether it counts even if the log does not reach it.
     pub(crate) received: bool,
 }
 
-/// A record that cannot be understood. The write-ahead log has verified its checksum, so this is
-/// another version's log or a bug, and the node must not start.
+/// The checksums were correct, so the cause is another version or a bug. `at` counts records from
+/// 0.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum ReplayError {
-    /// The version byte is not [`RECORD_VERSION`].
     #[error(
         "record {at}: expected version {RECORD_VERSION}, got {found}; \
          help: start the version of splitbrain that wrote this data directory"
     )]
-    Version {
-        /// Which record, from zero.
-        at: usize,
-        /// Its version byte.
-        found: u8,
-    },
-    /// The kind is none that this version writes.
+    Version { at: usize, found: u8 },
     #[error("record {at}: expected kind 1 to 5, got {found}")]
-    Kind {
-        /// Which record, from zero.
-        at: usize,
-        /// Its kind.
-        found: u8,
-    },
-    /// The payload does not decode.
+    Kind { at: usize, found: u8 },
     #[error("record {at}: expected the payload of a record of kind {kind}, got other bytes")]
-    Payload {
-        /// Which record, from zero.
-        at: usize,
-        /// Its kind.
-        kind: u8,
-    },
-    /// An entry does not follow the one before it.
+    Payload { at: usize, kind: u8 },
     #[error("record {at}: expected entry {expected}, got entry {found}")]
-    Hole {
-        /// Which record, from zero.
-        at: usize,
-        /// The index that must come.
-        expected: u64,
-        /// The index that came.
-        found: u64,
-    },
-    /// Snapshot and log do not meet.
+    Hole { at: usize, expected: u64, found: u64 },
     #[error(
         "the log holds the entries {first} to {last}, but the snapshot ends with {snapshot}: \
          expected an entry of the log; help: one of the two is missing or was replaced; restore \
          both from the same copy, or remove both and let the node join as a new one"
     )]
-    Apart {
-        /// The first index in the log.
-        first: u64,
-        /// The last one.
-        last: u64,
-        /// The end of the snapshot.
-        snapshot: EntryId,
-    },
+    Apart { first: u64, last: u64, snapshot: EntryId },
 }
 
 const KIND_ENTRY: u8 = 1;
@@ -109,10 +68,6 @@ const KIND_RESET: u8 = 4;
 const KIND_DISK: u8 = 5;
 
 impl WalRecord {
-    /// The kind and payload under which the write-ahead log keeps it.
-    ///
-    /// # Panics
-    /// Never: encoding into memory cannot fail.
     pub(crate) fn encode(&self) -> Record {
         let payload = vec![RECORD_VERSION];
         let encoded = match self {
@@ -132,10 +87,6 @@ impl WalRecord {
         Record { kind, payload: encoded.expect("encoding into memory cannot fail") }
     }
 
-    /// The inverse of [`WalRecord::encode`]; `at` is the record's number, for the error.
-    ///
-    /// # Errors
-    /// When version, kind or payload are none that this version writes.
     pub(crate) fn decode(at: usize, kind: u8, payload: &[u8]) -> Result<WalRecord, ReplayError> {
         let (&version, body) = payload.split_first().ok_or(ReplayError::Payload { at, kind })?;
         if version != RECORD_VERSION {
@@ -153,16 +104,15 @@ impl WalRecord {
     }
 }
 
-/// What a node knows when it starts: the meaning of its snapshot and its records.
+/// The state that a node finds on its disk.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RecoveredState {
     pub(crate) hard: HardState,
     pub(crate) disk: DiskIdentity,
     pub(crate) snapshot: Arc<Snapshot>,
-    /// The entries behind the snapshot.
     pub(crate) log: Log,
-    /// Whether the log on disk does not lead to the snapshot, so that it must begin anew behind it
-    /// before anything is added.
+    /// Whether the log on disk does not reach the snapshot, so that [`WalRecord::Reset`] must be
+    /// written first.
     pub(crate) needs_reset: bool,
 }
 
@@ -182,11 +132,8 @@ impl RecoveredState {
             .context("cannot replay the log")
     }
 
-    /// Replays records in the order in which they were written. `purged` says that records before
-    /// them were let go, so that the first entry may be any that the snapshot meets.
-    ///
-    /// # Errors
-    /// When an entry does not follow the one before it, or the snapshot's last one is not there.
+    /// With `purged`, earlier records were deleted, so the first entry can have any index. Fails on
+    /// a gap between entries, or if the log does not contain the snapshot's last entry.
     pub(crate) fn replay(
         saved: Saved,
         purged: bool,
@@ -203,7 +150,7 @@ impl RecoveredState {
                     Some(log) if log.base().index <= after => {
                         drop(log.truncate_after(after));
                     }
-                    // What stood there was let go.
+                    // The truncation refers to purged entries.
                     log => *log = Some(Log::starting_after(unknown(after))),
                 },
                 WalRecord::Entry(entry) => {
@@ -227,7 +174,7 @@ impl RecoveredState {
         if nameless || log.contains(last) {
             log.compact(last);
         } else if received {
-            // It was saved, and the log was to begin anew behind it.
+            // The node crashed between saving the snapshot and resetting the log.
             log = Log::starting_after(last);
             needs_reset = true;
         } else {
@@ -241,7 +188,7 @@ impl RecoveredState {
         Ok(RecoveredState { hard, disk, snapshot, log, needs_reset })
     }
 
-    /// Of a founder whose log is still empty.
+    /// An initial member with an empty log.
     #[cfg(test)]
     pub(crate) fn bootstrapped() -> Self {
         RecoveredState { disk: DiskIdentity::bootstrapped(), ..RecoveredState::default() }
@@ -252,7 +199,7 @@ impl RecoveredState {
     }
 }
 
-/// An entry that was let go and is known by its place alone.
+/// The id of a purged entry, of which only the index is known.
 fn unknown(index: u64) -> EntryId {
     EntryId { leader_id: LeaderId::NONE, index }
 }
@@ -295,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_stands_for_what_is_before_it_wherever_the_log_begins() {
+    fn a_snapshot_replaces_the_entries_before_it_wherever_the_log_starts() {
         let log: Vec<WalRecord> = (4..=9).map(|index| entry(index, 1)).collect();
         for index in 3..=9 {
             assert_eq!(replay(saved(index, 1, false), true, &log), Ok((index, 9)));
@@ -303,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_does_not_meet_its_own_snapshot_is_refused() {
+    fn a_log_that_does_not_reach_its_own_snapshot_is_refused() {
         let log: Vec<WalRecord> = (4..=9).map(|index| entry(index, 1)).collect();
         let apart = |index, epoch| {
             let snapshot = id(index, epoch);
@@ -319,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_received_snapshot_counts_until_the_log_begins_anew_behind_it() {
+    fn a_received_snapshot_counts_until_the_log_is_reset() {
         let mut log: Vec<WalRecord> = (1..=3).map(|index| entry(index, 1)).collect();
         assert_eq!(replay(saved(7, 2, true), false, &log), Ok((7, 7)));
         log.push(WalRecord::Reset(id(7, 2)));
@@ -328,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_below_what_was_let_go_leaves_what_came_after_it() {
+    fn a_truncation_into_purged_entries_keeps_the_entries_after_it() {
         let log = [entry(8, 1), entry(9, 1), WalRecord::Truncate(6), entry(7, 2), entry(8, 2)];
         assert_eq!(replay(saved(8, 2, false), true, &log), Ok((8, 8)));
         assert_eq!(replay(saved(6, 1, false), true, &log), Ok((6, 8)));

@@ -7,45 +7,37 @@ use crate::codec;
 use crate::state::{QUOTA_BYTES, State};
 use crate::types::{EntryId, WallTime};
 
-/// Largest snapshot that is accepted from another node. It is put together in memory.
+/// The largest image that is accepted from another node. It is assembled in memory.
 pub(crate) const IMAGE_BYTES_MAX: u64 = 1 << 30;
 
 /// Limit on the structure of a snapshot (`codec::decode_within`). A key or resource counts at least
 /// 64 bytes against the quota; the lengths of a small one take 2 bytes, a token up to 11 more.
 const IMAGE_STRUCTURE_MAX: usize = QUOTA_BYTES / 4;
 
-/// The version byte of an image.
 const IMAGE_VERSION: u8 = 5;
 
-/// The state machine after an entry.
+/// The state machine after the entry `last`, which was written at `written`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Snapshot {
-    /// The last entry that was applied.
     pub(crate) last: EntryId,
-    /// When that was written.
     pub(crate) written: WallTime,
-    /// Who appended what up to there.
     pub(crate) epochs: EpochCache,
-    /// The state, idempotency keys included.
     pub(crate) state: State,
 }
 
-/// What can be wrong with a snapshot's bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ImageError {
-    /// Another version's.
     #[error(
         "expected snapshot version {IMAGE_VERSION}, got {0}; \
          help: start the version of splitbrain that wrote it"
     )]
     Version(u8),
-    /// The checksum does not match.
     #[error("expected an intact snapshot, got other bytes; help: restore it from a copy")]
     Damaged,
 }
 
 impl Default for Snapshot {
-    /// Before the first entry.
+    /// The state before the first entry.
     fn default() -> Self {
         Snapshot {
             last: EntryId::ORIGIN,
@@ -57,10 +49,7 @@ impl Default for Snapshot {
 }
 
 impl Snapshot {
-    /// Its bytes, for disk and wire: version, CRC32C of what follows, then postcard.
-    ///
-    /// # Panics
-    /// Never: encoding plain data into memory cannot fail.
+    /// The image is a version byte, the CRC32C of the rest, and postcard.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let image = vec![IMAGE_VERSION, 0, 0, 0, 0];
         let mut image = postcard::to_extend(self, image).expect("plain data encodes into memory");
@@ -69,10 +58,6 @@ impl Snapshot {
         image
     }
 
-    /// The inverse of [`Snapshot::encode`].
-    ///
-    /// # Errors
-    /// When the version or the checksum is not the expected one.
     pub(crate) fn decode(image: &[u8]) -> Result<Self, ImageError> {
         let Some((&[version, ref sum @ ..], body)) = image.split_first_chunk::<5>() else {
             return Err(ImageError::Damaged);

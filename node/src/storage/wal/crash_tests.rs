@@ -1,8 +1,8 @@
-//! The log on a disk with faults: random sequences of appends, syncs, kills, losses of power, failed
-//! syncs and full disks, held against a model that knows what was promised.
+//! Random sequences of appends, syncs, kills, power failures, failed syncs and full disks, checked
+//! against a model.
 //!
-//! The promise: what was synced, or handed out at a start, is found at every later start; what is
-//! found beside it is what was appended behind it, in order, whole and unchanged.
+//! A record that was synced, or returned by a recovery, must be found by every later recovery. Any
+//! further records must be the ones appended after it, in order and unchanged.
 
 use proptest::prelude::*;
 use serde_json::json;
@@ -20,15 +20,13 @@ const OPTIONS: Options =
 enum Step {
     Append(Vec<usize>),
     Sync,
-    /// Lets go of what is old.
     Purge,
-    /// The process is killed and starts again.
     Kill,
-    /// The power is cut, and comes again; torn by a seed.
+    /// With a seed, a random part of the unsynced data survives.
     PowerCut(Option<u64>),
-    /// A sync fails, upon which the process ends and starts again.
+    /// A sync fails, and the process restarts.
     FailedSync,
-    /// A write fails, or finds no space, in the same way.
+    /// A write fails or finds the disk full, and the process restarts.
     FailedWrite(bool),
 }
 
@@ -45,13 +43,12 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A log under test, and what it has promised.
 struct Run {
     machine: Machine,
     log: Option<Log>,
-    /// All that was appended and may be there, oldest first, as far as it was not let go.
+    /// The appended records that are not purged, oldest first.
     appended: Vec<Record>,
-    /// How many of them were synced or handed out.
+    /// How many of them must survive.
     promised: usize,
     kind: u8,
 }
@@ -75,7 +72,7 @@ impl Run {
                 record(self.kind, *bytes)
             })
             .collect();
-        // An append syncs the frames before its last, so that much may be durable in any case.
+        // An append syncs all frames before its last one.
         self.appended.extend(records.iter().cloned());
         self.log().append(&records)
     }
@@ -90,7 +87,8 @@ impl Run {
             Step::Purge => {
                 self.log().sync().expect("a healthy disk");
                 self.promised = self.appended.len();
-                // Counted from the first that was found at the last start; so nothing too much goes.
+                // Counted from the first record of the last recovery, so the purge never goes too
+                // far.
                 let records = self.appended.len() as u64 / 2;
                 self.log().purge(records).expect("a healthy disk");
             }
@@ -126,13 +124,12 @@ impl Run {
         }
     }
 
-    /// Ends the process, if that has not happened yet, and starts the next. Returns how many records
-    /// were let go from the front.
+    /// Restarts the log. Returns how many records were purged from its front.
     fn restart(&mut self) -> usize {
         self.log = None;
         let (log, recovered) = open_on_machine(&self.machine);
         let found = recovered.records;
-        // A purge lets go of whole segments from the front. No two records are equal.
+        // A purge deletes whole segments. All records are distinct.
         let gone = found.first().map_or(0, |first| {
             self.appended.iter().position(|record| record == first).expect("a record of ours")
         });
@@ -155,7 +152,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases(96) as u32))]
 
     #[test]
-    fn whatever_happens_to_the_disk_what_was_promised_is_found_again(
+    fn synced_records_survive_any_sequence_of_disk_faults(
         steps in prop::collection::vec(step(), 1..40),
     ) {
         let mut run = Run::new();
@@ -168,7 +165,7 @@ proptest! {
 }
 
 #[test]
-fn what_a_start_hands_out_after_a_failed_sync_survives_the_next_loss_of_power() {
+fn records_recovered_after_a_failed_sync_survive_the_next_power_failure() {
     let mut run = Run::new();
     run.append(&[40, 50]).expect("a healthy disk");
     run.take(&Step::Sync);
@@ -197,7 +194,7 @@ fn a_frame_torn_by_sectors_is_cut_and_the_log_goes_on() {
 }
 
 #[test]
-fn a_log_that_never_syncs_loses_what_a_power_cut_takes_and_only_that() {
+fn without_fsync_a_power_failure_loses_only_unsynced_records() {
     let mut machine = Machine::new();
     let options = Options { fsync: Fsync::Never, ..OPTIONS };
     let open = |machine: &Machine| {
@@ -215,9 +212,9 @@ fn a_log_that_never_syncs_loses_what_a_power_cut_takes_and_only_that() {
     assert_eq!(recovered.records, [record(1, 100)], "a start syncs what it hands out");
 }
 
-/// Sectors of any frame may be there and others not, in any order, over several segments.
+/// Any sectors of any frames may survive, across several segments.
 #[test]
-fn a_log_that_never_syncs_opens_after_any_loss_of_power_with_a_beginning_of_what_was_written() {
+fn without_fsync_recovery_returns_a_prefix_after_any_power_failure() {
     let options = Options { fsync: Fsync::Never, ..OPTIONS };
     let (mut holes, mut later) = (0, 0);
     for seed in 0..cases(100) {
@@ -250,7 +247,7 @@ fn a_log_that_never_syncs_opens_after_any_loss_of_power_with_a_beginning_of_what
 }
 
 #[test]
-fn a_segment_or_a_purge_that_is_not_synced_is_as_if_it_had_not_been() {
+fn an_unsynced_segment_or_purge_is_undone_by_a_power_failure() {
     for torn in [None, Some(3), Some(4), Some(5)] {
         let mut run = Run::new();
         for _ in 0..6 {
@@ -258,7 +255,7 @@ fn a_segment_or_a_purge_that_is_not_synced_is_as_if_it_had_not_been() {
         }
         run.take(&Step::Sync);
         run.log().purge(4).expect("a healthy disk");
-        // The segments are removed, and the folder is not synced any more.
+        // The segments are deleted, but the directory is not synced again.
         run.take(&Step::PowerCut(torn));
         run.append(&[2000]).expect("a healthy disk");
         run.take(&Step::Sync);
@@ -269,7 +266,7 @@ fn a_segment_or_a_purge_that_is_not_synced_is_as_if_it_had_not_been() {
 #[test]
 fn a_full_disk_stops_the_log_at_the_end_of_its_segment_and_not_before() {
     let mut run = Run::new();
-    // The next segment is prepared already; what follows it is not.
+    // The next segment is already allocated, but the one after it is not.
     run.append(&[2000]).expect("a healthy disk");
     drop(run.log.take());
     run.restart();

@@ -1,7 +1,6 @@
-//! The file `first`: where the log begins, once its oldest segments were let go.
+//! The file `first`, which names the first segment after older ones were purged.
 //!
-//! Written by [`super::Log::purge`] before it removes anything, read by `recovery`. Its layout is
-//! documented in [`super`].
+//! It is written before the segments are deleted. [`super`] documents its layout.
 
 use std::fs;
 use std::io;
@@ -13,32 +12,26 @@ use super::{FORMAT_VERSION, Identity, LogError};
 use splitbrain_disk::Disk;
 
 const MAGIC: &[u8; 8] = b"SPLITFST";
-/// The bytes in front of the checksum.
+/// The number of bytes that the checksum covers.
 const SUMMED: usize = 40;
 
-/// Where the log begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct First {
-    /// The number of the first segment.
     pub(super) segment: u64,
-    /// The sequence of the last frame before it.
+    /// The sequence number of the last purged frame.
     pub(super) sequence: u64,
 }
 
 impl First {
-    /// Where a log begins from which nothing was let go.
+    /// A log that was never purged.
     pub(super) const WHOLE: First = First { segment: 1, sequence: 0 };
 
-    /// Puts the file on disk in place of an earlier one; it is never half there.
+    /// Replaces the file atomically.
     pub(super) fn write(self, disk: &Disk, dir: &Path, identity: Identity) -> io::Result<()> {
         disk.replace(&path_in(dir), &[&self.encode(identity)])
     }
 
-    /// Reads the file; without one nothing was let go.
-    ///
-    /// # Errors
-    ///
-    /// A file that is not whole, of another format version, or of another cluster or node.
+    /// A missing file means that nothing was purged.
     pub(super) fn read(dir: &Path, identity: Identity) -> Result<First, LogError> {
         let path = path_in(dir);
         let bytes = match fs::read(&path) {
@@ -86,7 +79,6 @@ impl First {
     }
 }
 
-/// The path of the file in a log's folder.
 pub(super) fn path_in(dir: &Path) -> PathBuf {
     dir.join("first")
 }

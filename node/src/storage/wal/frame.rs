@@ -1,50 +1,47 @@
-//! The frame: the unit that one write puts on disk and that is either whole or not there.
-//!
-//! Pure bytes, no files. The layout is documented in [`super`]. Appending builds frames, recovery
-//! parses them.
+//! Builds and parses frames. A frame is the unit of one write; [`super`] documents its layout.
 
 use super::{MAX_FRAME_BODY, Record};
 
-/// Checksum, length and sequence in front of the records, in bytes.
 pub(super) const FRAME_HEADER: usize = 16;
-/// Length and kind in front of each payload, in bytes.
 pub(super) const RECORD_HEADER: usize = 5;
-/// The smallest frame: one record without payload, in bytes.
+/// The length of the smallest frame, which has one empty record.
 const LEAST: usize = FRAME_HEADER + RECORD_HEADER;
 
-/// The bit of the length that marks a *loose* frame: not all frames before it were on disk when it
-/// was written. Lengths have no use for it.
+/// The bit of the length field that marks a frame written before all earlier ones were synced.
 const LOOSE: u32 = 1 << 31;
 const _: () = assert!(MAX_FRAME_BODY < LOOSE as usize);
 
-/// Where a frame stands. It is part of the checksum, so bytes that were valid elsewhere, in
-/// another segment or at another offset, are not valid here.
+/// The position of a frame. The checksum covers it, so a frame is invalid anywhere else.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub(super) segment: u64,
     pub(super) offset: u64,
 }
 
-/// A frame whose checksum is right.
 #[derive(Debug)]
 pub(super) struct Frame<'a> {
     pub(super) sequence: u64,
-    /// Whether frames before it may be gone although it is there.
+    /// Whether earlier frames may be missing although this one is intact.
     pub(super) is_loose: bool,
     pub(super) body: &'a [u8],
 }
 
-/// Why the bytes at a place are not a frame.
+/// Why there is no frame at a position.
 #[derive(Debug)]
 pub(super) enum Flaw {
-    /// The length is zero: the end, if only zeros follow.
+    /// The length is zero. This is the end of the log if only zeros follow.
     End,
-    /// The length is more than a frame may have, or more than is left in the segment.
+    /// The length exceeds the limit or the segment.
     Length(u32),
-    /// The checksum does not match.
-    Checksum { stored: u32, computed: u32 },
-    /// An intact frame, and not the next one.
-    Gap { expected: u64, got: u64 },
+    Checksum {
+        stored: u32,
+        computed: u32,
+    },
+    /// An intact frame with an unexpected sequence number.
+    Gap {
+        expected: u64,
+        got: u64,
+    },
 }
 
 impl std::fmt::Display for Flaw {
@@ -60,20 +57,20 @@ impl std::fmt::Display for Flaw {
     }
 }
 
-/// Empties the buffer and leaves room for the frame's header.
+/// Clears the buffer and reserves room for the header.
 pub(super) fn begin(buffer: &mut Vec<u8>) {
     buffer.clear();
     buffer.resize(FRAME_HEADER, 0);
 }
 
-/// Adds a record. The caller has checked the payload against the limits, so its length fits.
+/// The caller has checked the length of the payload.
 pub(super) fn push(buffer: &mut Vec<u8>, record: &Record) {
     buffer.extend_from_slice(&(record.payload.len() as u32).to_le_bytes());
     buffer.push(record.kind);
     buffer.extend_from_slice(&record.payload);
 }
 
-/// Fills in the header over the records in the buffer, which then holds a whole frame.
+/// Fills in the header.
 pub(super) fn seal(buffer: &mut [u8], place: Place, sequence: u64, is_loose: bool) {
     let length = (buffer.len() - FRAME_HEADER) as u32 | if is_loose { LOOSE } else { 0 };
     buffer[4..8].copy_from_slice(&length.to_le_bytes());
@@ -82,7 +79,7 @@ pub(super) fn seal(buffer: &mut [u8], place: Place, sequence: u64, is_loose: boo
     buffer[..4].copy_from_slice(&sum.to_le_bytes());
 }
 
-/// The frame at the start of `bytes`, which reach from `place` to the end of the segment.
+/// Parses the frame at the start of `bytes`, which must extend to the end of the segment.
 pub(super) fn parse(bytes: &[u8], place: Place) -> Result<Frame<'_>, Flaw> {
     let Some((header, rest)) = bytes.split_first_chunk::<FRAME_HEADER>() else {
         return Err(Flaw::End);
@@ -103,26 +100,25 @@ pub(super) fn parse(bytes: &[u8], place: Place) -> Result<Frame<'_>, Flaw> {
     Ok(Frame { sequence: u64_at(header, 8), is_loose, body: &rest[..size] })
 }
 
-/// A length without its mark, and the mark.
+/// Splits the length field into the length and the [`LOOSE`] bit.
 fn length_of(field: u32) -> (u32, bool) {
     (field & !LOOSE, field & LOOSE != 0)
 }
 
-/// The frame that [`parse`] refused for its checksum, taken all the same: for bugs.
+/// For seeded bugs: accepts a frame whose checksum is wrong.
 pub(super) fn believe(bytes: &[u8]) -> Frame<'_> {
     let (length, is_loose) = length_of(u32_at(bytes, 4));
     let end = FRAME_HEADER + length as usize;
     Frame { sequence: u64_at(bytes, 8), is_loose, body: &bytes[FRAME_HEADER..end] }
 }
 
-/// The offset in `bytes` of an intact frame that starts before byte `used`, if there is one: of one
-/// that is loose or of one that is not. `bytes` reach from `place` to the end of the segment; `last`
-/// is the sequence of the last frame before `place` that is known, and `gap` the number of bytes of
-/// segments between the two.
+/// Searches for an intact frame, loose or not as requested, that starts before byte `used`. Returns
+/// its offset in `bytes`, which extend from `place` to the end of the segment. `last` is the last
+/// known sequence number, and `gap` the bytes of segments between that frame and `place`.
 ///
-/// Frames have consecutive sequences and at least 21 bytes each, so only a small window of
-/// sequences can stand at an offset. It is looked at first: that keeps the search linear, and a
-/// chance match out of the question.
+/// Sequence numbers are consecutive and a frame has at least 21 bytes, so only a few numbers are
+/// possible at each offset. Checking that first keeps the search linear and rules out accidental
+/// matches.
 pub(super) fn find_intact(
     bytes: &[u8],
     used: usize,
@@ -139,7 +135,7 @@ pub(super) fn find_intact(
     })
 }
 
-/// Appends the records of a frame's body to `records`. `None`: the body is not a list of records.
+/// Appends the records of a frame's body. Returns `None` if the body is malformed.
 pub(super) fn decode(mut body: &[u8], records: &mut Vec<Record>) -> Option<()> {
     while !body.is_empty() {
         let (header, rest) = body.split_first_chunk::<RECORD_HEADER>()?;
@@ -150,7 +146,7 @@ pub(super) fn decode(mut body: &[u8], records: &mut Vec<Record>) -> Option<()> {
     Some(())
 }
 
-/// CRC32C over segment number, offset and everything in the frame behind the checksum itself.
+/// CRC32C of the segment number, the offset, and the frame after its checksum field.
 fn checksum(behind: &[u8], place: Place) -> u32 {
     let mut seed = [0; 16];
     seed[..8].copy_from_slice(&place.segment.to_le_bytes());
@@ -158,12 +154,11 @@ fn checksum(behind: &[u8], place: Place) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&seed), behind)
 }
 
-/// The little-endian number at `at`. Panics when `bytes` are too short; callers have checked.
+/// Little-endian. The caller has checked the length.
 pub(super) fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }
 
-/// The little-endian number at `at`. Panics when `bytes` are too short; callers have checked.
 pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
@@ -218,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_is_no_list_of_records_is_noticed() {
+    fn a_malformed_body_is_rejected() {
         assert!(decode(&[9, 0, 0, 0, 1, 2], &mut Vec::new()).is_none());
         assert!(decode(&[0, 0], &mut Vec::new()).is_none());
     }

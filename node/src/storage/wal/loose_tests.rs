@@ -1,4 +1,4 @@
-//! What was never promised, at the byte: logs that are written without a sync, damaged anywhere.
+//! Logs that were written without syncs, damaged at every byte.
 
 use std::fs;
 
@@ -11,8 +11,8 @@ const NEVER: Options =
     Options { segment_bytes: MIN_SEGMENT_BYTES, fsync: Fsync::Never, bugs: Bugs::NONE };
 const START: usize = PAGE_BYTES as usize;
 
-/// Writes records, each as a frame, in one life without a sync; where each frame ends, as segment
-/// and offset.
+/// Opens the log and writes each record as a frame. Returns the segment and offset at which each
+/// ends.
 fn life(dir: &Path, options: &Options, records: &[Record]) -> Vec<(u64, usize)> {
     let (mut log, _) = open(dir, US, options).expect("a log");
     let each = records.iter().map(|record| {
@@ -28,14 +28,13 @@ fn records(kinds: std::ops::RangeInclusive<u8>, bytes: usize) -> Vec<Record> {
 }
 
 #[test]
-fn a_byte_changed_anywhere_in_what_was_never_synced_costs_what_follows_and_no_start() {
+fn damage_in_unsynced_frames_cuts_the_log_there_and_it_still_opens() {
     let dir = tempfile::tempdir().unwrap();
     let all = records(1..=4, 20);
     let ends = life(dir.path(), &NEVER, &all);
     let path = segment::path_of(dir.path(), 1);
     let whole = fs::read(&path).unwrap();
-    // The first frame of a life is not loose, and yet the last one that could be: nothing that was
-    // promised follows it.
+    // The first frame after opening is not loose, but no synced frame follows it.
     for at in START..ends[3].1 {
         for change in [0x01, 0x80, whole[at]].into_iter().take(cases(3) as usize) {
             let mut bytes = whole.clone();
@@ -54,7 +53,7 @@ fn a_byte_changed_anywhere_in_what_was_never_synced_costs_what_follows_and_no_st
                 let from = if left == 0 { START } else { ends[left - 1].1 };
                 assert_eq!(fs::read(kept).unwrap(), bytes[from..ends[3].1], "as it was found");
             }
-            // What is written now is found, and nothing of what was cut.
+            // New records are found, and none of those that were cut.
             log.append(&[record(9, 5)]).unwrap();
             drop(log);
             let again = open(dir.path(), US, &NEVER).unwrap().1.records;
@@ -64,10 +63,10 @@ fn a_byte_changed_anywhere_in_what_was_never_synced_costs_what_follows_and_no_st
 }
 
 #[test]
-fn a_hole_in_front_of_what_was_written_on_synced_ground_is_damage_also_without_syncs() {
+fn a_hole_before_a_frame_that_is_not_loose_is_damage_even_without_fsync() {
     let dir = tempfile::tempdir().unwrap();
     let first = life(dir.path(), &NEVER, &records(1..=3, 20));
-    // The start syncs what it hands out, so the next frame promises all three.
+    // Recovery syncs the log, so the next frame proves that all three were on disk.
     life(dir.path(), &NEVER, &records(4..=5, 20));
     let path = segment::path_of(dir.path(), 1);
     let whole = fs::read(&path).unwrap();
@@ -82,10 +81,10 @@ fn a_hole_in_front_of_what_was_written_on_synced_ground_is_damage_also_without_s
 }
 
 #[test]
-fn segments_behind_a_hole_are_put_aside_whole_and_the_log_goes_on() {
+fn segments_after_a_hole_are_set_aside_and_the_log_continues() {
     for hole in 0..6 {
         let dir = tempfile::tempdir().unwrap();
-        // Two to a segment.
+        // Two fit into a segment.
         let all = records(1..=7, 1500);
         let ends = life(dir.path(), &NEVER, &all);
         let (segment, end) = ends[hole];
@@ -109,7 +108,7 @@ fn segments_behind_a_hole_are_put_aside_whole_and_the_log_goes_on() {
 }
 
 #[test]
-fn a_frame_that_vanished_whole_between_segments_is_a_hole_too() {
+fn a_whole_frame_missing_between_segments_is_a_hole_too() {
     let dir = tempfile::tempdir().unwrap();
     let all = records(1..=4, 1500);
     let ends = life(dir.path(), &NEVER, &all);
@@ -124,7 +123,7 @@ fn a_frame_that_vanished_whole_between_segments_is_a_hole_too() {
 }
 
 #[test]
-fn between_two_syncs_of_an_interval_nothing_is_promised_and_before_them_all() {
+fn with_an_fsync_interval_only_frames_before_the_last_sync_must_be_intact() {
     let options = Options { fsync: Fsync::Interval(Duration::from_secs(3600)), ..NEVER };
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = open(dir.path(), US, &options).unwrap();
@@ -134,7 +133,7 @@ fn between_two_syncs_of_an_interval_nothing_is_promised_and_before_them_all() {
         log.append(std::slice::from_ref(record)).unwrap();
         ends.push(log.end as usize);
         if record.kind == 3 {
-            // As if the hour were over.
+            // This has the same effect as the end of the interval.
             log.options.fsync = Fsync::Always;
             log.sync().unwrap();
             log.options.fsync = options.fsync;

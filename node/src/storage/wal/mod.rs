@@ -1,23 +1,14 @@
-//! The node's write-ahead log: an append-only sequence of records on disk.
-//!
-//! A record is opaque here. Entries, hard state and *logical* truncations ("forget what follows
-//! index 7") are all records to the protocol above; nothing written is ever taken back. The only
-//! thing this module cuts is a torn tail: what was being written when the node stopped.
-//!
-//! [`open`] reads everything back, a [`Log`] appends, a [`Writer`] does so in a thread of its own
-//! with group commit. A token is reported when its records are on disk, in the order of submission.
-//!
-//! # Layout, version 2 (numbers little-endian)
-//!
-//! A folder with a file `lock` and the segments `0000000001.log`, `0000000002.log`, ... without a
-//! gap. Once segments were let go ([`Log::purge`]) there is a file `first`, which names the first
-//! that must be there; it is on disk before they are removed, so a segment that is missing is told
-//! from one that was let go, and nothing but that file can say so.
-//!
-//! A segment has its full size from the start, zero-filled and synced: overwriting then needs no
-//! metadata, which makes `fdatasync` a quarter to a half faster than in a growing file. The next
-//! segment is prepared in the background while the current one fills.
-//!
+//! The write-ahead log: an append-only sequence of opaque records on disk.
+//! Entries, hard state and logical truncations are all records of the protocol. This module only
+//! ever discards a torn tail, the write that was in progress when the node stopped. [`open`]
+//! recovers the log, [`Log`] appends to it, and [`Writer`] runs a log on its own thread with group
+//! commit.
+//! # Layout, version 2 (little-endian)
+//! A directory holds a file `lock` and consecutively numbered segments (`0000000001.log`, ...).
+//! After a [`Log::purge`], the file `first` names the oldest required segment. It is synced before
+//! any segment is removed, so recovery can distinguish a purged segment from a missing one.
+//! Segments are preallocated, zero-filled and synced in the background. Overwriting them changes no
+//! metadata, which makes `fdatasync` 25 to 50% faster than on a growing file.
 //! ```text
 //! segment            frame, at any byte              record
 //!    0  "SPLITLOG"      0  crc32c     u32               0  payload length  u32
@@ -36,51 +27,28 @@
 //!   32  sequence of the last frame before it  u64
 //!   40  crc32c    u32  of bytes 0..40
 //! ```
-//!
-//! A frame is what one write puts on disk: a batch of records. Its checksum covers segment number
-//! and offset (16 bytes that are not stored) and bytes 4.. of the frame, so bytes left over from
-//! another segment or place are not valid here. Sequences count frames from 1 over all segments.
-//! A length of 0 is the end. A frame never spans two segments.
-//!
-//! # A torn tail or damage?
-//!
-//! The writer keeps one promise: *a frame is written only when all frames before it are on disk*.
-//! [`Log::append`] itself waits for an outstanding sync before it writes the next frame. So at most
-//! one frame, the last, can be half there, and whatever stands behind a bad frame tells which it is:
-//!
-//! - No intact frame at any later byte of the segment, and later segments blank: a torn tail. The
-//!   frame was never synced, so none of its records was reported. It is cut whole, overwritten
-//!   with zeros and synced before anything else is written.
-//! - Anything written behind it: it had been synced, so it may have been acknowledged, and the disk
-//!   changed it. [`LogError::Damaged`]; the node does not start. The same holds for a gap in the
-//!   sequences, which finds a lost frame at the end of a full segment.
-//!
-//! The unit is the frame and not the record because a disk may write the pages of one frame in any
-//! order: after a loss of power the second record of a batch can be whole and the first one not.
-//! That is an ordinary torn tail and must not keep a node from starting.
-//!
-//! What cannot be told: damage to the very last frame looks like a torn tail, and so does the loss
-//! of trailing files. [`Recovered::torn_bytes`] is there to be logged.
-//!
-//! # What was never promised
-//!
-//! With [`Fsync::Never`] and between the syncs of [`Fsync::Interval`] frames are written although
-//! those before them may not be on disk, and a loss of power may take any of them and leave others.
-//! Such a frame is marked *loose*. All frames behind the last one that is not are unpromised, so a
-//! hole among them is no damage: the log is cut there, loudly. What is cut is put aside first, in
-//! files named `NUMBER.log.OFFSET.unsynced` ([`Recovered::loose`]), which nothing reads but people.
-//! A hole in front of a frame that is not loose is damage as ever: when that frame was written, all
-//! before it were on disk. A start syncs what it hands out, so the first frame after it is such one.
-//! Half a frame in a later segment bears no mark; it is damage to a start with [`Fsync::Always`], and
-//! none to others.
-//!
+//! A frame is one batch of records, written with one call, and never spans segments. Its checksum
+//! also covers the segment number and offset, so stale bytes from another position do not validate.
+//! Sequence numbers count frames from 1 across all segments. A length of 0 marks the end.
+//! # Torn tail or corruption
+//! Invariant: *a frame is written only after all earlier frames are durable*. Only the last frame
+//! can therefore be incomplete. If no intact frame follows a bad one, it is a torn tail: it was
+//! never acknowledged, and recovery zeroes it. If anything follows it, or sequence numbers have a
+//! gap, synced data was corrupted: the node refuses to start with [`LogError::Damaged`].
+//! The unit is the frame because a disk may persist the pages of one write in any order. Corruption
+//! of the last frame and the loss of trailing files are indistinguishable from a torn tail;
+//! [`Recovered::torn_bytes`] is logged for that reason.
+//! # Without fsync
+//! [`Fsync::Never`] and [`Fsync::Interval`] break the invariant, and mark each frame written after
+//! unsynced ones as *loose*. A hole followed only by loose frames is not corruption: recovery
+//! truncates there and saves the remainder in `NUMBER.log.OFFSET.unsynced` files for inspection. A
+//! partial frame in a later segment has no mark; it counts as corruption only under
+//! [`Fsync::Always`].
 //! # Errors
-//!
-//! A failed write or sync is never retried. After a failed `fsync` Linux marks the pages clean, and
-//! the next one succeeds without having written them. A [`Log`] refuses to be used after an error;
-//! a [`Writer`] ends the process. Opening syncs what it read before it hands it out. It reads
-//! through the page cache, which after a failed `fsync` holds what the disk does not: so it writes
-//! the last frame, the only one that may not have been synced, once more before it syncs it.
+//! A failed write or sync is never retried: after a failed `fsync`, Linux marks the pages clean and
+//! the next call succeeds without writing them. A [`Log`] is unusable after an error, and a
+//! [`Writer`] exits the process. For the same reason, recovery rewrites the last frame before it
+//! syncs what it has read.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -116,87 +84,76 @@ use frame::{FRAME_HEADER, Place, RECORD_HEADER};
 use recovery::Tail;
 use segment::Segment;
 
-/// The version of the layout above. Another version is refused, never guessed at.
+/// Logs with another version are refused.
 pub(crate) const FORMAT_VERSION: u32 = 2;
-/// The largest payload of a record in bytes, in segments that have room for it. Far above what a
-/// client may send; a longer one is a bug, and a damaged length cannot ask for much memory.
+/// The largest record payload. It exceeds any client request and bounds the allocation for a
+/// corrupt length.
 pub(crate) const MAX_PAYLOAD_BYTES: usize = 4 << 20;
 /// Unit of segment sizes, and the size of the header, which so shares no page with a frame.
 pub(crate) const PAGE_BYTES: u64 = 4096;
 /// The smallest segment: a header and one page of frames.
 pub(crate) const MIN_SEGMENT_BYTES: u64 = 2 * PAGE_BYTES;
-/// The largest segment: recovery holds a whole one in memory.
+/// Bounded because recovery reads a whole segment into memory.
 pub(crate) const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 
-/// A frame is closed when it holds this many bytes: enough to make the cost of a sync small, little
-/// enough that a reader of the first token of a batch does not wait for megabytes.
+/// The size at which a frame is closed. Trades the cost of syncs against the latency of the batch's
+/// first record.
 const BATCH_BYTES: usize = 1 << 20;
 /// The largest body of a frame: a batch, or one record that is larger than a batch.
 const MAX_FRAME_BODY: usize = MAX_PAYLOAD_BYTES + RECORD_HEADER;
 const _: () = assert!(BATCH_BYTES <= MAX_FRAME_BODY);
 
-/// One entry of the log: bytes with a kind, both chosen by the caller.
+/// An opaque payload and its kind, both defined by the caller.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Record {
-    /// What the payload is; any value.
     pub(crate) kind: u8,
-    /// The content, at most [`Log::max_payload_bytes`] long; it may be empty.
+    /// At most [`Log::max_payload_bytes`] long; may be empty.
     pub(crate) payload: Vec<u8>,
 }
 
-/// Whose log it is. It is written into every segment; the log of somebody else is refused.
+/// The owner of a log. It is stored in every segment, and another node's log is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
-    /// The number of the cluster.
     pub(crate) cluster: u64,
-    /// The number of the node in the cluster.
     pub(crate) node: u16,
 }
 
-/// How to write a log. Each setting may differ from one [`open`] to the next.
+/// Options may differ from one [`open`] to the next.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Options {
     /// The size of new segments in bytes: a multiple of [`PAGE_BYTES`] within
     /// [`MIN_SEGMENT_BYTES`] and [`MAX_SEGMENT_BYTES`].
     pub(crate) segment_bytes: u64,
-    /// Whether to wait for the disk.
     pub(crate) fsync: Fsync,
-    /// Mistakes seeded on purpose.
     pub(crate) bugs: Bugs,
 }
 
 impl Default for Options {
-    /// 16 MiB, [`Fsync::Always`], nothing seeded.
+    /// 16 MiB segments, [`Fsync::Always`], no seeded bugs.
     fn default() -> Self {
         Options { segment_bytes: 16 << 20, fsync: Fsync::Always, bugs: Bugs::NONE }
     }
 }
 
-/// What was found on disk.
+/// The result of recovery.
 #[derive(Debug)]
 pub(crate) struct Recovered {
     /// All records, oldest first.
     pub(crate) records: Vec<Record>,
-    /// The length in bytes of the torn tail that was cut; 0 when there was none.
+    /// The length of the discarded torn tail; 0 if there was none.
     pub(crate) torn_bytes: u64,
     /// The file and the offset in it where the torn tail began.
     pub(crate) torn_at: Option<(PathBuf, u64)>,
-    /// Where more than a torn frame was cut: the files that hold what was. Empty otherwise, and with
-    /// [`Fsync::Always`] always.
+    /// The files in which discarded loose frames were saved.
     pub(crate) loose: Vec<PathBuf>,
-    /// How many segments were read.
-    pub(crate) segments: usize,
-    /// Whether records before these were let go.
+    /// Whether older records were purged.
     pub(crate) purged: bool,
 }
 
-/// Opens the log in a folder, which is created when it is missing, and reads all of it.
-///
-/// The folder stays locked until the log is dropped.
-///
+/// Opens and recovers the log in a directory, creating it if needed. The directory stays locked
+/// until the log is dropped.
 /// # Errors
-///
-/// See [`LogError`]. The folder's records are unchanged then.
+/// See [`LogError`]. The records on disk are unchanged after an error.
 pub(crate) fn open(
     dir: &Path,
     identity: Identity,
@@ -205,7 +162,7 @@ pub(crate) fn open(
     open_on(&Disk::default(), dir, identity, options)
 }
 
-/// The same on a disk that may be faulty.
+/// Like [`open`], on a disk that may inject faults.
 pub(crate) fn open_on(
     disk: &Disk,
     dir: &Path,
@@ -260,20 +217,18 @@ pub(crate) fn open_on(
     Ok((log, recovered))
 }
 
-/// Reads the log in a folder that no node is using, and leaves it as it is: a torn tail stays.
-///
+/// Reads the log of a stopped node without modifying it.
 /// # Errors
-///
-/// See [`LogError`]; also when the folder is not there.
+/// See [`LogError`]. A missing directory is an error.
 pub(crate) fn read(dir: &Path, identity: Identity) -> Result<Recovered, LogError> {
-    // Looked at first, since taking the lock of a folder creates it.
+    // Checked first because taking the lock would create the directory.
     fs::metadata(dir).map_err(LogError::io("open", dir))?;
     let disk = Disk::default();
     let _lock = lock(&disk, dir)?;
     recovery::read(&disk, dir, identity)
 }
 
-/// The end of the log, where records are appended. Dropping it is like a crash: nothing is synced.
+/// The append end of the log. Dropping it syncs nothing, like a crash.
 #[derive(Debug)]
 pub(crate) struct Log {
     disk: Disk,
@@ -287,21 +242,21 @@ pub(crate) struct Log {
     sequence: u64,
     /// The frame being built; its header is filled in when it is written. Reused for all frames.
     frame: Vec<u8>,
-    /// How many records are in it.
+    /// The number of records in `frame`.
     framed: u64,
-    /// How many records were found at the start and written since.
+    /// The number of records recovered or appended since the log was opened.
     records: u64,
     /// The segments before the active one, in order.
     closed: VecDeque<Closed>,
     /// The last frame has been written and [`Log::sync`] was not called since.
     unsynced: bool,
-    /// Not all frames are on disk: the next one is loose.
+    /// Whether unsynced frames exist, which makes the next frame loose.
     is_loose: bool,
     /// When the log was last synced, or opened.
     synced_at: Instant,
     /// The first error; the log is not used after it.
     failed: Option<String>,
-    /// `None` only while a segment is being changed for the next, or after that failed.
+    /// `None` only during a segment switch or after a failed one.
     next: Option<Next>,
     _lock: Flock<fs::File>,
 }
@@ -317,7 +272,7 @@ struct Closed {
     sequence: u64,
 }
 
-/// The segment behind the active one.
+/// The segment after the active one.
 #[derive(Debug)]
 enum Next {
     Ready(Segment),
@@ -325,24 +280,19 @@ enum Next {
 }
 
 impl Log {
-    /// Writes records behind those before, as one frame where they fit in one. They are durable
-    /// after the next [`Log::sync`]; after a crash, any number of them from the first on is found.
-    ///
+    /// Appends records, as one frame if they fit. They are durable after the next [`Log::sync`]; a
+    /// crash before that keeps a prefix of them.
     /// # Errors
-    ///
-    /// `InvalidInput` when a payload is too long; nothing was written then. Any other error is
-    /// final: what is on disk is unknown, and every later call fails.
+    /// `InvalidInput` if a payload is too long, in which case nothing is written. After any other
+    /// error, every later call fails.
     pub(crate) fn append(&mut self, records: &[Record]) -> io::Result<()> {
         self.stage(records)?;
         self.write()
     }
 
-    /// Returns when everything appended is on disk. With [`Fsync::Never`] it returns at once, and
-    /// with [`Fsync::Interval`] too as long as [`Log::sync_due`] is in the future.
-    ///
+    /// Makes all appended records durable, as far as the [`Fsync`] policy requires.
     /// # Errors
-    ///
-    /// Any error is final: what is on disk is unknown, and every later call fails.
+    /// After an error, every later call fails.
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         self.check()?;
         if !self.unsynced {
@@ -361,8 +311,7 @@ impl Log {
         Ok(())
     }
 
-    /// How long until [`Log::sync`] must be called although nothing is appended; `None` when
-    /// everything is synced.
+    /// The time until the next periodic [`Log::sync`]; `None` if everything is synced.
     pub(crate) fn sync_due(&self) -> Option<Duration> {
         match self.options.fsync {
             Fsync::Interval(span) if self.unsynced => {
@@ -372,13 +321,10 @@ impl Log {
         }
     }
 
-    /// Lets go of the oldest segments, as long as all their records are among the first so many,
-    /// counted over those that were found at the start and those appended since. The segment that
-    /// is being written stays.
-    ///
+    /// Removes closed segments that hold only the first `records` records, counted as in
+    /// [`Log::records`].
     /// # Errors
-    ///
-    /// Any error is final: which segments are left is unknown, and every later call fails.
+    /// After an error, every later call fails.
     pub(crate) fn purge(&mut self, records: u64) -> io::Result<()> {
         self.check()?;
         let count = self.closed.partition_point(|closed| closed.records <= records);
@@ -429,7 +375,7 @@ impl Log {
         if self.frame.len() == FRAME_HEADER {
             return Ok(());
         }
-        // The promise that recovery rests on: all frames before this one are on disk.
+        // Recovery relies on all earlier frames being durable.
         self.sync()?;
         while self.frame.len() as u64 > self.active.bytes - self.end {
             self.change_segment().map_err(|error| self.fail("continue in the next", error))?;
@@ -450,8 +396,7 @@ impl Log {
         Ok(())
     }
 
-    /// Goes on in the next segment, waiting for it if it is not ready, and starts on the one
-    /// after it.
+    /// Switches to the next segment, waiting until it is ready, and starts preparing its successor.
     fn change_segment(&mut self) -> io::Result<()> {
         let next = match self.next.take() {
             Some(Next::Ready(segment)) => segment,
@@ -461,8 +406,7 @@ impl Log {
             None => return Err(io::Error::other("no next segment was prepared")),
         };
         if self.is_loose && matches!(self.options.fsync, Fsync::Interval(_)) {
-            // Later syncs are of the next segment alone, and what was written so long ago must be
-            // on disk.
+            // Later syncs cover only the new segment.
             self.active.sync()?;
             self.is_loose = false;
         }
@@ -496,7 +440,7 @@ impl Log {
         }
     }
 
-    /// Remembers the first error and says where it happened.
+    /// Records the first error with its context.
     fn fail(&mut self, action: &str, error: io::Error) -> io::Error {
         let path = self.active.path.display();
         let text = format!("cannot {action} segment {path} at byte {}: {error}", self.end);
@@ -506,17 +450,18 @@ impl Log {
 }
 
 impl Drop for Log {
-    /// Waits for the background thread, so that nobody writes to the folder without its lock.
+    /// Joins the background thread so that nothing writes to the directory after its lock is
+    /// released.
     fn drop(&mut self) {
         if let Some(Next::Preparing(thread)) = self.next.take() {
-            // Its error concerns a segment that nobody will use; the next `open` makes it anew.
+            // An error only affects an unused segment, which the next `open` recreates.
             let _ = thread.join();
         }
     }
 }
 
-/// Creates the folder if it is missing and takes its lock, which the kernel releases when the
-/// process ends, however it ends.
+/// Creates the directory if needed and locks it. The kernel releases the lock when the process
+/// exits.
 fn lock(disk: &Disk, dir: &Path) -> Result<Flock<fs::File>, LogError> {
     if !dir.is_dir() {
         fs::create_dir_all(dir).map_err(LogError::io("create", dir))?;

@@ -1,7 +1,5 @@
-//! Reading the log back after a stop of any kind, and telling a torn tail from damage.
-//!
-//! Called once by [`super::open`], which holds the folder's lock. The rule and the reasons for it
-//! stand in [`super`]; nothing on disk is changed unless the whole log was found in order.
+//! Reads the log after a stop or crash and distinguishes a torn tail from corruption.
+//! The rules are described in [`super`]. Nothing on disk changes unless the whole log is valid.
 
 use std::path::{Path, PathBuf};
 
@@ -12,36 +10,34 @@ use super::{Closed, Fsync, Identity, LogError, MAX_SEGMENT_BYTES, PAGE_BYTES, Re
 use crate::settings::{Bug, Bugs};
 use splitbrain_disk::Disk;
 
-/// Where writing goes on.
+/// The position at which appending resumes.
 pub(super) struct Tail {
     /// The segment that takes the next frame.
     pub(super) segment: Segment,
-    /// Where in it the next frame goes, in bytes from the start of the file.
+    /// The offset of the next frame in `segment`.
     pub(super) end: u64,
     /// The sequence of the last frame; 0 when there is none.
     pub(super) sequence: u64,
-    /// The blank segment behind it, if one was prepared before the stop.
+    /// The next blank segment, if one was already prepared.
     pub(super) next: Option<Segment>,
     /// The segments before it.
     pub(super) closed: Vec<Closed>,
 }
 
-/// Everything that is in a folder, as it was found.
+/// The unmodified contents of a log directory.
 struct Found {
     scan: Scan,
-    segments: usize,
     purged: bool,
-    /// Segments that were let go and are still there.
+    /// Purged segments that have not been removed yet.
     gone: Vec<u64>,
 }
 
-/// What a loss of power has left of frames that were never synced: not the first of them, but some
-/// behind. See [`super`], "Fsync::Never".
+/// Unsynced frames that survived a power failure behind a hole.
 #[derive(Default)]
 struct Loose {
-    /// What is in the active segment, from where it is cut.
+    /// The contents of the active segment from the hole onwards.
     bytes: Vec<u8>,
-    /// The segments behind it, with whether anything is in them, ascending.
+    /// The later segments in ascending order, each with whether it holds data.
     segments: Vec<(Segment, bool)>,
 }
 
@@ -54,7 +50,7 @@ fn find(
 ) -> Result<Found, LogError> {
     let first = First::read(dir, identity)?;
     let purged = first != First::WHOLE;
-    // A stop in the middle of a purge leaves segments before the first; they go in the end.
+    // A crash during a purge leaves segments before the first one. They are removed last.
     let (gone, numbers): (Vec<u64>, Vec<u64>) =
         segment::list(dir)?.into_iter().partition(|number| *number < first.segment);
     if purged && numbers.is_empty() {
@@ -73,21 +69,20 @@ fn find(
         let segment = Segment::open(disk, dir, identity, number, &mut buffer)?;
         scan.segment(segment, &buffer)?;
     }
-    Ok(Found { scan, segments: numbers.len(), purged, gone })
+    Ok(Found { scan, purged, gone })
 }
 
 /// Reads all segments and leaves them as they are, a torn tail too.
 pub(super) fn read(disk: &Disk, dir: &Path, identity: Identity) -> Result<Recovered, LogError> {
-    let Found { scan, segments, purged, .. } =
-        find(disk, dir, identity, (Fsync::Always, Bugs::NONE))?;
+    let Found { scan, purged, .. } = find(disk, dir, identity, (Fsync::Always, Bugs::NONE))?;
     let torn_bytes = scan.torn.as_ref().map_or(0, |torn| torn.to - torn.from);
     let torn_at = scan.torn.map(|torn| (torn.path, torn.from));
-    // Where they would be kept is for whoever cuts them.
+    // Only `recover` saves loose frames.
     let loose = Vec::new();
-    Ok(Recovered { records: scan.records, torn_bytes, torn_at, loose, segments, purged })
+    Ok(Recovered { records: scan.records, torn_bytes, torn_at, loose, purged })
 }
 
-/// Reads all segments, cuts and zeroes a torn tail. `None`: there is no segment yet.
+/// Reads all segments and zeroes a torn tail. Returns `None` if there is no segment yet.
 pub(super) fn recover(
     disk: &Disk,
     dir: &Path,
@@ -95,35 +90,28 @@ pub(super) fn recover(
     (fsync, bugs): (Fsync, Bugs),
 ) -> Result<(Option<Tail>, Recovered), LogError> {
     segment::remove_unfinished(disk, dir)?;
-    let Found { scan, segments, purged, gone } = find(disk, dir, identity, (fsync, bugs))?;
-    // A process that was killed leaves bytes that were written but not synced, and names too. What
-    // is handed out counts as durable, and the next frame may only follow durable ones.
+    let Found { scan, purged, gone } = find(disk, dir, identity, (fsync, bugs))?;
+    // A killed process leaves unsynced data and directory entries. Recovered records count as
+    // durable, so sync both.
     disk.sync_dir(dir).map_err(LogError::io("sync", dir))?;
     let Scan { records, sequence, active, next, torn, closed, last, loose, .. } = scan;
     let torn_bytes = torn.as_ref().map_or(0, |torn| torn.to - torn.from);
     let Some((segment, end)) = active else {
-        let recovered = Recovered {
-            records,
-            torn_bytes,
-            torn_at: None,
-            loose: Vec::new(),
-            segments: 0,
-            purged,
-        };
+        let recovered = Recovered { records, torn_bytes, torn_at: None, loose: Vec::new(), purged };
         return Ok((None, recovered));
     };
     let next = if loose.segments.is_empty() { next } else { None };
     let kept = loose.keep(disk, dir, &segment.path, end)?;
     if let Some((at, frame)) = last {
-        // After a failed sync its pages pass for clean, and no sync would write them.
+        // After a failed sync the pages are marked clean, and only a rewrite makes them dirty
+        // again.
         segment
             .write(&frame, at)
             .and_then(|()| segment.sync())
             .map_err(LogError::io("write again", &segment.path))?;
     }
     if let Some(torn) = &torn {
-        // Zeroed and synced before anything is appended: if the next write stops short of these
-        // bytes, they must not follow it.
+        // Zero the torn bytes before appending, or they could follow a shorter frame.
         segment
             .zero(torn.from, torn.to)
             .and_then(|()| segment.sync())
@@ -135,11 +123,11 @@ pub(super) fn recover(
         let path = segment::path_of(dir, number);
         disk.remove(&path).map_err(LogError::io("remove", path))?;
     }
-    let recovered = Recovered { records, torn_bytes, torn_at, loose, segments, purged };
+    let recovered = Recovered { records, torn_bytes, torn_at, loose, purged };
     Ok((Some(Tail { segment, end, sequence, next, closed }), recovered))
 }
 
-/// What is known after the segments read so far.
+/// The state of recovery after the segments read so far.
 #[derive(Default)]
 struct Scan {
     records: Vec<Record>,
@@ -150,18 +138,18 @@ struct Scan {
     closed: Vec<Closed>,
     /// The last segment in which frames were found.
     read_to: u64,
-    /// The last frame, as it stands in the active segment, and where.
+    /// The offset and bytes of the last frame in the active segment.
     last: Option<(u64, Vec<u8>)>,
     loose: Loose,
-    /// Whether this start syncs every frame. Parts of frames bear no mark, so where nothing else is
-    /// behind a hole, that decides.
+    /// Whether every frame is synced under the current options. Decides how a partial frame behind
+    /// a hole is treated, since it has no loose mark.
     promises: bool,
     bugs: Bugs,
 }
 
 impl Loose {
-    /// Puts what is cut aside, as evidence, before it is cut: `NUMBER.log.OFFSET.unsynced`. Returns
-    /// the files. From the last segment backwards, so that a stop in between leaves no gap.
+    /// Saves loose frames to `NUMBER.log.OFFSET.unsynced` files and returns their paths. Works
+    /// backwards so that a crash leaves no gap between segments.
     fn keep(
         self,
         disk: &Disk,
@@ -203,11 +191,11 @@ struct Torn {
 }
 
 impl Scan {
-    /// Reads one segment, the one after those before. `bytes` are the whole file.
+    /// Scans the next segment; `bytes` is the whole file.
     fn segment(&mut self, segment: Segment, bytes: &[u8]) -> Result<(), LogError> {
         let used = used_bytes(bytes);
         if used <= PAGE_BYTES as usize {
-            // Blank: prepared and not used yet. Only the first one behind the tail is of use.
+            // A prepared, unused segment. Only the first one after the tail is kept.
             if !self.loose.segments.is_empty() {
                 self.loose.segments.push((segment, false));
                 return Ok(());
@@ -227,7 +215,7 @@ impl Scan {
             let firm = frame::find_intact(behind, all, place, (self.sequence, gap), false);
             let loose = frame::find_intact(behind, all, place, (self.sequence, gap), true);
             if firm.is_none() && (loose.is_some() || !self.promises) {
-                // A blank one between them lost all that was in it.
+                // A blank segment in between has lost all its frames.
                 let blank = self.next.take().map(|blank| (blank, false));
                 self.loose.segments.extend(blank);
                 self.loose.segments.push((segment, true));
@@ -259,7 +247,7 @@ impl Scan {
                 self.loose.bytes = rest[..used - end].to_vec();
             }
             if self.bugs.has(Bug::ResurrectTornTail) && matches!(flaw, Flaw::Checksum { .. }) {
-                // What does not decode is left out: the mistake is to look at the rest.
+                // The seeded bug skips records that do not decode and keeps the rest.
                 let _ = frame::decode(frame::believe(rest).body, &mut self.records);
             }
             let (path, number) = (segment.path.clone(), segment.number);
@@ -274,8 +262,8 @@ impl Scan {
         Ok(())
     }
 
-    /// Takes the frames from the start of a segment up to the first place without one; returns
-    /// that place and what stands there.
+    /// Reads frames from the start of a segment. Returns the offset of the first non-frame and what
+    /// was found there.
     fn frames(&mut self, segment: &Segment, bytes: &[u8]) -> Result<(usize, Flaw), LogError> {
         let mut at = PAGE_BYTES as usize;
         let mut last = None;

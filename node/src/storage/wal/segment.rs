@@ -1,7 +1,4 @@
-//! One file of the log: its name, its header, and the few ways in which it is read and written.
-//!
-//! A segment knows nothing of records; frames are placed in it by [`super::Log`] and found again
-//! by `recovery`. Its layout is documented in [`super`].
+//! One file of the log. It knows nothing of frames or records; [`super`] documents its layout.
 
 use std::fs;
 use std::io;
@@ -11,14 +8,12 @@ use super::frame::{u32_at, u64_at};
 use super::{FORMAT_VERSION, Identity, LogError, MAX_SEGMENT_BYTES, PAGE_BYTES};
 use splitbrain_disk::{Disk, File};
 
-/// The first bytes of every segment.
 const MAGIC: &[u8; 8] = b"SPLITLOG";
-/// The header's bytes in front of its checksum; the rest of its page is zero.
+/// The number of header bytes that the checksum covers.
 const SUMMED: usize = 40;
-/// Zeros are written in pieces of this size, so that filling a segment needs little memory.
+/// Zeros are written in pieces of this size, to save memory.
 const PIECE: u64 = 64 * 1024;
 
-/// An open segment file.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) number: u64,
@@ -28,10 +23,9 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// Creates a segment full of zeros under its final name, synced together with its folder.
-    ///
-    /// It is filled and synced under a temporary name first: a file with a segment's name is
-    /// always complete. An existing file of this name is replaced; callers know it to be blank.
+    /// Creates a zero-filled segment under a temporary name, syncs it and renames it, so a file
+    /// with a segment's name is always complete. It replaces an existing file, which the caller
+    /// knows to be blank.
     pub(super) fn create(
         disk: &Disk,
         dir: &Path,
@@ -51,12 +45,8 @@ impl Segment {
         Ok(segment)
     }
 
-    /// Opens an existing segment and reads all of it into `buffer`, replacing what is in there.
-    ///
-    /// # Errors
-    ///
-    /// A header that is not whole, of another format version, of another cluster or node, or that
-    /// does not match the file's name and size.
+    /// Reads the whole segment into `buffer`. Fails if the header is damaged, has another version
+    /// or identity, or does not match the file's name and size.
     pub(super) fn open(
         disk: &Disk,
         dir: &Path,
@@ -77,12 +67,10 @@ impl Segment {
         Ok(Segment { number, bytes, path, file })
     }
 
-    /// Writes at an offset; one system call unless the kernel takes less than all of it.
     pub(super) fn write(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.file.write_all_at(bytes, offset)
     }
 
-    /// Overwrites a range of bytes with zeros.
     pub(super) fn zero(&self, from: u64, to: u64) -> io::Result<()> {
         let zeros = vec![0; PIECE.min(to.saturating_sub(from)) as usize];
         let mut at = from;
@@ -94,16 +82,16 @@ impl Segment {
         Ok(())
     }
 
-    /// Returns when everything written is on disk (`fdatasync`).
+    /// `fdatasync`.
     pub(super) fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
     }
 }
 
-/// How the name of a file ends that is not a segment yet.
+/// The suffix of a segment that is still being created.
 const UNFINISHED: &str = ".log.tmp";
 
-/// Removes unfinished files: they never held a record.
+/// Unfinished segments never hold a record.
 pub(super) fn remove_unfinished(disk: &Disk, dir: &Path) -> Result<(), LogError> {
     for entry in fs::read_dir(dir).map_err(LogError::io("list", dir))? {
         let path = entry.map_err(LogError::io("list", dir))?.path();
@@ -114,7 +102,7 @@ pub(super) fn remove_unfinished(disk: &Disk, dir: &Path) -> Result<(), LogError>
     Ok(())
 }
 
-/// The numbers of all segments in a folder, ascending, without unfinished ones.
+/// The numbers of all finished segments, ascending.
 pub(super) fn list(dir: &Path) -> Result<Vec<u64>, LogError> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(dir).map_err(LogError::io("list", dir))? {
@@ -134,12 +122,10 @@ pub(super) fn list(dir: &Path) -> Result<Vec<u64>, LogError> {
     Ok(numbers)
 }
 
-/// Says what is wrong where in a segment.
 pub(super) fn damaged(path: &Path, offset: u64, expected: String, got: String) -> LogError {
     LogError::Damaged { path: path.to_owned(), offset, expected, got }
 }
 
-/// The path of a segment.
 pub(super) fn path_of(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:010}.log"))
 }
@@ -165,7 +151,7 @@ fn check_header(
     number: u64,
     bytes: u64,
 ) -> Result<(), LogError> {
-    // Magic and version come first: behind them another version may have another layout.
+    // Magic and version are checked first, because another version may have another layout.
     if &page[..8] != MAGIC {
         let got = format!("{:?}", page[..8].escape_ascii().to_string());
         return Err(damaged(path, 0, format!("{:?}", MAGIC.escape_ascii().to_string()), got));

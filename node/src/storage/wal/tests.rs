@@ -1,4 +1,4 @@
-//! The log as a whole, on real files: what survives which damage, and what is refused.
+//! The log on real files: which damage it survives, and which it refuses.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ use splitbrain_disk::File;
 const US: Identity = Identity { cluster: 0xC0FFEE, node: 2 };
 const SMALL: Options =
     Options { segment_bytes: MIN_SEGMENT_BYTES, fsync: Fsync::Always, bugs: Bugs::NONE };
-/// Where the first frame of a segment begins.
+/// The offset of a segment's first frame.
 const START: usize = PAGE_BYTES as usize;
 
-/// Payloads without zeros, so that a cut is visible as such.
+/// The payload has no zeros, so that a missing part is noticed.
 pub(super) fn record(kind: u8, bytes: usize) -> Record {
     Record { kind, payload: (0..bytes).map(|i| (i % 255) as u8 + 1).collect() }
 }
@@ -30,7 +30,7 @@ fn reopen(dir: &Path) -> Result<Recovered, LogError> {
     open(dir, US, &SMALL).map(|(_, recovered)| recovered)
 }
 
-/// A log with one frame per batch, closed again.
+/// A closed log with one frame per batch.
 fn written(batches: &[Vec<Record>]) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = open(dir.path(), US, &SMALL).unwrap();
@@ -45,7 +45,7 @@ fn segment_path(dir: &TempDir, number: u64) -> PathBuf {
     dir.path().join(format!("{number:010}.log"))
 }
 
-/// Three batches in one segment, and where each ends.
+/// Three batches in one segment, with their end offsets.
 fn three_batches() -> (Vec<Vec<Record>>, Vec<usize>) {
     let batches = vec![
         vec![record(1, 30), record(2, 0)],
@@ -134,7 +134,7 @@ fn a_changed_byte_in_a_header_refuses_the_log() {
 
 #[test]
 fn a_last_frame_with_any_of_its_pages_missing_is_a_torn_tail() {
-    // Page by page is how a disk may leave a frame behind after a loss of power.
+    // After a power failure any subset of a frame's pages may be on disk.
     let options = Options { segment_bytes: 16 * PAGE_BYTES, ..SMALL };
     let dir = tempfile::tempdir().unwrap();
     let first = vec![record(1, 100)];
@@ -179,7 +179,7 @@ fn bytes_behind_a_cut_tail_do_not_come_back() {
     assert!(fs::read(&path).unwrap()[end..].iter().all(|&byte| byte == 0));
 }
 
-/// Five batches of which two fit in a segment, in three segments.
+/// Five batches, two per segment.
 fn three_segments() -> (Vec<Vec<Record>>, TempDir) {
     let batches: Vec<_> = (1..=5).map(|kind| vec![record(kind, 1500)]).collect();
     let dir = written(&batches);
@@ -203,7 +203,7 @@ fn a_torn_end_of_a_segment_with_records_in_a_later_one_is_refused() {
 }
 
 #[test]
-fn a_frame_that_vanished_from_the_end_of_a_full_segment_is_missed() {
+fn a_frame_missing_from_the_end_of_a_full_segment_is_detected() {
     let (batches, dir) = three_segments();
     let second = START + frame_bytes(&batches[0]);
     alter(&segment_path(&dir, 1), |bytes| bytes[second..].fill(0));
@@ -245,13 +245,13 @@ fn segments(dir: &TempDir) -> Vec<u64> {
 }
 
 #[test]
-fn a_purge_lets_go_of_whole_segments_with_nothing_later_and_the_rest_is_read_back() {
+fn a_purge_deletes_only_whole_segments_and_the_rest_is_read_back() {
     for (records, first) in [(0, 1), (1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (99, 3)] {
         for restart in [false, true] {
             let (batches, dir) = three_segments();
             let (mut log, _) = open(dir.path(), US, &SMALL).unwrap();
             if restart {
-                // The count goes on over records that were appended after the start.
+                // Records appended after opening continue the count.
                 log.append(&[record(6, 1500)]).unwrap();
             }
             log.purge(records).unwrap();
@@ -272,7 +272,7 @@ fn a_purged_log_is_appended_to_and_purged_again() {
     let (mut log, _) = open(dir.path(), US, &SMALL).unwrap();
     log.purge(2).unwrap();
     drop(log);
-    // Three records are found, so the count begins with them.
+    // The count starts with the three recovered records.
     let (mut log, _) = open(dir.path(), US, &SMALL).unwrap();
     for kind in 6..12 {
         log.append(&[record(kind, 1500)]).unwrap();
@@ -286,7 +286,7 @@ fn a_purged_log_is_appended_to_and_purged_again() {
 }
 
 #[test]
-fn a_segment_that_is_missing_from_a_purged_log_is_told_from_one_that_was_let_go() {
+fn a_lost_segment_is_distinguished_from_a_purged_one() {
     let purged = || {
         let (_, dir) = three_segments();
         let (mut log, _) = open(dir.path(), US, &SMALL).unwrap();
@@ -298,7 +298,7 @@ fn a_segment_that_is_missing_from_a_purged_log_is_told_from_one_that_was_let_go(
     fs::remove_file(segment_path(&dir, 2)).unwrap();
     let error = reopen(dir.path()).expect_err("a missing segment");
     assert!(matches!(error, LogError::MissingSegment { expected: 2, got: 3, .. }), "{error}");
-    // Without the file that says what was let go, segment 1 is missing.
+    // Without the file `first`, segment 1 counts as missing.
     let dir = purged();
     fs::remove_file(dir.path().join("first")).unwrap();
     let error = reopen(dir.path()).expect_err("a missing segment");
@@ -310,20 +310,20 @@ fn a_segment_that_is_missing_from_a_purged_log_is_told_from_one_that_was_let_go(
 }
 
 #[test]
-fn a_purge_that_was_cut_short_is_finished_at_the_next_start() {
+fn an_interrupted_purge_is_finished_at_the_next_start() {
     let (batches, dir) = three_segments();
     let first = fs::read(segment_path(&dir, 1)).unwrap();
     let (mut log, _) = open(dir.path(), US, &SMALL).unwrap();
     log.purge(4).unwrap();
     drop(log);
-    // The stop came behind the file and before the removals.
+    // The process stopped after writing `first` and before deleting the segments.
     fs::write(segment_path(&dir, 1), first).unwrap();
     assert_eq!(reopen(dir.path()).unwrap().records, batches[4..].concat());
     assert_eq!(segments(&dir)[0], 3);
 }
 
 #[test]
-fn a_changed_byte_in_the_file_that_says_where_the_log_begins_refuses_the_log() {
+fn a_changed_byte_in_the_file_named_first_refuses_the_log() {
     let (_, dir) = three_segments();
     let (mut log, _) = open(dir.path(), US, &SMALL).unwrap();
     log.purge(2).unwrap();
@@ -356,7 +356,7 @@ fn a_segment_under_another_name_or_of_another_length_is_refused() {
 }
 
 #[test]
-fn two_logs_in_one_folder_are_refused_and_the_second_may_follow_the_first() {
+fn a_directory_can_be_opened_by_only_one_log_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let (log, _) = open(dir.path(), US, &SMALL).unwrap();
     assert!(matches!(open(dir.path(), US, &SMALL), Err(LogError::Locked { .. })));
@@ -441,7 +441,7 @@ fn a_log_is_not_used_after_a_failed_write() {
 
 #[test]
 fn a_frame_is_written_only_after_the_one_before_it_was_synced() {
-    // The null device takes every write and refuses to sync, so a sync shows as an error.
+    // `/dev/null` accepts writes and fails syncs, so a sync shows as an error.
     let null = || -> File { fs::File::options().write(true).open("/dev/null").unwrap().into() };
     let never = Options { fsync: Fsync::Never, ..SMALL };
     for (options, waits) in [(SMALL, true), (never, false)] {
@@ -458,7 +458,7 @@ fn a_frame_is_written_only_after_the_one_before_it_was_synced() {
     }
 }
 
-/// A device of the kernel that answers every write with "no space left on device".
+/// Every write to it fails with `ENOSPC`.
 pub(super) fn full_disk() -> File {
     fs::File::options().write(true).open("/dev/full").unwrap().into()
 }
@@ -467,7 +467,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases(32) as u32))]
 
     #[test]
-    fn whatever_is_appended_is_read_back_in_order(
+    fn appended_records_are_read_back_in_order(
         batches in prop::collection::vec(
             (prop::collection::vec((any::<u8>(), 0usize..=4000), 0..6), prop::bool::weighted(0.2)),
             0..20,
@@ -494,8 +494,7 @@ proptest! {
     }
 }
 
-/// Writes batches into small segments under a bug and reads them back without it, as the next
-/// version of the program would.
+/// Writes batches into small segments with a bug, and reads them back without it.
 fn written_under(bug: Bug, batches: &[Vec<Record>]) -> TempDir {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let options = Options { bugs: Bugs::NONE.with(bug), ..SMALL };
@@ -518,7 +517,7 @@ fn a_seeded_loss_at_the_end_of_a_segment_is_found() {
     assert_eq!(seeded, [1, 2, 4, 5, 7, 8], "every third frame does not fit");
 }
 
-/// Cuts the last frame behind its first record, as a loss of power may, or turns a bit of it.
+/// Damages the log, as a power failure or a flipped bit would, and opens it with these bugs.
 fn reopened_with(bugs: Bugs, harm: impl Fn(&mut Vec<u8>, usize)) -> Result<Vec<Record>, LogError> {
     let batches = [vec![record(1, 40)], vec![record(2, 40), record(3, 40)]];
     let dir = written(&batches);
@@ -546,8 +545,8 @@ fn a_seeded_resurrection_of_a_torn_tail_is_found() {
 }
 
 #[test]
-fn a_seeded_blindness_for_checksums_is_found() {
-    // The first frame has one behind it, so it had been synced.
+fn a_seeded_skipped_checksum_is_found() {
+    // Another frame follows the first, so the first had been synced.
     let flipped = |bytes: &mut Vec<u8>, last: usize| bytes[last - 1] ^= 1;
     let honest = reopened_with(Bugs::NONE, flipped);
     assert!(matches!(honest, Err(LogError::Damaged { .. })));
@@ -557,7 +556,7 @@ fn a_seeded_blindness_for_checksums_is_found() {
 }
 
 #[test]
-fn a_log_that_is_synced_so_often_says_when_it_is_due_and_is_found_whole_by_the_next_process() {
+fn with_an_fsync_interval_the_log_reports_when_a_sync_is_due() {
     let dir = tempfile::tempdir().unwrap();
     let hourly = Options { fsync: Fsync::Interval(Duration::from_secs(3600)), ..SMALL };
     let (mut log, _) = open(dir.path(), US, &hourly).unwrap();

@@ -1,8 +1,6 @@
-//! The thread that writes the log: group commit, and the end of the process when the disk fails.
+//! The thread that writes the log, with group commit.
 //!
-//! The runtime submits what the protocol core wants durable and hands the reported tokens back to
-//! the core. All records of a node pass through one writer, so their order on disk is the order of
-//! submission, and tokens are reported in it.
+//! Records reach the disk in the order of their submission, and tokens are reported in that order.
 
 use std::io::{self, Write};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -11,10 +9,10 @@ use std::thread::{self, JoinHandle};
 use super::{BATCH_BYTES, Log, Record};
 use splitbrain_disk::EXIT_DISK_FAILED;
 
-/// At most this many submissions share one sync, so that a flood of empty ones is answered too.
+/// The most submissions that share one sync, so that a flood of empty ones is reported too.
 const BATCH_TOKENS: usize = 4096;
 
-/// The caller's name for a submission. The log attaches no meaning to the number.
+/// Identifies a submission. The caller chooses the number.
 #[derive(
     Clone,
     Copy,
@@ -30,8 +28,7 @@ const BATCH_TOKENS: usize = 4096;
 )]
 pub(crate) struct Token(pub(crate) u64);
 
-/// A log with a thread that writes it. Dropping it writes and syncs what was submitted, reports
-/// it, and waits for the thread.
+/// Dropping it writes, syncs and reports all submissions, and joins the thread.
 #[derive(Debug)]
 pub(crate) struct Writer {
     sender: Option<Sender<Work>>,
@@ -45,27 +42,15 @@ enum Work {
 }
 
 impl Writer {
-    /// Starts the thread. `flushed` is called in it, once per submission and in their order, when
-    /// the submission's records and all before them are on disk; while it runs nothing is written.
+    /// Starts the thread. It calls `flushed` for each submission once its records are on disk.
     ///
-    /// When the log cannot be written, a message goes to stderr and the process ends at once with
-    /// [`EXIT_DISK_FAILED`]: what is on disk is unknown, and only a restart can find out.
-    ///
-    /// # Panics
-    ///
-    /// When the system cannot start a thread.
+    /// If a write or sync fails, the process exits with [`EXIT_DISK_FAILED`], because only a
+    /// recovery can find out what is on disk.
     pub(crate) fn spawn(log: Log, flushed: impl FnMut(Token) + Send + 'static) -> Writer {
         Writer::spawn_with(log, flushed, end_process)
     }
 
-    /// Like [`Writer::spawn`], with another answer to a failure than the end of the process.
-    ///
-    /// `on_error` is called in the thread, at most once. If it returns, the thread ends: nothing
-    /// submitted later is written, and no token after those already reported ever is.
-    ///
-    /// # Panics
-    ///
-    /// When the system cannot start a thread.
+    /// Like [`Writer::spawn`], but a failure calls `on_error` and ends only the thread.
     pub(crate) fn spawn_with(
         mut log: Log,
         mut flushed: impl FnMut(Token) + Send + 'static,
@@ -73,8 +58,8 @@ impl Writer {
     ) -> Writer {
         let (sender, receiver) = mpsc::channel();
         let body = move || {
-            // The three are lent, so that they are alive when the process ends: otherwise threads
-            // that see their channels close could end it first, with a message of less use.
+            // These are borrowed so that they outlive `on_error`. Otherwise another thread could
+            // see a closed channel and end the process first, with a less useful message.
             if let Err(error) = write_all(&mut log, &receiver, &mut flushed) {
                 on_error(error);
             }
@@ -86,26 +71,13 @@ impl Writer {
         Writer { sender: Some(sender), thread: Some(thread) }
     }
 
-    /// Hands over records to be written, and returns at once. Without records, the token is
-    /// reported when everything submitted before is on disk.
-    ///
-    /// The queue has no bound of its own: the caller bounds what it has in flight. Payloads keep
-    /// to [`Log::max_payload_bytes`]; a longer one is a failure of the log.
-    ///
-    /// # Panics
-    ///
-    /// When the thread has ended, because `on_error` returned or `flushed` panicked: a node
-    /// without a log must not go on.
+    /// Queues records and returns at once. The queue is unbounded, so the caller must limit it. A
+    /// payload above [`Log::max_payload_bytes`] fails the log. Panics if the thread has ended.
     pub(crate) fn submit(&self, records: Vec<Record>, token: Token) {
         self.send(Work::Write { records, token });
     }
 
-    /// Lets go of old segments, as [`Log::purge`] does, when everything submitted before is on
-    /// disk. Returns at once.
-    ///
-    /// # Panics
-    ///
-    /// As [`Writer::submit`].
+    /// Queues a [`Log::purge`], which runs when all earlier submissions are on disk.
     pub(crate) fn purge(&self, records: u64) {
         self.send(Work::Purge { records });
     }
@@ -137,9 +109,8 @@ impl Drop for Writer {
     }
 }
 
-/// Until all senders are gone: takes what has been submitted, writes it as one frame, syncs once,
-/// reports it. While a sync runs the next batch gathers in the channel; nobody waits for a timer,
-/// but a sync that is due by itself ([`Log::sync_due`]).
+/// Writes everything that is queued as one frame, syncs once, and reports it. The next batch
+/// collects during the sync, so there is no batching delay.
 fn write_all(
     log: &mut Log,
     receiver: &Receiver<Work>,
@@ -191,8 +162,8 @@ fn write_all(
 }
 
 fn end_process(error: io::Error) {
-    // Written to the stream itself: the message must not depend on a log filter. If stderr is
-    // gone there is nobody to tell, and the exit code says it.
+    // This bypasses the logger, whose filter could drop it. If stderr is closed, the exit code
+    // remains.
     let _ = writeln!(
         io::stderr(),
         "the write-ahead log failed: {error}; help: the node stops, because the content of the \
@@ -218,7 +189,7 @@ mod tests {
     const US: Identity = Identity { cluster: 1, node: 1 };
     const OPTIONS: Options =
         Options { segment_bytes: 64 * 1024, fsync: Fsync::Always, bugs: Bugs::NONE };
-    /// Set for the child processes of this file; its value is the folder of the log.
+    /// Set for the child processes of these tests; its value is the directory of the log.
     const CHILD: &str = "SPLITBRAIN_LOG_TEST_CHILD";
 
     fn numbered(token: u64) -> Vec<Record> {
@@ -277,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_submitted_during_a_report_shares_one_frame() {
+    fn submissions_during_a_report_share_one_frame() {
         let dir = tempfile::tempdir().unwrap();
         let (log, _) = open(dir.path(), US, &OPTIONS).unwrap();
         let (first_report, released) = (Arc::new(Barrier::new(2)), Arc::new(Barrier::new(2)));
@@ -299,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_submission_without_records_is_reported_behind_those_before_it() {
+    fn a_submission_without_records_is_reported_after_earlier_ones() {
         let dir = tempfile::tempdir().unwrap();
         let (log, _) = open(dir.path(), US, &OPTIONS).unwrap();
         let (sender, tokens) = mpsc::channel();
@@ -312,7 +283,7 @@ mod tests {
 
     #[test]
     fn a_failed_write_or_sync_reaches_the_hook_and_reports_no_token() {
-        // One device takes no write, the other takes writes and refuses to sync.
+        // One device fails writes, the other fails syncs.
         let null = std::fs::File::options().write(true).open("/dev/null").unwrap().into();
         for (file, failed) in [(full_disk(), "cannot write"), (null, "cannot sync")] {
             let dir = tempfile::tempdir().unwrap();
@@ -341,8 +312,7 @@ mod tests {
         drop(writer);
     }
 
-    /// Runs a test of this file again in a process of its own, as a child with a folder. `shell`
-    /// goes in front of it: limits, traps.
+    /// Runs a test of this file in a child process, after the shell commands in `shell`.
     fn child(test: &str, dir: &Path, shell: &str) -> Command {
         let mut command = Command::new("sh");
         command
@@ -356,7 +326,7 @@ mod tests {
         command
     }
 
-    /// The child's part: submits far more than the parent waits for and prints each token that is reported.
+    /// In the child: submits far more than the parent waits for, and prints each reported token.
     fn write_until_stopped(dir: &Path) -> ! {
         let (log, _) = open(dir, US, &OPTIONS).unwrap();
         let (sender, flushed) = mpsc::sync_channel(64);
@@ -383,12 +353,12 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_process_has_on_disk_what_it_reported() {
+    fn a_killed_process_has_all_reported_records_on_disk() {
         if let Some(dir) = std::env::var_os(CHILD) {
             write_until_stopped(Path::new(&dir));
         }
         let dir = tempfile::tempdir().unwrap();
-        let name = "a_killed_process_has_on_disk_what_it_reported";
+        let name = "a_killed_process_has_all_reported_records_on_disk";
         let mut child = child(name, dir.path(), "").stderr(Stdio::null()).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
         let mut reported = tokens(lines.by_ref().take(500));
@@ -403,14 +373,15 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_may_not_write_any_more_ends_loudly_and_keeps_what_it_reported() {
+    fn a_process_at_its_file_size_limit_exits_with_a_message_and_keeps_reported_records() {
         if let Some(dir) = std::env::var_os(CHILD) {
             write_until_stopped(Path::new(&dir));
         }
         let dir = tempfile::tempdir().unwrap();
         drop(open(dir.path(), US, &OPTIONS).unwrap());
-        let name = "a_process_that_may_not_write_any_more_ends_loudly_and_keeps_what_it_reported";
-        // No file may grow or be written beyond 64 blocks of 512 bytes: half a segment.
+        let name =
+            "a_process_at_its_file_size_limit_exits_with_a_message_and_keeps_reported_records";
+        // The limit is 64 blocks of 512 bytes, half a segment.
         let limit = "trap '' XFSZ; ulimit -f 64;";
         let output = child(name, dir.path(), limit).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr);

@@ -1,4 +1,4 @@
-//! What is checked, in which clusters, and which seeded bugs that finds.
+//! The clusters that are model checked, and the seeded bugs that this finds.
 
 use std::fmt::{self, Write as _};
 
@@ -8,17 +8,16 @@ use super::{Budget, Cluster, Promise};
 use crate::settings::Settings;
 use crate::single_leader::tests::*;
 
-/// What came of a check.
 struct Checked {
-    /// States of the cluster that differ.
+    /// Distinct states of the cluster.
     states: usize,
-    /// States of single nodes that differ.
+    /// Distinct states of single nodes.
     lives: usize,
-    /// The longest of the shortest ways to a state.
+    /// The depth of the search.
     depth: usize,
-    /// The promise that is broken first, and the shortest way there, an event a line.
+    /// The first violated property, and the shortest trace to it.
     violation: Option<(Promise, String)>,
-    /// What was seen that should be seen at times.
+    /// The `sometimes` properties that were reached.
     witnessed: Vec<&'static str>,
 }
 
@@ -29,7 +28,7 @@ impl fmt::Display for Checked {
     }
 }
 
-/// Tries everything, or goes on until a promise is broken.
+/// Explores all states, or stops at the first violation.
 fn check(cluster: Cluster) -> Checked {
     let stop = HasDiscoveries::AnyFailures;
     let checker = cluster.checker().threads(1).finish_when(stop).spawn_bfs().join();
@@ -54,7 +53,7 @@ fn check(cluster: Cluster) -> Checked {
     checked
 }
 
-/// Holds that no order of events breaks a promise, and that this was worth trying.
+/// Asserts that no property is violated, and that the interesting states were reached.
 fn keeps_every_promise(cluster: Cluster) -> Checked {
     let hoped = cluster.properties().into_iter();
     let hoped = hoped.filter(|property| property.expectation == Expectation::Sometimes).count();
@@ -72,7 +71,7 @@ fn raft(overrides: &[&str], bugs: Bugs) -> Settings {
     Settings { bugs, ..settings }
 }
 
-/// Holds that a seeded bug breaks this promise, and first this one.
+/// Asserts that a seeded bug violates this property first.
 fn is_found(bug: Bug, budget: Budget, promise: Promise) {
     let settings = raft(&[], Bugs::NONE.with(bug));
     let checked = check(Cluster::new(3, settings, true, budget));
@@ -80,7 +79,7 @@ fn is_found(bug: Bug, budget: Budget, promise: Promise) {
     assert_eq!(found, Some(promise), "{bug:?}: not in {} states", checked.states);
 }
 
-/// Two elections are the least in which anything can be lost.
+/// A write can only be lost with at least two elections.
 const TWO: Budget = Budget {
     suspicions: 2,
     heartbeats: 0,
@@ -93,36 +92,36 @@ const TWO: Budget = Budget {
 };
 
 #[test]
-fn two_nodes_with_slow_disks_keep_every_promise_whatever_the_order_of_events() {
+fn two_nodes_with_slow_disks_are_safe_in_every_order_of_events() {
     let budget = Budget { writes: 1, crashes: 1, ..TWO };
     let checked = keeps_every_promise(Cluster::new(2, raft(&[], Bugs::NONE), false, budget));
     assert!(checked.states > 10_000, "only {checked}");
 }
 
 #[test]
-fn two_nodes_with_heartbeats_and_a_crash_keep_every_promise_whatever_the_order_of_events() {
+fn two_nodes_with_heartbeats_and_a_crash_are_safe_in_every_order_of_events() {
     let budget = Budget { heartbeats: 1, writes: 1, crashes: 1, ..TWO };
     let checked = keeps_every_promise(Cluster::new(2, raft(&[], Bugs::NONE), true, budget));
     assert!(checked.states > 10_000, "only {checked}");
 }
 
 #[test]
-fn three_nodes_and_two_elections_keep_every_promise_whatever_the_order_of_events() {
+fn three_nodes_with_two_elections_are_safe_in_every_order_of_events() {
     let checked = keeps_every_promise(Cluster::new(3, raft(&[], Bugs::NONE), true, TWO));
     assert!(checked.states > 50_000, "only {checked}");
 }
 
 #[test]
-fn a_member_that_is_removed_between_two_elections_breaks_no_promise_whatever_the_order_of_events() {
+fn removing_a_member_between_two_elections_is_safe_in_every_order_of_events() {
     let budget = Budget { removals: 1, crashes: 1, ..TWO };
     let checked = keeps_every_promise(Cluster::new(2, raft(&[], Bugs::NONE), true, budget));
     assert!(checked.states > 1_000, "only {checked}");
 }
 
-/// The first heartbeat finds out what the new node has, the second brings it the rest. More nodes
-/// than two take minutes: `scripts/prove.sh`.
+/// The first heartbeat probes the new node, and the second sends its entries. Larger clusters take
+/// minutes; see `scripts/prove.sh`.
 #[test]
-fn a_voter_that_is_added_between_two_elections_breaks_no_promise_whatever_the_order_of_events() {
+fn adding_a_voter_between_two_elections_is_safe_in_every_order_of_events() {
     let budget = Budget { heartbeats: 2, adds: 1, crashes: 1, ..TWO };
     let checked = keeps_every_promise(Cluster::new(1, raft(&[], Bugs::NONE), false, budget));
     assert!(checked.states > 10_000, "only {checked}");
@@ -145,7 +144,7 @@ fn an_election_by_half_of_the_votes_is_found() {
 }
 
 #[test]
-fn a_vote_that_was_not_written_down_is_found() {
+fn an_unpersisted_vote_is_found() {
     let budget = Budget { crashes: 1, ..TWO };
     is_found(Bug::VoteNotPersisted, budget, Promise::ElectionSafety);
 }
@@ -156,12 +155,12 @@ fn a_commit_before_replication_is_found() {
 }
 
 #[test]
-fn obedience_to_an_earlier_epoch_is_found() {
+fn following_an_earlier_epoch_is_found() {
     is_found(Bug::AcceptLowerEpoch, TWO, Promise::LeaderCompleteness);
 }
 
-/// For `scripts/prove.sh`: `SPLITBRAIN_MODEL="3 prompt suspicions=2 writes=1"`, the nodes, whether
-/// their disks are `prompt` or `slow`, and how much of what may happen.
+/// For `scripts/prove.sh`. `SPLITBRAIN_MODEL="3 prompt suspicions=2 writes=1"` gives the number of
+/// nodes, `prompt` or `slow` disks, and the budget.
 #[test]
 #[ignore = "its cluster comes from the environment"]
 fn a_check_of_a_given_cluster() {

@@ -1,10 +1,8 @@
-//! A node of the model: what it is, as a function of what it was fed.
+//! Interns the states of single nodes.
 //!
-//! A core can neither be copied nor compared, and need not be. It is deterministic, so a node's
-//! state is the list of its inputs, and two lists that lead to the same state are one. This file
-//! numbers the states that were met. Each number stands for one such list; a core is made by
-//! feeding that list to a fresh one, once for every input that is tried in that state. Everything
-//! else, the cluster's states and the steps between them, is numbers (`mod.rs`).
+//! A core cannot be cloned or compared, but it is deterministic. So a state is stored as a list of
+//! inputs that leads to it, and rebuilt by feeding them to a new core. Lists with the same
+//! resulting fingerprint get the same number.
 
 use std::collections::hash_map::{DefaultHasher, Entry};
 use std::collections::{HashMap, VecDeque};
@@ -17,13 +15,12 @@ use crate::settings::Settings;
 use crate::single_leader::tests::*;
 use crate::state::{Command, Configuration};
 
-/// Number of a state of one node.
 pub(super) type LifeId = u32;
 
-/// A message on a link, as a number.
+/// An interned message on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Mail {
-    /// Sender and receiver, counted from zero, as two digits to the base [`LINKS`].
+    /// `sender * LINKS + receiver`, both counted from 0.
     pub(super) link: u16,
     message: u32,
 }
@@ -42,49 +39,39 @@ impl Mail {
     }
 }
 
-/// What a node can be fed.
+/// An input of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Fed {
-    /// A message arrives.
     Mail(Mail),
-    /// Its next timer fires. Its clock does not move otherwise.
+    /// Its next timer fires. This is the only way in which its clock advances.
     Timer,
-    /// A client writes.
     Write,
-    /// An operator adds a node.
     Add(NodeId),
-    /// An operator removes a member.
     Remove(NodeId),
-    /// The oldest batch on its way to the disk gets there.
+    /// The oldest pending batch reaches the disk.
     Flushed,
-    /// It is killed, and started with what is on its disk and so many of the notes that were on
-    /// their way.
+    /// The node restarts. This many of its pending records have reached the disk.
     Crash(usize),
 }
 
-/// What the properties are about, of one node in one state.
+/// The part of a node's state that the properties use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Seen {
-    /// As whom it leads.
     pub(super) leads: Option<LeaderId>,
-    /// The epoch it is in.
     pub(super) epoch: u64,
-    /// Its whole log.
     pub(super) log: Vec<EntryId>,
-    /// How much of it is committed.
+    /// The commit index.
     pub(super) committed: usize,
-    /// How many notes are on their way to its disk.
+    /// The number of pending records.
     pub(super) unflushed: usize,
-    /// Whom it counts as the cluster, and under whose leadership that was appended.
+    /// Its configuration, and the leader that appended it.
     pub(super) members: (Arc<Configuration>, LeaderId),
 }
 
-/// What came of feeding a node something.
+/// The next state of a node, and the messages that it sent.
 #[derive(Clone, Debug)]
 pub(super) struct After {
-    /// The state it is in then.
-    pub(super) boot_id: LifeId,
-    /// What it sent.
+    pub(super) life: LifeId,
     pub(super) sent: Vec<Mail>,
 }
 
@@ -95,12 +82,12 @@ struct Life {
     seen: Seen,
 }
 
-/// Every state of a node and every message that was met.
+/// All node states and messages so far.
 #[derive(Debug)]
 pub(super) struct Lives {
     settings: Settings,
     founders: u16,
-    /// Whether a disk has at once what it is given.
+    /// Whether writes are durable at once.
     prompt: bool,
     lives: Vec<Life>,
     numbers: HashMap<(NodeId, u64), LifeId>,
@@ -123,33 +110,30 @@ impl Lives {
         }
     }
 
-    /// A node that was never fed anything: a founder, or one with an empty disk that waits to be
-    /// added.
+    /// The initial state of a member, or of an empty node that waits to be added.
     pub(super) fn newborn(&mut self, node: NodeId) -> LifeId {
         let machine = Machine::new(node, self.founders, &self.settings, self.prompt);
         self.number(node, Vec::new(), &machine)
     }
 
-    pub(super) fn seen(&self, boot_id: LifeId) -> &Seen {
-        &self.lives[boot_id as usize].seen
+    pub(super) fn seen(&self, life: LifeId) -> &Seen {
+        &self.lives[life as usize].seen
     }
 
-    /// A message, with its sender and its receiver.
     pub(super) fn message(&self, mail: Mail) -> &(NodeId, NodeId, Message) {
         &self.messages[mail.message as usize]
     }
 
-    /// How many states of single nodes were met.
+    /// The number of node states.
     pub(super) fn count(&self) -> usize {
         self.lives.len()
     }
 
-    /// Feeds a node something.
-    pub(super) fn feed(&mut self, boot_id: LifeId, fed: Fed) -> After {
-        if let Some(after) = self.after.get(&(boot_id, fed)) {
+    pub(super) fn feed(&mut self, life: LifeId, fed: Fed) -> After {
+        if let Some(after) = self.after.get(&(life, fed)) {
             return after.clone();
         }
-        let Life { node, fed: before, .. } = &self.lives[boot_id as usize];
+        let Life { node, fed: before, .. } = &self.lives[life as usize];
         let (node, mut inputs) = (*node, before.clone());
         let mut machine = Machine::new(node, self.founders, &self.settings, self.prompt);
         for input in &inputs {
@@ -160,8 +144,8 @@ impl Lives {
         inputs.push(fed);
         let sent = std::mem::take(&mut machine.sent);
         let sent = sent.into_iter().map(|(to, message)| self.mail(node, to, message)).collect();
-        let after = After { boot_id: self.number(node, inputs, &machine), sent };
-        self.after.insert((boot_id, fed), after.clone());
+        let after = After { life: self.number(node, inputs, &machine), sent };
+        self.after.insert((life, fed), after.clone());
         after
     }
 
@@ -191,11 +175,11 @@ impl Lives {
     }
 }
 
-/// A core with its disk and its clock, fed in the way of the runtime.
+/// A core with its disk and clock.
 struct Machine {
     settings: Settings,
     prompt: bool,
-    /// With whom it founds the cluster; `None` if it waits to be added.
+    /// The other initial members; `None` if it waits to be added.
     founding: Option<Vec<NodeId>>,
     core: Core,
     now: Now,
@@ -204,7 +188,6 @@ struct Machine {
     pending: VecDeque<(Token, Vec<WalRecord>)>,
     sent: Vec<(NodeId, Message)>,
     requests: u64,
-    /// How often it was started.
     starts: u64,
 }
 
@@ -287,8 +270,7 @@ impl Machine {
             match effect {
                 Action::Send { to, message } => self.sent.push((to, message)),
                 Action::Persist { records, token } => self.pending.push_back((token, records)),
-                // Evidence, answers and lines for people change nothing in the cluster; links to
-                // members are there before they are dialled.
+                // These do not affect other nodes.
                 Action::Archive { .. }
                 | Action::Compute { number: None, .. }
                 | Action::Reply { .. }
@@ -302,8 +284,8 @@ impl Machine {
         }
     }
 
-    /// All that decides what the node does from now on, as a number. Whoever adds a field to the
-    /// core decides here whether it belongs to that.
+    /// A hash of all that determines the node's future. The pattern is exhaustive, so that no new
+    /// field is forgotten.
     fn fingerprint(&self) -> u64 {
         let Core { role, cx, timer, ring, lock, requests } = &self.core;
         #[rustfmt::skip]
@@ -342,10 +324,10 @@ impl Machine {
     }
 }
 
-/// A client waits longer than the model lasts.
+/// No client times out in a model.
 const PATIENCE: Duration = Duration::from_secs(3600);
 
-/// A node that finds this on its disk, in one of its lives.
+/// Starts a node from this disk, for the `starts`th time.
 fn start(
     me: NodeId,
     founding: Option<Vec<NodeId>>,
@@ -355,7 +337,7 @@ fn start(
 ) -> Core {
     let recovered = RecoveredState::replay(Saved::default(), false, disk.iter().cloned());
     let recovered = recovered.expect("a disk replays");
-    // Every process has entropy of its own.
+    // Each process has its own seed.
     let seed = starts << 16 | u64::from(me.0);
     Core::new(me, founding, settings.clone(), recovered, seed, Now::ZERO)
 }

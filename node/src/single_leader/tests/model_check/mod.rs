@@ -1,18 +1,11 @@
-//! Every order of events in small clusters: model checking with `stateright`.
+//! Model checking with `stateright`: every order of events in clusters of up to three nodes.
 //!
-//! The simulation draws schedules by chance, from all that can happen. Here nothing is drawn: two
-//! or three nodes, a write or two, a few elections, added and removed members and crashes, and every
-//! order in which messages, timers, flushes and crashes can follow each other is tried, up to the
-//! given numbers of each. The cores are the ones that run in production, fed in the way of the
-//! runtime ([`lives`]).
+//! The real cores get every interleaving of messages, timers, flushes, crashes and changes of
+//! members, up to a budget for each. The properties are those of figure 3 of the Raft paper,
+//! written independently of the simulation's referee.
 //!
-//! What is not tried: a link keeps the order of its messages, as TCP does, unless one may overtake
-//! or all on it may be lost; a message may wait for ever. A node's clock moves when one of its timers
-//! fires, and to that moment: timers of different nodes fire in any order, but a follower's patience
-//! does not end without it standing for election.
-//!
-//! The promises are those of figure 3 of the Raft paper, stated a second time and apart from the
-//! simulation's referee. Seeded bugs show that they can break.
+//! A link is FIFO, except for budgeted overtakes and losses, and can delay a message indefinitely.
+//! A node's clock advances only to its next timer, so timers of different nodes fire in any order.
 
 mod checks;
 mod lives;
@@ -26,57 +19,50 @@ use crate::single_leader::tests::*;
 use crate::state::Configuration;
 use lives::{Fed, LifeId, Lives, Mail, Seen};
 
-/// How much may happen, of each kind.
+/// How often each kind of event may happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Budget {
-    /// Timers of nodes that do not lead: suspicions, and elections that are tried again.
+    /// Election timeouts.
     suspicions: u8,
     /// Timers of leaders.
     heartbeats: u8,
-    /// Writes, each at a node that takes itself for the leader.
+    /// Writes and changes of members go to any node that believes it leads.
     writes: u8,
-    /// Nodes that an operator adds, each at a node that takes itself for the leader. For each there
-    /// is one with an empty disk that waits for it; one that was removed may be added again.
+    /// There is one spare node for each. A removed node can be added again.
     adds: u8,
-    /// Members that an operator removes, each at a node that takes itself for the leader.
     removals: u8,
-    /// Nodes that are killed and start again.
     crashes: u8,
-    /// Links that break, and lose what is on them.
+    /// Links that break and lose their messages.
     losses: u8,
-    /// Messages that overtake all that were sent before them on their link.
+    /// Messages that overtake all earlier ones on their link.
     overtakes: u8,
 }
 
-/// A small cluster.
 struct Cluster {
     founders: u16,
     budget: Budget,
     lives: Mutex<Lives>,
 }
 
-/// The cluster at a moment, and what was seen on the way there.
+/// The state of the cluster, with the history that the properties need.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
     nodes: Vec<LifeId>,
-    /// Messages on their way, link by link, on each in the order in which they were sent.
+    /// The messages in transit, by link and in sending order.
     network: Vec<Mail>,
     left: Budget,
-    /// Who has led, sorted.
+    /// All leaders so far, sorted.
     led: Vec<LeaderId>,
-    /// What was committed, in log order, with the epoch in which it first was.
+    /// The committed entries, each with the epoch of its first commit.
     committed: Vec<(EntryId, u64)>,
     broken: Option<Promise>,
 }
 
-/// Something that can happen next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
     /// The first message of a link arrives, or a later one overtakes it.
     Deliver(Mail),
-    /// A link breaks.
     Lose(u16),
-    /// Something happens to a node.
     Feed(usize, Fed),
 }
 
@@ -87,28 +73,27 @@ enum Promise {
     ElectionSafety,
     /// Logs that share an entry share all before it.
     LogMatching,
-    /// What is committed is in the log of every later leader.
+    /// Every later leader has all committed entries.
     LeaderCompleteness,
-    /// One entry is committed at an index.
+    /// At most one entry is committed at an index.
     StateMachineSafety,
 }
 
 impl Cluster {
-    /// A cluster of founders. A `prompt` disk has at once what it is given; otherwise every flush
-    /// is an event of its own.
+    /// With `prompt`, writes are durable at once; otherwise each flush is an event.
     fn new(founders: u16, settings: Settings, prompt: bool, budget: Budget) -> Self {
         Cluster { founders, budget, lives: Mutex::new(Lives::new(settings, founders, prompt)) }
     }
 
-    /// The founders, and those that wait to be added.
+    /// The initial members and the spare nodes.
     fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
         (1..=self.founders + u16::from(self.budget.adds)).map(NodeId)
     }
 
-    /// Whether somebody was elected by members who are not the founders, but these.
+    /// Whether some leader was elected under a changed configuration with these members.
     fn is_led_among(&self, state: &State, these: fn(&Cluster, &Configuration) -> bool) -> bool {
         let lives = self.lives();
-        state.nodes.iter().map(|boot_id| lives.seen(*boot_id)).any(|seen| {
+        state.nodes.iter().map(|life| lives.seen(*life)).any(|seen| {
             let (members, appended) = &seen.members;
             seen.leads.is_some_and(|led| led.epoch > appended.epoch) && these(self, members)
         })
@@ -118,7 +103,6 @@ impl Cluster {
         self.lives.lock().expect("no step panics")
     }
 
-    /// An action in words.
     fn words(&self, action: Action) -> String {
         match action {
             Action::Deliver(mail) => {
@@ -133,8 +117,7 @@ impl Cluster {
 }
 
 impl State {
-    /// A node is in another state now: what is to be remembered of that, and whether it breaks a
-    /// promise.
+    /// Records a node's new state, and checks the properties.
     fn look(&mut self, node: usize, lives: &Lives) {
         let seen = lives.seen(self.nodes[node]);
         if let Some(leader_id) = seen.leads
@@ -149,7 +132,7 @@ impl State {
                 None => self.committed.push((*id, seen.epoch)),
             }
         }
-        let others = || self.nodes.iter().map(|boot_id| lives.seen(*boot_id));
+        let others = || self.nodes.iter().map(|life| lives.seen(*life));
         let broken = [
             (Promise::ElectionSafety, self.led.windows(2).any(|led| led[0].epoch == led[1].epoch)),
             (Promise::StateMachineSafety, apart),
@@ -160,7 +143,7 @@ impl State {
         self.broken = self.broken.or(broken.map(|(promise, _)| promise));
     }
 
-    /// Whether a node leads without something that was committed in an earlier epoch.
+    /// Whether a leader lacks an entry that was committed in an earlier epoch.
     fn lacks_committed(&self, seen: &Seen) -> bool {
         let Some(leader_id) = seen.leads else { return false };
         let mut earlier = self.committed.iter().enumerate();
@@ -201,8 +184,8 @@ impl Model for Cluster {
             }
         }
         let lives = self.lives();
-        for (node, boot_id) in state.nodes.iter().enumerate() {
-            let seen = lives.seen(*boot_id);
+        for (node, life) in state.nodes.iter().enumerate() {
+            let seen = lives.seen(*life);
             let leads = seen.leads.is_some();
             let timers = if leads { state.left.heartbeats } else { state.left.suspicions };
             if timers > 0 {
@@ -224,7 +207,7 @@ impl Model for Cluster {
                 actions.push(Action::Feed(node, Fed::Flushed));
             }
             if state.left.crashes > 0 {
-                // With all of the notes it is a crash after the flush.
+                // Keeping all records would equal a crash after the flush.
                 let kept = 0..seen.unflushed.max(1);
                 actions.extend(kept.map(|kept| Action::Feed(node, Fed::Crash(kept))));
             }
@@ -261,7 +244,7 @@ impl Model for Cluster {
             Fed::Remove(_) => left.removals -= 1,
             Fed::Crash(_) => {
                 left.crashes -= 1;
-                // What was sent to it lies in sockets that are gone.
+                // Its sockets are closed, so the messages to it are lost.
                 next.network.retain(|mail| mail.to() != node);
             }
             Fed::Flushed | Fed::Mail(_) => {}
@@ -271,8 +254,8 @@ impl Model for Cluster {
             let behind = next.network.partition_point(|before| before.link <= mail.link);
             next.network.insert(behind, mail);
         }
-        if after.boot_id != last.nodes[node] {
-            next.nodes[node] = after.boot_id;
+        if after.life != last.nodes[node] {
+            next.nodes[node] = after.life;
             next.look(node, &lives);
         }
         Some(next)
@@ -292,7 +275,7 @@ impl Model for Cluster {
             Property::always("state machine safety", |_, state: &State| {
                 state.broken != Some(Promise::StateMachineSafety)
             }),
-            // Without these nothing was tried that could have failed.
+            // These show that the check was not vacuous.
             Property::sometimes(COMMITS, |_, state: &State| state.committed.len() > 1),
             Property::sometimes(SUCCEEDS, |_, state: &State| {
                 let committed = state.committed.last().map(|(_, epoch)| *epoch);

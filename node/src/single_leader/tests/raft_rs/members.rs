@@ -1,19 +1,11 @@
-//! The same second opinion on who counts while members change: what a leader commits, who is
-//! elected, and when a second change has to wait.
+//! Compares commits, elections and changes of members with raft-rs.
 //!
-//! raft-rs changes its members in another way, but one voter at a time it can: a change of a single
-//! node is *simple* and needs no joint consensus (`ConfChangeV2::enter_joint`,
-//! `Changer::simple`). It is proposed as an entry; the owner of the library applies it once that
-//! entry is committed (`RawNode::apply_conf_change`), where this core counts it from when it is
-//! appended (Raft thesis, section 4.1). Between the two moments the two count by different
-//! configurations, and both are right. So here every change is confirmed by everybody before
-//! anything else happens, and from then on both must count alike: whatever members, learners,
-//! removed ones and strangers confirm or vote, in whatever order.
+//! raft-rs applies a single-node change when its entry is committed, and this core when it is
+//! appended (Raft thesis, section 4.1). Both are correct. So all nodes confirm each change before
+//! anything else happens, and from then on both must count confirmations and votes alike.
 //!
-//! Two more places where they differ, both safe. A new leader of raft-rs whose log is applied to
-//! its end may begin a change at once (`become_leader` puts `pending_conf_index` there), where this
-//! core first commits an entry of its own, since it counts what is not committed. And a leader of
-//! raft-rs that is removed goes on leading (`post_conf_change` has a note on that); so none is.
+//! Two further safe differences are avoided: a new leader of raft-rs may start a change before it
+//! has committed an entry of its own, and a removed leader of raft-rs keeps leading.
 
 use std::net::SocketAddr;
 
@@ -24,26 +16,25 @@ use super::*;
 use crate::long_tests::cases;
 use crate::settings::Settings;
 
-/// Most nodes there are, members or not.
+/// Members and non-members.
 const NODES: u16 = 6;
 
-/// What happens to both.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Write,
-    /// A node has the leader's log up to an index on its disk.
+    /// A node confirms the leader's log up to an index.
     Confirm {
         from: NodeId,
         upto: u64,
     },
-    /// A node is added, as a learner and then a voter, or removed.
+    /// A node is removed, or added as a learner and then promoted.
     Change(NodeId),
-    /// The leader hears of a later epoch, and stands again.
+    /// The leader hears of a later epoch and campaigns again.
     Stand,
     Vote(NodeId),
 }
 
-/// What must be the same in both.
+/// The state that must be equal in both.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Standing {
     leads: bool,
@@ -57,7 +48,7 @@ struct Ours {
     core: Core,
     now: Now,
     requests: RequestId,
-    /// What became of the last request.
+    /// The outcome of the last request.
     outcome: Option<Outcome>,
 }
 
@@ -109,7 +100,7 @@ impl Ours {
         self.ask(Request::Configure(change));
     }
 
-    /// Whether the last request was refused, for now.
+    /// Whether the last request was refused because a change is in progress.
     fn is_put_off(&self) -> bool {
         matches!(&self.outcome,
             Some(Outcome::Failed(failure)) if failure.kind == FailureKind::ChangeInProgress)
@@ -149,10 +140,10 @@ impl Ours {
     }
 }
 
-/// Theirs, with its owner: what is unstable is on disk at once, and what is committed is applied.
+/// raft-rs, with an application that persists and applies at once.
 struct Theirs {
     node: RawNode<MemStorage>,
-    /// Changes that were proposed, by index.
+    /// The proposed changes, by index.
     proposed: Vec<(u64, ConfChangeV2)>,
 }
 
@@ -165,7 +156,7 @@ impl Theirs {
         Theirs { node: node.expect("it makes sense"), proposed: Vec::new() }
     }
 
-    /// What an owner does after every step.
+    /// Persists and applies, as the application must after each step.
     fn settle(&mut self) {
         let raft = &mut self.node.raft;
         raft.msgs.clear();
@@ -189,7 +180,7 @@ impl Theirs {
         self.settle();
     }
 
-    /// Proposes a change of one node. Whether it was put off: an empty entry takes its place then.
+    /// Returns whether raft-rs refused the change, in which case it appends an empty entry.
     fn propose(&mut self, node: NodeId, kind: ConfChangeType) -> bool {
         let mut single = ConfChangeSingle { node_id: node.0.into(), ..Default::default() };
         single.set_change_type(kind);
@@ -251,16 +242,16 @@ impl Theirs {
     }
 }
 
-/// What came, so that an empty comparison does not count as one.
+/// Counts that show that the comparison was not vacuous.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
-    /// Commits that waited for more than one confirmation.
+    /// Commits that needed more than one confirmation.
     committed: u32,
     elected: u32,
     added: u32,
     removed: u32,
     put_off: u32,
-    /// Confirmations and votes of nodes that are no voters.
+    /// Confirmations and votes of non-voters.
     strangers: u32,
 }
 
@@ -282,22 +273,23 @@ impl Pair {
         }
     }
 
-    /// Adds or removes a node; a second change, of another, has to wait in both. `Err` says that it
-    /// had to in one only.
+    /// Adds or removes a node. Both must refuse a second change meanwhile; it is an error if only
+    /// one does.
     fn change(&mut self, node: NodeId, other: NodeId, tally: &mut Tally) -> Result<(), String> {
         self.everybody_confirms();
         let before = self.ours.core.membership.voters();
         let adds = self.ours.core.membership.configuration().member(node).is_none();
         self.ours.change(node);
         if self.ours.look().last == self.theirs.look().last {
-            // It would leave nobody, or is another that this core refuses for good.
+            // This core refuses the change permanently, for example because no member would be
+            // left.
             return Ok(());
         }
         let kind = if adds { ConfChangeType::AddLearnerNode } else { ConfChangeType::RemoveNode };
         if self.theirs.propose(node, kind) {
             return Err(format!("raft-rs puts the change of {node} off"));
         }
-        // Whoever is alone after a removal has settled it at once, since it counts already.
+        // A sole remaining voter commits the removal at once.
         if adds && before > 1 || before > 2 {
             self.ours.change(other);
             let put_off = self.theirs.propose(other, ConfChangeType::AddLearnerNode);
@@ -309,7 +301,7 @@ impl Pair {
         }
         self.everybody_confirms();
         if adds {
-            // The leader has made the learner a voter; of raft-rs that is its owner's business.
+            // This core has promoted the learner by itself; in raft-rs the application does that.
             if self.theirs.propose(node, ConfChangeType::AddNode) {
                 return Err(format!("raft-rs puts the seat of {node} off"));
             }
@@ -357,7 +349,7 @@ impl Pair {
     }
 }
 
-/// One situation and what comes of it, in both.
+/// Runs one random scenario in both.
 fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), String> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let founders = random.random_range(1..=5);

@@ -1,17 +1,12 @@
-//! A second opinion: the same messages to this core and to raft-rs, the library of TiKV, and the
-//! same answers expected of both.
+//! Differential testing against raft-rs, the Raft library of TiKV.
 //!
-//! A situation is drawn from a seed: what a follower remembers, and the log of a leader that shares
-//! a beginning with it. Then messages come, requests for a vote and entries, and after each of them
-//! both must have given the same answer and hold the same epoch, vote, log and commit. Only the
-//! receiver's side is compared; there raft-rs can be asked one message at a time.
+//! A seed determines a follower's state and a leader's log with a common prefix. Both
+//! implementations then get the same vote requests and appends, and must give the same responses
+//! and end with the same epoch, vote, log and commit index.
 //!
-//! In two places raft-rs is known to do otherwise, and both are safe. It does not look at entries
-//! behind its commit, so none are sent. And it refuses its vote in an epoch whose leader it has
-//! heard, where the Raft paper (figure 2) and this core give it to whoever asks first, too late to
-//! elect anybody; the situation ends there.
-//!
-//! Who counts while members change is put to both in `members.rs`.
+//! raft-rs has two safe differences. It ignores entries below its commit index, so none are sent.
+//! And it refuses to vote in an epoch whose leader it knows, while figure 2 of the Raft paper
+//! allows that; the scenario then ends.
 
 mod members;
 
@@ -32,7 +27,7 @@ use crate::state::Command;
 const ME: NodeId = NodeId(1);
 const OTHERS: [NodeId; 2] = [NodeId(2), NodeId(3)];
 
-/// Who leads in an epoch, in every situation.
+/// Each epoch has a fixed leader.
 fn leader_of(epoch: u64) -> NodeId {
     OTHERS[(epoch / 2 % 2) as usize]
 }
@@ -44,7 +39,7 @@ fn claim_of(epoch: u64) -> LeaderId {
     }
 }
 
-/// The identity of an entry by index, in a log that is given by the epochs of its entries.
+/// A log is given as the epochs of its entries.
 fn id_at(log: &[u64], index: usize) -> EntryId {
     let epoch = index.checked_sub(1).map_or(0, |at| log[at]);
     EntryId { leader_id: claim_of(epoch), index: index as u64 }
@@ -55,7 +50,7 @@ fn entry_at(log: &[u64], index: usize) -> Entry {
     Entry { id: id_at(log, index), written: WallTime::default(), change }
 }
 
-/// What a follower remembers, and whose messages it will get. Logs are the epochs of their entries.
+/// The follower's state and the leader's log.
 #[derive(Clone, Debug)]
 struct Situation {
     log: Vec<u64>,
@@ -65,7 +60,6 @@ struct Situation {
     leaders_epoch: u64,
 }
 
-/// A message to both.
 #[derive(Clone, Debug)]
 enum Told {
     Vote {
@@ -73,7 +67,7 @@ enum Told {
         epoch: u64,
         last: EntryId,
     },
-    /// So many of the leader's entries behind an index.
+    /// `count` entries of the leader after the index `prev`.
     Append {
         prev: usize,
         count: usize,
@@ -81,12 +75,11 @@ enum Told {
     },
 }
 
-/// What both must answer, and be then.
+/// The response and the state that must be equal in both.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Answered {
-    /// The vote was given.
     granted: bool,
-    /// The last index up to which the log is said to be the leader's.
+    /// The index that the response confirms.
     matched: Option<u64>,
     epoch: u64,
     voted_for: Option<NodeId>,
@@ -102,7 +95,7 @@ impl Situation {
             epoch += random.random_range(0..3);
             shared.push(epoch);
         }
-        // Behind what they share, no epoch is in both logs.
+        // After the common prefix the two logs have no epoch in common.
         let mut branch = |first: u64| {
             let (mut log, mut epoch) = (shared.clone(), first);
             for _ in 0..random.random_range(0..4) {
@@ -125,7 +118,7 @@ impl Situation {
         }
     }
 
-    /// A message that could come now.
+    /// Draws a message that could arrive now.
     fn told(&self, random: &mut Xoshiro256PlusPlus, now: &Answered) -> Told {
         if random.random_range(0..2) == 0 {
             let logs = [&now.log, &self.leaders_log];
@@ -145,7 +138,6 @@ impl Situation {
     }
 }
 
-/// This core.
 struct Ours {
     core: Core,
     now: Now,
@@ -220,7 +212,6 @@ impl Ours {
     }
 }
 
-/// Theirs.
 struct Theirs(raft::Raft<MemStorage>);
 
 impl Theirs {
@@ -287,7 +278,7 @@ fn their_entry(log: &[u64], index: usize) -> TheirEntry {
     TheirEntry { term: log[index - 1], index: index as u64, ..TheirEntry::default() }
 }
 
-/// How often what came, so that an empty comparison does not count as one.
+/// Counts that show that the comparison was not vacuous.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     granted: u32,
@@ -295,11 +286,11 @@ struct Tally {
     matched: u32,
     mismatched: u32,
     cut: u32,
-    /// The vote that only raft-rs refuses.
+    /// Votes that only raft-rs refuses.
     stricter: u32,
 }
 
-/// One situation and what comes of it, in both.
+/// Runs one random scenario in both.
 fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), String> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let situation = Situation::drawn(&mut random);
@@ -342,7 +333,7 @@ fn raft_with(bugs: Bugs) -> Settings {
 }
 
 #[test]
-fn raft_rs_gives_the_same_votes_and_joins_and_cuts_logs_at_the_same_places() {
+fn raft_rs_votes_appends_and_truncates_like_this_core() {
     let (settings, mut tally) = (raft_with(Bugs::NONE), Tally::default());
     for seed in 0..cases(SITUATIONS) {
         if let Err(difference) = compare(seed, &settings, &mut tally) {

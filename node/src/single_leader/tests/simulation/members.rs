@@ -1,10 +1,9 @@
-//! An operator adds and removes members all the time, whatever else happens: crashes that lose what
-//! was not flushed, syncs that fail, and whole disks that are lost, whose nodes come back as learners.
+//! Simulations in which an operator keeps adding and removing members, during crashes, failed syncs
+//! and lost disks.
 
 use super::world::{Shape, Wipes, World};
 use super::{CAUGHT_WITHIN, Tally, prove_each, schedules, settings};
 
-/// What happens beside the changes.
 fn changing(seed: u64) -> Shape {
     Shape::of(seed).with_changes_of_members()
 }
@@ -13,7 +12,7 @@ fn changing_and_losing_disks(seed: u64) -> Shape {
     changing(seed).with_wipes(Wipes::OneAtATime)
 }
 
-/// Every safe election, and every way to acknowledge by which a majority does.
+/// Every safe election method, and every replication mode in which a majority acknowledges.
 const SAFE: [&[&str]; 13] = [
     &["reads=lease"],
     &["election=paxos"],

@@ -1,13 +1,10 @@
-//! The core in a simulated world: thousands of seeded schedules of loss, delay, reordering,
-//! duplication, partitions, pauses, and crashes that lose what was not flushed.
+//! Deterministic simulation: thousands of seeded schedules with lost, delayed, reordered and
+//! duplicated messages, partitions, pauses and crashes.
 //!
-//! The cores are the ones that run in production; only time, network, disks and clients are
-//! simulated ([`world`]). After every step the invariants of the Raft paper (figure 3) are checked,
-//! and every answer to a client is checked against the one committed log ([`referee`]). A failing
-//! seed is run again with its schedule printed.
-//!
-//! The same world shows that the protections matter: with a switch off it finds what the switch
-//! protects from.
+//! The cores are the real ones; time, network, disks and clients are simulated ([`world`]). After
+//! each step the [`referee`] checks the invariants of the Raft paper (figure 3) and every answer. A
+//! failing seed is run again with its schedule printed. With a protection off, the simulation must
+//! find the anomaly that the protection prevents.
 
 mod members;
 mod random_settings;
@@ -19,43 +16,34 @@ use crate::long_tests::cases as schedules;
 use crate::settings::{Settings, predict};
 use world::{Shape, Wipes, World};
 
-/// Runs seeds until one fails; prints its schedule and panics with its violation.
+/// Runs the seeds, and panics with the schedule of the first that fails.
 fn prove(settings: &Settings, seeds: std::ops::Range<u64>) -> Tally {
     let count = seeds.end - seeds.start;
     let tally = prove_each(settings, seeds, Shape::of);
-    // In the wildest schedules nothing is acknowledged; on the whole much must be.
+    // A single schedule may acknowledge nothing, but on average they must.
     assert!(tally.acknowledged > 10 * count, "only {} in {count} schedules", tally.acknowledged);
     tally
 }
 
-/// The same with three nodes, for settings that say nothing of five, and that wait for nodes which
-/// are down: less is acknowledged.
+/// For settings that are safe only with three nodes. They wait for crashed nodes, so fewer writes
+/// succeed.
 fn prove_in_threes(settings: &Settings, seeds: std::ops::Range<u64>) {
     let count = seeds.end - seeds.start;
     let tally = prove_each(settings, seeds, |seed| Shape::of(seed).with_nodes(3));
     assert!(tally.acknowledged > 5 * count, "only {} in {count} schedules", tally.acknowledged);
 }
 
-/// What was done over many schedules, so that empty ones do not count as proof.
+/// The sums of the fields of `world::Verdict`, which show that the schedules were not vacuous.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
-    /// Writes that were acknowledged.
     acknowledged: u64,
-    /// Snapshots that took the place of a log.
     installed: usize,
-    /// Reads with a bound or after an entry that followers answered.
     read_at_followers: usize,
-    /// Disks that were lost.
     wiped: usize,
-    /// How many of them voted, while members changed.
     wiped_voters: usize,
-    /// Schedules that ended without a majority.
     without_majority: u64,
-    /// Syncs that failed.
     failed_syncs: usize,
-    /// Entries that followers handed on.
     relayed: usize,
-    /// Changes of the members that were committed.
     changed: usize,
 }
 
@@ -98,17 +86,17 @@ fn settings(profile: &str, overrides: &[&str]) -> Settings {
 }
 
 #[test]
-fn the_raft_profile_keeps_every_promise_in_half_the_schedules() {
+fn the_raft_profile_is_safe_in_the_first_half_of_the_schedules() {
     prove(&settings("raft", &[]), 0..schedules(1000));
 }
 
 #[test]
-fn the_raft_profile_keeps_every_promise_in_the_other_half() {
+fn the_raft_profile_is_safe_in_the_second_half_of_the_schedules() {
     prove(&settings("raft", &[]), 1000..1000 + schedules(1000));
 }
 
 #[test]
-fn with_snapshots_all_the_time_the_raft_profile_keeps_every_promise() {
+fn the_raft_profile_is_safe_with_frequent_snapshots() {
     let Tally { installed, .. } =
         prove(&settings("raft", &["snapshot-entries=7"]), 0..schedules(1000));
     assert!(
@@ -134,7 +122,7 @@ fn a_lock_has_one_holder_at_a_time_and_every_holder_a_greater_token() {
 }
 
 #[test]
-fn with_snapshots_all_the_time_the_async_profile_ends_with_all_replicas_equal() {
+fn the_async_profile_converges_with_frequent_snapshots() {
     let mut installed = 0;
     for seed in 0..schedules(300) {
         let settings = settings("async", &["snapshot-entries=5"]);
@@ -146,7 +134,7 @@ fn with_snapshots_all_the_time_the_async_profile_ends_with_all_replicas_equal() 
 }
 
 #[test]
-fn with_disks_lost_one_at_a_time_the_raft_profile_keeps_every_promise() {
+fn the_raft_profile_is_safe_when_disks_are_lost_one_at_a_time() {
     let settings = settings("raft", &["snapshot-entries=20"]);
     let shape = |seed| Shape::of(seed).with_wipes(Wipes::OneAtATime);
     let Tally { acknowledged, wiped, .. } = prove_each(&settings, 0..schedules(1000), shape);
@@ -155,7 +143,7 @@ fn with_disks_lost_one_at_a_time_the_raft_profile_keeps_every_promise() {
 }
 
 #[test]
-fn with_syncs_that_fail_the_raft_profile_keeps_every_promise() {
+fn the_raft_profile_is_safe_when_syncs_fail() {
     let settings = settings("raft", &["snapshot-entries=20"]);
     let shape = |seed| Shape::of(seed).with_failing_syncs();
     let Tally { acknowledged, failed_syncs, .. } = prove_each(&settings, 0..schedules(500), shape);
@@ -174,9 +162,9 @@ fn a_node_that_votes_at_once_with_an_empty_disk_loses_acknowledged_writes() {
     assert!(caught, "no schedule lost an acknowledged write");
 }
 
-/// Acknowledged writes may be lost then; what replicas hold must be the same all the same.
+/// Acknowledged writes may be lost, but the replicas must still converge.
 #[test]
-fn where_followers_lose_the_ends_of_their_logs_all_replicas_are_equal_in_the_end() {
+fn replicas_converge_when_followers_lose_the_ends_of_their_logs() {
     for overrides in [
         &["fsync=never"][..],
         &["fsync=never", "snapshot-entries=7"],
@@ -198,7 +186,7 @@ fn where_followers_lose_the_ends_of_their_logs_all_replicas_are_equal_in_the_end
 }
 
 #[test]
-fn with_disks_lost_the_other_settings_end_with_all_replicas_equal() {
+fn other_settings_converge_when_disks_are_lost() {
     for (profile, overrides) in [
         ("async", &[][..]),
         ("async", &["election=ring"]),
@@ -216,12 +204,12 @@ fn with_disks_lost_the_other_settings_end_with_all_replicas_equal() {
 }
 
 #[test]
-fn with_followers_that_apply_late_the_raft_profile_keeps_every_promise() {
+fn the_raft_profile_is_safe_with_delayed_apply() {
     prove(&settings("raft", &["apply-delay=150ms", "snapshot-entries=20"]), 0..schedules(200));
 }
 
 #[test]
-fn with_entries_handed_on_from_follower_to_follower_the_raft_profile_keeps_every_promise() {
+fn the_raft_profile_is_safe_with_chain_replication() {
     for snapshots in ["snapshot-entries=20000", "snapshot-entries=20"] {
         let Tally { relayed, .. } =
             prove(&settings("raft", &["topology=chain", snapshots]), 0..schedules(200));
@@ -232,15 +220,15 @@ fn with_entries_handed_on_from_follower_to_follower_the_raft_profile_keeps_every
 }
 
 #[test]
-fn a_winner_that_drops_what_it_has_not_applied_loses_acknowledged_writes() {
+fn a_leader_that_drops_unapplied_entries_loses_acknowledged_writes() {
     is_caught("promote-by=applied", "lost");
 }
 
-/// Within so many schedules a weakened setting must break its promise.
+/// A weakened setting must show its anomaly within this many schedules.
 const CAUGHT_WITHIN: u64 = 4000;
 
 /// For `scripts/prove.sh`: `SPLITBRAIN_SETTINGS=raft,election=ring SPLITBRAIN_SEEDS=0..5000`, and
-/// what happens besides, `SPLITBRAIN_SHAPE="members wipes failing-syncs"` or less of it.
+/// optionally some of `SPLITBRAIN_SHAPE="members wipes failing-syncs"`.
 #[test]
 #[ignore = "its settings and seeds come from the environment"]
 fn a_soak_of_given_seeds() {
@@ -293,9 +281,9 @@ fn the_async_profile_ends_with_all_replicas_equal() {
     }
 }
 
-/// Settings whose acknowledged writes are on so many disks that every election asks one of them.
+/// In these settings every election quorum includes a node that has each acknowledged write.
 #[test]
-fn every_safe_way_to_acknowledge_keeps_every_promise() {
+fn every_safe_replication_mode_is_safe() {
     let safe: [&[&str]; 7] = [
         &["replication=semi-sync", "fallback=never"],
         &["replication=semi-sync", "fallback=never", "level=applied", "replicas=2"],
@@ -316,7 +304,7 @@ fn a_write_acknowledged_in_memory_is_lost_when_enough_nodes_crash() {
 }
 
 #[test]
-fn a_semi_synchronous_leader_that_goes_alone_loses_what_it_then_acknowledges() {
+fn semi_sync_loses_writes_after_it_falls_back() {
     are_caught(&["replication=semi-sync", "fallback=after 50ms"], "lost");
 }
 
@@ -327,7 +315,7 @@ fn a_write_that_is_visible_before_followers_have_it_can_vanish() {
 }
 
 #[test]
-fn a_leader_that_is_the_only_named_standby_waits_for_nobody_and_loses_writes() {
+fn a_leader_that_is_the_only_named_standby_loses_writes() {
     are_caught(&["replication=sync", "standbys=n1"], "lost");
 }
 
@@ -337,7 +325,7 @@ fn an_unclean_election_loses_what_a_shrunken_in_sync_set_acknowledged() {
     are_caught(&[&overrides[..], &["unclean-election=on"]].concat(), "lost");
 }
 
-/// The first two elect with a majority or not at all; the last waits for an operator.
+/// The first two need a majority, and the last needs an operator.
 const METHODS: [&str; 7] = [
     "election=raft",
     "election=paxos",
@@ -364,7 +352,7 @@ fn with_adaptive_suspicion_every_promise_is_kept() {
 const SHORT_LEASE: [&str; 2] = ["election=lease", "lock-ttl=400ms"];
 
 #[test]
-fn an_election_by_lease_keeps_every_promise_also_when_a_leased_leader_alone_answers_reads() {
+fn election_by_lease_is_safe_even_with_reads_at_the_leader_alone() {
     for reads in ["reads=read-index", "reads=leader"] {
         let switches = [&SHORT_LEASE[..], &["lock-margin=20ms", reads]].concat();
         let tally = prove_each(&settings("raft", &switches), 0..schedules(200), Shape::of);
@@ -372,7 +360,7 @@ fn an_election_by_lease_keeps_every_promise_also_when_a_leased_leader_alone_answ
     }
 }
 
-/// A clock that is a fifth too slow takes 300 ms for 375.
+/// A clock that is 20 percent slow shows 300 ms after 375 ms.
 #[test]
 fn a_lease_with_a_margin_keeps_every_promise_while_clocks_drift() {
     let switches = [&SHORT_LEASE[..], &["lock-margin=100ms", "reads=leader"]].concat();
@@ -381,20 +369,20 @@ fn a_lease_with_a_margin_keeps_every_promise_while_clocks_drift() {
 }
 
 #[test]
-fn a_leader_that_does_not_mind_its_lease_serves_stale_reads_after_it() {
+fn a_leader_that_ignores_its_lease_serves_stale_reads() {
     let overrides = [&SHORT_LEASE[..], &["lock-margin=off", "reads=leader"]].concat();
     are_caught(&overrides, "stale read");
 }
 
 #[test]
-fn a_lease_without_a_majority_loses_what_its_next_holder_lacks() {
+fn election_by_lease_without_a_majority_loses_writes() {
     let without = ["majority=off", "completeness=off", "reads=leader", "lock-margin=20ms"];
     are_caught(&[&SHORT_LEASE[..], &without].concat(), "lost");
 }
 
-/// Whether it then leads again is the operator's business, and there is none.
+/// Liveness is not required, because the simulation has no operator.
 #[test]
-fn a_manual_election_breaks_no_promise_while_it_waits_for_an_operator() {
+fn manual_election_is_safe_while_it_waits_for_an_operator() {
     for settings in [settings("raft", &["election=manual"]), settings("postgres-sync", &[])] {
         assert_eq!(predict(&settings, 3), []);
         let mut acknowledged = 0;
@@ -428,7 +416,7 @@ fn every_election_without_a_majority_ends_with_all_replicas_equal() {
 }
 
 #[test]
-fn a_winner_whose_log_nobody_checks_erases_writes_though_a_majority_voted_for_it() {
+fn without_completeness_an_elected_leader_erases_writes() {
     for method in METHODS[3..6].iter().chain([&METHODS[1]]) {
         are_caught(&[method, "completeness=off"], "lost");
     }
@@ -443,14 +431,14 @@ fn without_a_majority_every_election_loses_writes() {
 }
 
 #[test]
-fn every_profile_of_a_real_system_shows_what_is_predicted_of_it() {
+fn every_profile_of_a_real_system_shows_its_predicted_anomaly() {
     for (profile, overrides, expected) in [
         ("mysql-async", &[][..], "lost"),
         ("mysql-semi-sync", &[], "lost"),
         ("redis-sentinel", &[], "lost"),
         ("mongodb-majority", &[], "stale read"),
-        // With a lag of one second a new leader waits so long for the old one to fall out of its
-        // set that the old one has given up before anything new is acknowledged.
+        // With the default lag, the old leader steps down before the new one can acknowledge
+        // anything.
         ("kafka-isr", &["replica-lag=100ms"], "stale read"),
     ] {
         let settings = settings(profile, overrides);
@@ -463,13 +451,13 @@ fn every_profile_of_a_real_system_shows_what_is_predicted_of_it() {
     }
 }
 
-/// What the simulation finds when one protection of the raft profile is off. Fencing and
-/// commit-own-epoch need schedules too rare for chance; `scenarios.rs` writes them out.
+/// Asserts that some schedule shows a violation with one protection off. Those of `fencing` and
+/// `commit-own-epoch` are too rare, and have scripted scenarios.
 fn is_caught(switch: &str, expected: &str) {
     are_caught(&[switch], expected);
 }
 
-/// The same for switches that only together leave a gap.
+/// The same for several switches.
 fn are_caught(switches: &[&str], expected: &str) {
     let settings = settings("raft", switches);
     assert!(!predict(&settings, 3).is_empty(), "{switches:?}: nothing was predicted");
@@ -501,12 +489,12 @@ fn without_log_matching_logs_that_share_an_entry_differ_before_it() {
 }
 
 #[test]
-fn reads_at_whoever_takes_itself_for_the_leader_are_stale() {
+fn reads_at_an_unconfirmed_leader_are_stale() {
     is_caught("reads=leader", "stale read");
 }
 
-/// By how many percent clocks are off, either way. The rates of two differ by up to 44 percent,
-/// less than the half that the default margin allows for.
+/// In percent, in both directions. Two rates then differ by up to 44 percent, and the default
+/// margin allows 50.
 const DRIFT: u32 = 18;
 
 #[test]
@@ -518,7 +506,7 @@ fn leases_with_a_margin_keep_every_promise_while_clocks_drift() {
     prove_each(&slow_leases("200ms"), 0..schedules(1000), quiet_and_drifting);
 }
 
-/// The longer the time-out, the longer the time by which clocks come to differ.
+/// A longer timeout gives the clocks more time to drift apart.
 fn slow_leases(margin: &str) -> Settings {
     let margin = format!("lease-margin={margin}");
     settings("raft", &["reads=lease", "election-timeout=600ms", &margin])
@@ -553,7 +541,7 @@ fn reads_at_any_node_are_stale() {
 }
 
 #[test]
-fn reads_with_a_bound_or_after_a_write_keep_their_word_at_followers() {
+fn bounded_and_session_reads_at_followers_keep_their_guarantees() {
     let anywhere = |seed| Shape::of(seed).with_reads_anywhere().with_drift(DRIFT);
     for overrides in [&[][..], &["snapshot-entries=7"], &["reads=lease"]] {
         let tally = prove_each(&settings("raft", overrides), 0..schedules(300), anywhere);
@@ -586,13 +574,13 @@ fn without_idempotency_a_write_that_is_sent_again_is_done_again() {
     is_caught("idempotency=off", "applied twice");
 }
 
-/// Clients that send statements beside everything else.
+/// Runs a schedule whose clients also send statements.
 fn with_statements(overrides: &[&str], seed: u64) -> world::Verdict {
     World::new(seed, settings("raft", overrides), Shape::of(seed)).with_statements().run()
 }
 
 #[test]
-fn a_statement_that_is_logged_as_it_is_makes_replicas_differ() {
+fn statement_logging_makes_replicas_diverge() {
     let settings = settings("raft", &["log-format=statement"]);
     assert!(!predict(&settings, 3).is_empty(), "nothing was predicted");
     let caught = (0..20).any(|seed| {
@@ -603,7 +591,7 @@ fn a_statement_that_is_logged_as_it_is_makes_replicas_differ() {
 }
 
 #[test]
-fn what_a_leader_evaluates_once_is_the_same_at_every_replica() {
+fn row_and_mixed_logging_keep_replicas_equal() {
     for overrides in [
         &["log-format=row"][..],
         &["log-format=mixed"],

@@ -1,10 +1,8 @@
-//! What must hold after every step, and of every answer.
+//! Checks the invariants after each step, and every answer.
 //!
-//! The referee keeps the one log that nodes have committed. An entry enters it when the first node
-//! commits it; from then on every node must commit the same entry at that index, every new leader
-//! must hold it, and every answer must be the one this log gives. Operations are ordered by the
-//! index in their answers: if that order contradicts real time, the history is not linearizable,
-//! and otherwise the log itself is the linearization.
+//! The referee keeps the one committed log. All nodes must commit the same entries, every new
+//! leader must have them, and every answer must match them. Each answer has an index. If the order
+//! of indices agrees with real time, the log is a linearization of the history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +11,6 @@ use std::time::Duration;
 use crate::single_leader::tests::*;
 use crate::state::{Answer, Change, Command, Lock, Query, State};
 
-/// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Violation {
     pub(super) kind: Kind,
@@ -58,68 +55,65 @@ impl std::fmt::Display for Violation {
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
     pub(super) request: Asked,
-    /// The greatest index of any answer that was given before this operation began.
+    /// The lowest index that the answer may have.
     pub(super) floor: u64,
-    /// How often it was sent before, under the same idempotency key.
+    /// How often it was sent before with the same idempotency key.
     pub(super) retries: u32,
-    /// When it was sent.
     pub(super) begun: Now,
 }
 
-/// What begins the keys that are each incremented by one client, once.
+/// The prefix of keys that are incremented exactly once.
 pub(super) const ONCE: &str = "once/";
 
-/// What a simulated client asks.
 #[derive(Clone, Debug)]
 pub(super) enum Asked {
     Write(Change),
     Read(Query),
-    /// A read that may be so old, by the world's time.
+    /// A read with a bound on its staleness, in true time.
     Bounded(Query, Duration),
     /// A read that must see an entry.
     After(Query, EntryId),
 }
 
-/// From which index on a key held what.
+/// An index, and the value of a key from that index on.
 type Version = (u64, Option<Arc<str>>);
 
-/// The record of a whole schedule.
 #[derive(Default)]
 pub(super) struct Referee {
-    /// Who led in an epoch.
+    /// The leader of each epoch.
     leaders: BTreeMap<u64, NodeId>,
-    /// What stood before an entry, wherever it was appended.
+    /// The predecessor of each entry in any log.
     before: BTreeMap<EntryId, EntryId>,
-    /// What was committed, by index from one, with the epoch in which it first was.
+    /// The committed log, with the epoch of each entry's first commit.
     committed: Vec<(Entry, u64)>,
     /// Every version of every key, by index.
     versions: BTreeMap<Arc<str>, Vec<Version>>,
-    /// The answer of every committed command, by index from one.
+    /// The answer of each committed entry.
     answers: Vec<Answer>,
     model: State,
-    /// The greatest index of any answer so far.
+    /// The highest index in any answer so far.
     newest: u64,
-    /// What that was from when on.
+    /// The history of `newest`.
     newest_since: Vec<(Now, u64)>,
-    /// The values that were put without an idempotency key: each once.
+    /// The values that were put without an idempotency key. Each is unique.
     put: BTreeSet<Arc<str>>,
     /// Acknowledged writes, by index.
     pub(super) acknowledged: Vec<(u64, Command)>,
-    /// Writes whose clients were told that they certainly do not happen.
+    /// The writes that failed definitely.
     refused: Vec<Command>,
-    /// How far each node's log was looked at, as its last entry.
+    /// Each node's last entry and commit index at its last inspection.
     seen: BTreeMap<NodeId, (EntryId, u64)>,
-    /// What clients were told of locks, by lock and token.
+    /// The grants that clients have seen, by lock and token.
     grants: BTreeMap<(Arc<str>, u64), Grant>,
 }
 
-/// What a client may believe because of the answers it got.
+/// A lock as its holder sees it.
 #[derive(Clone, Debug)]
 struct Grant {
     holder: Arc<str>,
-    /// When it was first told that it holds the lock.
+    /// When the holder first learned of it.
     told: Now,
-    /// Until when it may believe it: a time to live after it sent its last request.
+    /// The time of its last request plus the time to live.
     until: Now,
     given_up: bool,
 }
@@ -134,19 +128,19 @@ impl Referee {
         Operation { request, floor, retries, begun }
     }
 
-    /// The greatest index of any answer that was given before a moment.
+    /// The highest index in any answer before a time.
     fn newest_at(&self, at: Now) -> u64 {
         let before = self.newest_since.partition_point(|(since, _)| *since < at);
         before.checked_sub(1).map_or(0, |last| self.newest_since[last].1)
     }
 
-    /// An acknowledged write, by a number below how many there are.
+    /// The entry of the `number`th acknowledged write.
     pub(super) fn acknowledged_entry(&self, number: usize) -> Option<EntryId> {
         let (index, _) = self.acknowledged.get(number)?;
         Some(self.committed.get(*index as usize - 1)?.0.id)
     }
 
-    /// Looks at a node after a step.
+    /// Checks a node after a step.
     pub(super) fn inspect(&mut self, core: &Core) -> Result<(), Violation> {
         if let Role::Leader(leader) = &core.role {
             self.one_leader_per_epoch(leader.id)?;
@@ -169,7 +163,7 @@ impl Referee {
         }
     }
 
-    /// If the same entry always follows the same entry, logs that share one share all before it.
+    /// Log matching holds if each entry has the same predecessor in all logs.
     fn logs_match(&mut self, core: &Core) -> Result<(), Violation> {
         let mut before = core.log.base();
         for entry in core.log.after(0) {
@@ -237,7 +231,7 @@ impl Referee {
             return Ok(());
         };
         self.versions.entry(Arc::clone(key)).or_default().push((index, value.clone()));
-        // A client sends an increment again when it does not know what became of it.
+        // Clients resend increments whose outcome is unknown.
         if key.starts_with(ONCE) && value.as_deref() != Some("1") {
             return Err(
                 Kind::Duplicate.of(format!("entry {index}: {key} is {value:?}: applied twice"))
@@ -246,7 +240,7 @@ impl Referee {
         Ok(())
     }
 
-    /// A node begins to lead: it must hold what was committed in earlier epochs.
+    /// Leader completeness: a new leader has all entries committed in earlier epochs.
     pub(super) fn leads(&self, core: &Core, leader_id: LeaderId) -> Result<(), Violation> {
         let missing = self
             .committed
@@ -262,7 +256,7 @@ impl Referee {
         }
     }
 
-    /// A node cut its log: nothing committed may be in it.
+    /// No truncated entry may be committed.
     pub(super) fn cut(&self, entries: &[Entry], node: NodeId) -> Result<(), Violation> {
         let lost = entries.iter().find(|entry| {
             let at = entry.id.index as usize - 1;
@@ -277,7 +271,6 @@ impl Referee {
         }
     }
 
-    /// A client was answered.
     pub(super) fn answered(
         &mut self,
         now: Now,
@@ -321,10 +314,10 @@ impl Referee {
         }
         let mut answer = answer.clone();
         if let Answer::Lock { held: Some(view), .. } = &mut answer {
-            // Only a leader counts time, the model does not.
+            // The model does not measure time.
             view.left_ms = None;
         }
-        // What an unevaluated statement comes to is each node's own business.
+        // A nondeterministic statement has another result at each node.
         let own = matches!(&entry.change.decode().command,
             Command::Statement(statement) if !statement.is_deterministic());
         if !own && self.answers[at] != answer {
@@ -360,25 +353,24 @@ impl Referee {
         Ok(())
     }
 
-    /// A client is about to give a lock back and relies on it no longer.
+    /// The holder is about to release the lock, and no longer relies on it.
     pub(super) fn gives_up(&mut self, name: &Arc<str>, token: u64) {
         if let Some(grant) = self.grants.get_mut(&(Arc::clone(name), token)) {
             grant.given_up = true;
         }
     }
 
-    /// How many changes of the members were committed.
+    /// The number of committed configurations.
     pub(super) fn changes_of_members(&self) -> usize {
         self.committed.iter().filter(|(entry, _)| entry.change.is_configuration()).count()
     }
 
-    /// How many grants clients were told of.
     pub(super) fn grants(&self) -> usize {
         self.grants.len()
     }
 
-    /// A client was told that it holds a lock, by an answer to what it sent at `begun`. Nobody may
-    /// be told so of a greater token while it may still rely on a smaller one.
+    /// A request that was sent at `begun` was granted. No higher token may be granted while a
+    /// holder can rely on a lower one.
     pub(super) fn granted(
         &mut self,
         name: &Arc<str>,
@@ -414,10 +406,9 @@ impl Referee {
         Ok(())
     }
 
-    /// A client was told that something did not work. If that was definite, its command must be in
-    /// no log, now or ever.
+    /// A write that fails definitely must never be committed.
     pub(super) fn failed(&mut self, operation: &Operation, definite: bool) {
-        // One with a key may be sent again, and happen then; so may one about a lock.
+        // Writes with an idempotency key and lock commands may be resent, and succeed then.
         if let (Asked::Write(Change { command, key: None }), true) = (&operation.request, definite)
             && !matches!(command, Command::Lock(_))
         {
@@ -425,7 +416,7 @@ impl Referee {
         }
     }
 
-    /// Whether anything that was definitely refused was carried out after all.
+    /// Checks that no definitely failed write was committed.
     pub(super) fn refused_stays_refused(&self) -> Result<(), Violation> {
         let done = self
             .committed
@@ -442,7 +433,7 @@ impl Referee {
         Ok(())
     }
 
-    /// Whether every node that has applied all that was committed holds what that comes to.
+    /// Checks that each node that has applied the whole log has the model's state.
     pub(super) fn replicas_agree<'c>(
         &self,
         mut cores: impl Iterator<Item = &'c Core>,
@@ -456,7 +447,7 @@ impl Referee {
         }
     }
 
-    /// Whether a node says that it executed exactly what was committed, whatever it let go of.
+    /// Checks a node's executed GTIDs against the committed log.
     pub(super) fn executed(&self, core: &Core) -> Result<(), Violation> {
         let mut expected = EpochCache::default();
         self.committed.iter().for_each(|(entry, _)| expected.push(entry.id));
@@ -478,7 +469,7 @@ impl Referee {
         let lost = self
             .acknowledged
             .iter()
-            // What was let go was committed: that is checked whenever it happens.
+            // Compacted entries are checked when they are compacted.
             .filter(|(index, _)| *index > core.log.base().index)
             .filter(|(index, command)| held(*index).as_ref() != Some(command));
         lost.map(|(index, _)| *index).collect()

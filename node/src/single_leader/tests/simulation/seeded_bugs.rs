@@ -1,6 +1,5 @@
-//! Every seeded bug of the core is found by chance within a stated number of schedules. Those that
-//! chance finds too seldom are written out in `scenarios/seeded_bugs.rs`; those of the log are found by
-//! the log's own tests.
+//! Random schedules find each seeded bug within a stated number of seeds. Rarer bugs have scripted
+//! scenarios, and those of the write-ahead log are found by its own tests.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -8,8 +7,8 @@ use super::{Shape, Wipes, World, quiet_and_drifting, settings, slow_leases};
 use crate::settings::Settings;
 use crate::single_leader::tests::*;
 
-/// Looks for the first schedule that shows a bug. The same settings without it keep every promise
-/// in all of these schedules: that is what the other tests of this folder hold.
+/// Asserts that some schedule shows the bug. Other tests show that the same schedules pass without
+/// it.
 fn is_found(bug: Bug, switches: &[&str], within: u64, violation: &str) {
     is_found_among(bug, settings("raft", switches), Shape::of, within, violation);
 }
@@ -25,7 +24,7 @@ fn is_found_among(
     let mut others = Vec::new();
     let found = (0..within).find(|seed| {
         let world = World::new(*seed, settings.clone(), shape(*seed));
-        // A broken core may stumble over an assertion of its own first; that is not what is sought.
+        // A buggy core may fail one of its own assertions first, which does not count.
         let verdict = catch_unwind(AssertUnwindSafe(|| world.run()));
         match verdict.map(|verdict| verdict.safety) {
             Ok(Err(shown)) if shown.contains(violation) => true,
@@ -52,12 +51,12 @@ fn an_acknowledgement_before_replication_is_found() {
 }
 
 #[test]
-fn a_compare_and_set_that_is_answered_before_its_turn_is_found() {
+fn a_premature_compare_and_set_answer_is_found() {
     is_found(Bug::CompareBeforeReplication, &[], 50, "got Compared");
 }
 
 #[test]
-fn a_commit_of_what_does_not_match_is_found() {
+fn a_commit_of_unmatched_entries_is_found() {
     is_found(Bug::CommitUnmatched, &[], 300, "state machine safety");
 }
 
@@ -72,14 +71,14 @@ fn an_election_by_half_of_the_votes_is_found() {
 }
 
 #[test]
-fn a_change_of_members_before_the_last_is_settled_is_found() {
+fn overlapping_changes_of_members_are_found() {
     let (bug, settings) = (Bug::ChangeTwiceAtOnce, settings("raft", &[]));
     let shape = |seed| Shape::of(seed).with_changes_of_members();
     is_found_among(bug, settings, shape, 1000, "lost");
 }
 
 #[test]
-fn a_change_of_members_before_the_last_is_settled_is_found_while_disks_are_lost_too() {
+fn overlapping_changes_of_members_are_found_while_disks_are_lost() {
     let (bug, settings) = (Bug::ChangeTwiceAtOnce, settings("raft", &[]));
     let shape = |seed| Shape::of(seed).with_changes_of_members().with_wipes(Wipes::OneAtATime);
     is_found_among(bug, settings, shape, 1000, "lost");
@@ -91,12 +90,12 @@ fn an_election_of_the_longer_log_is_found() {
 }
 
 #[test]
-fn obedience_to_an_earlier_epoch_is_found() {
+fn following_an_earlier_epoch_is_found() {
     is_found(Bug::AcceptLowerEpoch, SNAPSHOTS, 1000, "committed: lost");
 }
 
 #[test]
-fn a_cut_without_a_conflict_is_found() {
+fn a_truncation_without_a_conflict_is_found() {
     is_found(Bug::TruncateWithoutConflict, &[], 50, "committed: lost");
 }
 
@@ -117,12 +116,12 @@ fn a_linearizable_read_from_a_followers_state_is_found() {
 }
 
 #[test]
-fn a_definite_answer_to_an_open_question_is_found() {
+fn a_definite_failure_of_an_unknown_write_is_found() {
     is_found(Bug::DefiniteWhenUnknown, &[], 200, "was definitely refused and happened");
 }
 
 #[test]
-fn a_request_number_of_an_earlier_life_is_found() {
+fn a_reused_request_number_is_found() {
     is_found(Bug::ReuseRequestNumber, &[], 500, "is another entry");
 }
 

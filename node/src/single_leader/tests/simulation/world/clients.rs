@@ -1,4 +1,4 @@
-//! What simulated clients ask, of whom, and what they do when they do not know what became of it.
+//! Simulated clients: their requests and their retries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +51,7 @@ impl World {
         self.ask(asked, 0)
     }
 
-    /// A read that any node may answer, if there is something to read.
+    /// Turns a read into a bounded or a session read.
     fn read_anywhere(&mut self, query: Query) -> Asked {
         if self.random.random_range(0..2) == 0 {
             let bound = [60, 120, 400][self.random.random_range(0..3)];
@@ -79,7 +79,7 @@ impl World {
             Asked::Write(change) => Request::Write(change.clone()),
             Asked::Read(query) => Request::Read(query.clone()),
             Asked::Bounded(query, bound) => {
-                // So much of a fast clock's time is no more of the world's.
+                // The node's clock may be slow, so the bound is shortened by the drift.
                 let drift = 1.0 - f64::from(self.shape.drift) / 100.0;
                 let max_staleness_ms = bound.mul_f64(drift).as_millis() as u64;
                 Request::ReadBounded { query: query.clone(), max_staleness_ms }
@@ -89,7 +89,7 @@ impl World {
             }
         };
         if retries == 0 {
-            // Some clients do not wait for the answer before they try again.
+            // Some clients retry without waiting for the response.
             let hasty = asked.clone();
             if self.random.random_range(0..4) == 0 {
                 self.try_again(hasty, retries);
@@ -106,7 +106,7 @@ impl World {
         self.step(to, input)
     }
 
-    /// A write with an idempotency key may be sent again.
+    /// Only writes with an idempotency key are retried.
     fn try_again(&mut self, asked: Asked, retries: u32) {
         if retries < RETRIES_MAX && matches!(&asked, Asked::Write(Change { key: Some(_), .. })) {
             let pause = Duration::from_millis(self.random.random_range(1..300));

@@ -1,11 +1,6 @@
-//! What simulated disks do: writes take their time and end in order, snapshots take longer, and
-//! what was not flushed dies with the process, but for a prefix, as after a loss of power.
-//!
-//! What a crash takes are whole records: that a frame which is torn by sectors counts as none is the
-//! log's work (`storage/wal/crash_tests.rs`). A sync that fails ends the node with any prefix of what was
-//! pending on its disk, since the page cache may show the next start all of it, which then makes it
-//! durable. Where the log is not synced before it is counted on, a crash is a loss of power and takes
-//! the end of a follower's log besides, which that had confirmed.
+//! Simulated disks. Writes take a random time and finish in order. A crash keeps a random prefix of
+//! the pending records; torn records are tested in `storage/wal/`. Without fsync, a crash also
+//! loses the confirmed end of a follower's log.
 
 use std::time::Duration;
 
@@ -43,7 +38,7 @@ impl World {
         let takes = Duration::from_micros(self.random.random_range(100..200_000));
         let Some(node) = self.nodes.get_mut(&id) else { return Ok(()) };
         if blocks_log {
-            // What was on its way before is on disk before, and nobody waits for it.
+            // This supersedes the snapshots that are still being saved.
             node.saves_at = self.now;
             node.saved = saved;
             node.overtaken = number;
@@ -70,9 +65,8 @@ impl World {
         self.step(id, Input::Saved { number, bytes: 0 })
     }
 
-    /// With `fsync` other than `always` the power takes the entries that were written last. Votes
-    /// and membership are written seldom, and a node that forgot them would be as one that lost its
-    /// disk.
+    /// Only entries are lost. A node that lost its votes or its identity would be like one that
+    /// lost its disk.
     pub(super) fn lose_end_of_log(&mut self, id: NodeId) {
         let Some(node) = self.nodes.get_mut(&id) else { return };
         if self.settings.fsync == Fsync::Always {
@@ -83,16 +77,16 @@ impl World {
         let kept = self.random.random_range(least..=node.disk.len());
         let lost = node.disk.len() - kept;
         node.disk.truncate(kept);
-        // A snapshot is always synced, and stands by itself where the log does not lead to it.
+        // A snapshot is always synced, so it counts even if the log does not reach it.
         node.saved.received = true;
         self.lost_ends += usize::from(lost > 0);
         self.note(|| format!("{id} LOSES the last {lost} records of its log"));
     }
 
-    /// Lets go of the oldest records, as a disk with very small segments would.
+    /// Deletes a random number of old records, as a log with tiny segments would.
     pub(super) fn purge(&mut self, id: NodeId, upto: u64) {
         let Some(node) = self.nodes.get_mut(&id) else { return };
-        // The log writes what was submitted before it lets go of anything.
+        // The log writes all pending records before it purges.
         let pending = std::mem::take(&mut node.pending);
         for (token, records) in pending {
             node.disk.extend(records);

@@ -1,4 +1,4 @@
-//! What goes wrong in a simulated world: crashes, pauses, cuts in one or both directions.
+//! Simulated faults: crashes, pauses, partitions, lost disks and clock drift.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,7 +46,7 @@ impl World {
         Ok(())
     }
 
-    /// The leader half of the time, since faults elsewhere teach less.
+    /// Picks the leader half of the time, because faults there find more bugs.
     fn victim(&mut self) -> NodeId {
         let leader = self.nodes.values().find_map(|node| {
             let core = node.core.as_ref()?;
@@ -58,7 +58,7 @@ impl World {
         }
     }
 
-    /// A node crashes and loses its disk, if that is a loss which the protocol promises to survive.
+    /// Crashes a node and erases its disk, if the protocol promises to survive that.
     fn wipe(&mut self, victim: NodeId) {
         if !self.nodes.keys().all(|id| self.survives_without(victim, *id)) {
             return;
@@ -77,11 +77,9 @@ impl World {
         (node.saved, node.purged) = (Saved::default(), false);
     }
 
-    /// Whether the cluster as one node knows it can do without the disk of another: that other is
-    /// none of its voters; or all the others are on disks that vote, so that what the lost one held
-    /// is on another, and they are a majority, so that they can admit the new one.
-    ///
-    /// This is asked of every node, since any configuration that is in a log may come to count.
+    /// Whether the configuration of node `id` tolerates the loss: the victim is no voter in it, or
+    /// the other voters are a majority and all have voting disks. The caller asks every node,
+    /// because any logged configuration can take effect.
     fn survives_without(&self, victim: NodeId, id: NodeId) -> bool {
         let members = self.configuration_of(id);
         let voters: Vec<NodeId> = members.voters().collect();
@@ -90,7 +88,7 @@ impl World {
         !voters.contains(&victim) || (none_is_lost && others().count() > voters.len() / 2)
     }
 
-    /// The configuration in a node's log: in memory, or of a node that is down on its disk.
+    /// From the node's memory, or from its disk if it is down.
     fn configuration_of(&self, id: NodeId) -> Arc<Configuration> {
         match &self.nodes[&id].core {
             Some(core) => Arc::clone(core.membership.configuration()),
@@ -132,20 +130,20 @@ impl World {
         self.at(self.now + span, Event::Heal);
     }
 
-    /// A node's clock runs at another rate from now on.
+    /// Changes the rate of a node's clock.
     pub(super) fn drift(&mut self, victim: NodeId) {
         let drift = f64::from(self.shape.drift) / 100.0;
         if drift == 0.0 {
             return;
         }
-        // The ends of what is allowed teach most.
+        // The extremes find the most bugs.
         let rate = 1.0 + [-drift, 0.0, drift][self.random.random_range(0..3)];
         self.note(|| format!("the clock of {victim} runs at {rate:.3}"));
         let now = self.now;
         if let Some(node) = self.nodes.get_mut(&victim) {
             node.clock.change_rate(now, rate);
         }
-        // What its timers were set to is another moment now.
+        // Its timer is now due at another true time.
         self.arm(victim);
     }
 

@@ -1,4 +1,4 @@
-//! Clients that take, renew and give back locks of the simulated cluster.
+//! Simulated clients that acquire, renew and release locks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +10,9 @@ use super::{Event, LOAD, World};
 use crate::single_leader::tests::*;
 use crate::state::{Answer, Change, Command, LockAction, LockCommand};
 
-/// How many clients take locks, where any do.
 const LOCK_CLIENTS: u64 = 4;
 
 impl World {
-    /// Lets clients take locks too.
     pub(in super::super) fn with_lock_clients(mut self) -> Self {
         for client in 0..LOCK_CLIENTS {
             self.at(Duration::from_millis(500 + client), Event::LockClient(client));
@@ -46,7 +44,7 @@ impl World {
         self.ask(Asked::Write(Command::Lock(command).into()), 0)
     }
 
-    /// A client was told what became of a lock.
+    /// Passes a granted lock to the referee.
     pub(super) fn lock_answer(
         &mut self,
         node: NodeId,

@@ -1,8 +1,5 @@
-//! A lock service for `election=lease`: one more place in the simulated network, which is never
-//! down and whose clock is right.
-//!
-//! Its lock is the store's own state machine. It ends a lock at the very moment at which its time
-//! has passed, as early as any lock service may.
+//! The lock service for `election=lease`. It is part of the simulated network, never crashes, has
+//! the true time, and expires a lock as early as allowed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +10,9 @@ use super::{Event, World};
 use crate::single_leader::tests::*;
 use crate::state::{Answer, Command, LockCommand, State};
 
-/// Its place in the network: no node has this number.
+/// Its address in the network. No node has this number.
 pub(super) const SERVICE: NodeId = NodeId(0);
 
-/// The lock and when it runs out.
 #[derive(Default)]
 pub(super) struct LockService {
     state: State,
@@ -59,13 +55,13 @@ impl LockService {
 }
 
 impl World {
-    /// A node asks the service, which may never hear it.
+    /// The request may be lost.
     pub(super) fn ask_lock_service(&mut self, from: NodeId, number: u64, ask: LockRequest) {
         let boot_id = self.nodes[&from].boot_id;
         self.pass((from, SERVICE), Event::LockAsked { from, boot_id, number, ask });
     }
 
-    /// The service answers at once; the answer may be lost.
+    /// The service responds at once, and the response may be lost.
     pub(super) fn lock_asked(&mut self, from: NodeId, boot_id: u32, number: u64, ask: LockRequest) {
         let holder = format!("{from}/{boot_id}");
         let answer = self.lock_service.ask(self.now, &holder, self.settings.lock_ttl, ask);

@@ -25,28 +25,26 @@ use crate::single_leader::tests::*;
 use clock::Clock;
 use lock_service::LockService;
 
-/// What a schedule is like. Drawn from the seed, so that some schedules are calm and slow, others
-/// wild.
+/// The parameters of a schedule, drawn from its seed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Shape {
     nodes: u16,
-    /// Chance that a message is lost, in percent; twice that it is late, once that it is doubled.
+    /// The percentage of lost messages. As many are duplicated, and twice as many are delayed.
     loss: u32,
     /// Mean time between faults.
     fault_every: Duration,
     /// The longest flush of a disk.
     flush_max: Duration,
-    /// By how much clocks run too fast or too slow, in percent.
+    /// The clock drift in percent.
     drift: u32,
-    /// Whether reads ask for a bound or for an entry instead of the strongest promise.
+    /// Whether clients send bounded and session reads.
     reads_anywhere: bool,
-    /// Whether links break their word and may deliver a forward twice.
+    /// Whether forwards can be duplicated, which the real transport never does.
     doubles_forwards: bool,
-    /// Whether disks are lost, and how.
     wipes: Wipes,
-    /// Nodes that are no members at first; with some, an operator adds and removes members.
+    /// The number of nodes that start as non-members. With any, an operator changes the members.
     spares: u16,
-    /// Whether syncs fail now and then, upon which a node ends.
+    /// Whether syncs sometimes fail, which crashes the node.
     failing_syncs: bool,
 }
 
@@ -54,9 +52,9 @@ pub(super) struct Shape {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wipes {
     Never,
-    /// One at a time: none while another node still learns what it had lost.
+    /// No disk is lost while another node is still catching up.
     OneAtATime,
-    /// The same, and the new disk is taken for the old one, so that the node votes at once.
+    /// The same, but the node believes that it has its old disk, and votes at once.
     Unnoticed,
 }
 
@@ -91,7 +89,6 @@ impl Shape {
         Shape { wipes, ..self }
     }
 
-    /// An operator adds and removes members all the time.
     pub(super) fn with_changes_of_members(self) -> Self {
         Shape { spares: 2, ..self }
     }
@@ -104,46 +101,41 @@ impl Shape {
         self.spares > 0
     }
 
-    /// Now and then a sync fails.
     pub(super) fn with_failing_syncs(self) -> Self {
         Shape { failing_syncs: true, ..self }
     }
 
-    /// Few faults, in a network and on disks that are quick: for what takes a quiet second to show.
+    /// For anomalies that need a quiet second, such as an expired lease.
     pub(super) fn with_rare_faults(self) -> Self {
         let (fault_every, flush_max) = (Duration::from_secs(1), Duration::from_millis(1));
         Shape { loss: 0, fault_every, flush_max, ..self }
     }
 
-    /// Reads ask for a bound on age or for an entry.
     pub(super) fn with_reads_anywhere(self) -> Self {
         Shape { reads_anywhere: true, ..self }
     }
 
-    /// A network that the nodes were not made for.
     pub(super) fn with_doubled_forwards(self) -> Self {
         Shape { doubles_forwards: true, loss: self.loss.max(5), ..self }
     }
 
-    /// Every node with a clock of its own, right, or so many percent too fast or too slow, by turns.
     pub(super) fn with_drift(self, drift: u32) -> Self {
         Shape { drift, ..self }
     }
 }
 
-/// How long clients and faults are at work, and how long the cluster then has to settle.
+/// The time with clients and faults, and the time that the cluster then has to converge.
 const LOAD: Duration = Duration::from_millis(2500);
 const SETTLE: Duration = Duration::from_secs(20);
 const CLIENTS: u64 = 4;
 const CLIENT_PATIENCE: Duration = Duration::from_millis(900);
-/// How often a client sends a write again.
 const RETRIES_MAX: u32 = 3;
 
-/// The earliest wall clock, and by how many microseconds others are ahead of it at most.
+/// The earliest wall clock and the largest skew, in microseconds.
 const CLOCK: u64 = 1_700_000_000_000_000;
 const CLOCK_SKEW: u64 = 10_000_000;
 
-/// What came of a schedule.
+/// The result of a schedule.
 pub(super) struct Verdict {
     /// The first violation.
     pub(super) safety: Result<(), Violation>,
@@ -154,27 +146,26 @@ pub(super) struct Verdict {
     /// Whether all replicas were equal in the end.
     pub(super) converged: bool,
     pub(super) acknowledged: usize,
-    /// How many of them are in no log at the end, if all replicas are equal.
+    /// Acknowledged writes that the converged cluster lacks.
     pub(super) lost: usize,
-    /// How many snapshots took the place of a log.
+    /// Snapshots that replaced a log.
     pub(super) installed: usize,
-    /// How many reads with a bound or after an entry were answered by followers.
+    /// Bounded and session reads that followers answered.
     pub(super) read_at_followers: usize,
-    /// How many times clients were told that they had got a lock.
+    /// Locks that were granted.
     pub(super) grants: usize,
-    /// How many disks were lost.
+    /// Lost disks.
     pub(super) wiped: usize,
-    /// How many of them voted, while members changed.
+    /// Lost disks of voters, in schedules with changes of members.
     pub(super) wiped_voters: usize,
-    /// Whether so many were lost or removed that no majority is left, and nothing goes on.
+    /// Whether lost disks and removals have left no majority.
     pub(super) without_majority: bool,
-    /// How many syncs failed.
     pub(super) failed_syncs: usize,
-    /// How many entries followers handed on.
+    /// Entries that followers relayed.
     pub(super) relayed: usize,
-    /// How many changes of the members were committed.
+    /// Committed changes of members.
     pub(super) changed: usize,
-    /// How many times a follower lost the end of its log.
+    /// Crashes in which a follower lost the end of its log.
     pub(super) lost_ends: usize,
     pub(super) schedule: Vec<String>,
 }
@@ -206,27 +197,23 @@ enum Event {
         number: u64,
         saved: Saved,
     },
-    /// What a node did beside everything else.
+    /// A job has finished.
     Computed {
         node: NodeId,
         boot_id: u32,
         input: Input,
     },
     Client(u64),
-    /// Somebody changes the members.
     Operator,
-    /// The same of one that wants locks.
     LockClient(u64),
-    /// A client asks for something that it may have asked for before.
+    /// A client sends a request, after this many earlier attempts.
     Ask(Asked, u32),
-    /// A question reaches the lock service.
     LockAsked {
         from: NodeId,
         boot_id: u32,
         number: u64,
         ask: LockRequest,
     },
-    /// Its answer reaches the node.
     LockAnswered {
         to: NodeId,
         boot_id: u32,
@@ -241,20 +228,19 @@ enum Event {
 
 struct Node {
     core: Option<Core>,
-    /// What its wall clock says at the beginning of the schedule. It is another one after every
-    /// restart.
+    /// The node's wall clock at time zero. It changes at each restart.
     wall: WallTime,
-    /// Counts restarts, so that events of an earlier life are recognized.
+    /// Counts restarts, so that events for an earlier process are dropped.
     boot_id: u32,
     paused_until: Now,
     clock: Clock,
     disk: Vec<WalRecord>,
-    /// The snapshot on disk, and whether records before those on disk were let go.
+    /// The snapshot on disk, and whether earlier records were purged.
     saved: Saved,
     purged: bool,
-    /// When the last snapshot that was submitted is on disk.
+    /// When the last submitted snapshot is on disk.
     saves_at: Now,
-    /// Snapshots with earlier numbers no longer matter.
+    /// Snapshots with lower numbers are superseded.
     overtaken: u64,
     /// Batches on their way to disk.
     pending: VecDeque<(Token, Vec<WalRecord>)>,
@@ -263,7 +249,6 @@ struct Node {
 }
 
 impl Node {
-    /// What its disk remembers.
     fn remembers(&self) -> RecoveredState {
         let records = self.disk.iter().cloned();
         RecoveredState::replay(self.saved.clone(), self.purged, records).expect("a disk replays")
@@ -278,9 +263,9 @@ pub(super) struct World {
     events: BTreeMap<(Now, u64), Event>,
     next_event: u64,
     nodes: BTreeMap<NodeId, Node>,
-    /// Directed links that pass nothing.
+    /// The directed links that are cut.
     cuts: BTreeSet<(NodeId, NodeId)>,
-    /// Whether cut links keep what was sent and deliver it late, instead of losing it.
+    /// Whether cut links deliver their messages after healing, instead of losing them.
     holds: bool,
     held: Vec<(NodeId, NodeId, Message)>,
     lock_service: LockService,
@@ -288,7 +273,7 @@ pub(super) struct World {
     referee: Referee,
     open: BTreeMap<u64, (Operation, NodeId)>,
     next_request: u64,
-    /// The token of each lock that a client was last told, by lock and holder.
+    /// The last granted token, by lock and holder.
     tokens: BTreeMap<(Arc<str>, Arc<str>), u64>,
     faults_over: bool,
     installed: usize,
@@ -298,7 +283,7 @@ pub(super) struct World {
     failed_syncs: usize,
     relayed: usize,
     lost_ends: usize,
-    /// Whether clients send statements where others put.
+    /// Whether clients send statements instead of puts.
     statements: bool,
     violations: Vec<Violation>,
     /// `None` without an attacker.
@@ -370,13 +355,12 @@ impl World {
         world
     }
 
-    /// Lets clients send statements too.
     pub(super) fn with_statements(mut self) -> Self {
         self.statements = true;
         self
     }
 
-    /// Writes down what happens.
+    /// Records the schedule as text.
     pub(super) fn traced(mut self) -> Self {
         self.trace = true;
         self
@@ -461,8 +445,8 @@ impl World {
         }
     }
 
-    /// Whether an operator has removed a member just when another had lost its disk, so that those
-    /// who hold the log are no majority any more. A leader refuses that if it can know of it.
+    /// This happens if a member is removed while the leader cannot know that another has lost its
+    /// disk.
     fn is_without_majority(&self) -> bool {
         let newest = self.nodes.values().filter_map(|node| node.core.as_ref());
         let newest = newest.map(|core| &core.membership).max_by_key(|membership| membership.id());
@@ -476,20 +460,18 @@ impl World {
         self.nodes.get(&id).is_some_and(|node| node.remembers().disk.votes())
     }
 
-    /// How many acknowledged writes the leader's log does not hold. After convergence that is every
-    /// member's.
+    /// The number of acknowledged writes that the leader's log lacks.
     fn lost(&self) -> usize {
         self.leading().map_or(0, |core| self.referee.lost(core).len())
     }
 
-    /// The latest of those that lead.
+    /// The leader with the highest epoch.
     fn leading(&self) -> Option<&Core> {
         let cores = self.nodes.values().filter_map(|node| node.core.as_ref());
         cores.filter(|core| core.leader() == Some(core.me)).max_by_key(|core| core.epoch())
     }
 
-    /// Whether one leader is followed by all members, it has committed all of its log, and all have
-    /// applied that.
+    /// Whether all members follow one leader and have applied its whole log.
     fn has_converged(&self) -> bool {
         if self.nodes.values().any(|node| node.core.is_none()) {
             return false;
@@ -519,7 +501,7 @@ impl World {
         if let Some(resume) = target.map(|node| self.nodes[&node].paused_until)
             && resume > self.now
         {
-            // A stopped process finds everything in its sockets when it goes on, in any order.
+            // A paused process gets its waiting events in random order when it resumes.
             let micros = self.random.random_range(1..300);
             self.at(resume + Duration::from_micros(micros), event);
             return Ok(());
@@ -566,8 +548,6 @@ impl World {
         }
     }
 
-    // --- nodes and disks ---
-
     fn restart(&mut self, id: NodeId) {
         let seed = self.random.random_range(0..u64::MAX);
         if self.nodes[&id].core.is_some() {
@@ -584,7 +564,7 @@ impl World {
         self.arm(id);
     }
 
-    /// A node as it begins with what is on its disk.
+    /// Creates a node's core from its disk.
     fn begin(&self, id: NodeId, node: &Node, seed: u64) -> Core {
         let founders = (1..=self.shape.nodes).map(NodeId).filter(|peer| *peer != id).collect();
         let now = node.clock.shows(self.now);
@@ -638,7 +618,7 @@ impl World {
         self.at(due, Event::Timer { node: id, boot_id });
     }
 
-    /// One input into one core, its effects, and a look at what came of it.
+    /// Feeds one input to a core, checks it, and carries out its actions.
     fn step(&mut self, id: NodeId, input: Input) -> Result<(), Violation> {
         let Some(node) = self.nodes.get_mut(&id) else { return Ok(()) };
         let now = node.clock.shows(self.now);
@@ -660,7 +640,7 @@ impl World {
         let effects = match fed {
             Ok(effects) => effects,
             Err(panic) => {
-                // Whoever looks after the cluster starts it again.
+                // A supervisor restarts the node.
                 self.crash(id);
                 let why = panic
                     .downcast::<String>()
@@ -717,7 +697,6 @@ impl World {
         Ok(())
     }
 
-    /// One of all nodes.
     fn any_node(&mut self) -> NodeId {
         NodeId(self.random.random_range(1..=self.shape.nodes + self.shape.spares))
     }
@@ -725,8 +704,6 @@ impl World {
     fn chance(&mut self, percent: u32) -> bool {
         percent > 0 && self.random.random_range(0..100) < percent
     }
-
-    // --- time ---
 
     fn at(&mut self, at: Now, event: Event) {
         self.next_event += 1;

@@ -1,5 +1,4 @@
-//! An operator of a simulated cluster who adds and removes members all the time, of whatever node,
-//! whatever else goes on.
+//! A simulated operator that keeps adding and removing random members.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use super::super::referee::Violation;
 use super::{CLIENT_PATIENCE, Event, LOAD, World};
 use crate::single_leader::tests::*;
 
-/// Fewer voters are never left, so that a schedule goes on to say something of majorities.
+/// With fewer voters a schedule would not test majorities.
 const VOTERS_MIN: usize = 2;
 
 impl World {
@@ -34,7 +33,7 @@ impl World {
         self.change_members(to, change)
     }
 
-    /// Asks a node for a change. What it answers is of no interest: the log says what happened.
+    /// The response is ignored, because the log shows what happened.
     pub(super) fn change_members(
         &mut self,
         to: NodeId,
