@@ -381,8 +381,12 @@ fn open_log(config: &NodeConfig, disk: &Disk, identity: Identity) -> Result<(Log
     let (fsync, bugs) = (config.settings.fsync, config.settings.bugs);
     let options = wal::Options { fsync, bugs, ..Default::default() };
     let (log, recovered) = wal::open_on(disk, &config.data_dir.join("log"), identity, &options)?;
-    if let bytes @ 1.. = recovered.torn_bytes {
-        warn!("the last record of the log was incomplete: {bytes} bytes were cut off");
+    if let Some((path, offset)) = &recovered.torn_at {
+        warn!(
+            "the last record of the log was incomplete: {} bytes were cut off at byte {offset} of {}",
+            recovered.torn_bytes,
+            path.display()
+        );
     }
     for path in &recovered.loose {
         warn!(

@@ -122,7 +122,7 @@ fn a_node_that_cannot_save_a_snapshot_exits_with_the_disk_failure_code_and_resta
         }
         child.try_wait().expect("it is ours")
     });
-    assert_eq!(ended.code(), Some(splitbrain_node::EXIT_DISK_FAILED.into()), "{ended}");
+    assert_eq!(ended.code(), Some(splitbrain_disk::EXIT_DISK_FAILED.into()), "{ended}");
     let log = cluster.logs();
     // The message has the failure, its cause, and advice.
     let told = "stopped: cannot save a snapshot: Is a directory (os error 21); help: free space or";

@@ -1,8 +1,9 @@
-//! Written-out acknowledgements: who must confirm, what happens when nobody does, what is visible.
+//! Acknowledgement policies: which followers must confirm a write, timeouts, and when writes become
+//! visible.
 
 use super::*;
 
-/// What the answer to a write said of itself.
+/// The durability reported in the reply to a write.
 fn acknowledgement(bench: &Bench, id: RequestId) -> Option<Acknowledgement> {
     match bench.replies.get(&id)? {
         Outcome::Done { source, .. } => source.acknowledgement,
@@ -10,7 +11,7 @@ fn acknowledgement(bench: &Bench, id: RequestId) -> Option<Acknowledgement> {
     }
 }
 
-/// Lets n1 hear nothing, and tick in time, for so many heartbeats.
+/// Ticks n1 for some heartbeats without delivering any message to it.
 fn stay_awake(bench: &mut Bench, heartbeats: u32) {
     for _ in 0..heartbeats {
         bench.now += bench.cores[&N1].settings.heartbeat;
@@ -19,7 +20,7 @@ fn stay_awake(bench: &mut Bench, heartbeats: u32) {
 }
 
 #[test]
-fn a_semi_synchronous_leader_says_when_it_went_alone_and_waits_again_when_caught_up_with() {
+fn a_semi_synchronous_leader_reports_its_fallback_and_resumes_waiting_after_catch_up() {
     let mut bench = Bench::new(3, &["replication=semi-sync", "fallback=after 200ms"]);
     let all = [N1, N2, N3];
     bench.elect(N1, &all);
@@ -47,7 +48,7 @@ fn a_semi_synchronous_leader_says_when_it_went_alone_and_waits_again_when_caught
 }
 
 #[test]
-fn a_semi_synchronous_leader_that_overslept_hears_its_followers_before_it_goes_alone() {
+fn a_paused_semi_synchronous_leader_reads_pending_confirmations_before_falling_back() {
     let mut bench = Bench::new(3, &["replication=semi-sync", "fallback=after 200ms"]);
     let all = [N1, N2, N3];
     bench.elect(N1, &all);
@@ -56,7 +57,7 @@ fn a_semi_synchronous_leader_that_overslept_hears_its_followers_before_it_goes_a
     let (from, to, message) = bench.take(N1, N2);
     bench.step(to, frame(from, message));
     bench.flush(N2);
-    // Both disks have it, and n1 sleeps before it hears so.
+    // Both followers have the entry, but n1 is paused before their confirmations arrive.
     bench.now += Duration::from_secs(10);
     bench.step(N1, Input::Tick);
     bench.flush(N1);
@@ -66,7 +67,7 @@ fn a_semi_synchronous_leader_that_overslept_hears_its_followers_before_it_goes_a
 }
 
 #[test]
-fn a_semi_synchronous_leader_that_sleeps_again_and_again_does_not_wait_for_ever() {
+fn a_repeatedly_paused_semi_synchronous_leader_still_times_out() {
     let mut bench = Bench::new(3, &["replication=semi-sync", "fallback=after 200ms"]);
     let all = [N1, N2, N3];
     bench.elect(N1, &all);
@@ -79,13 +80,13 @@ fn a_semi_synchronous_leader_that_sleeps_again_and_again_does_not_wait_for_ever(
         bench.wires.clear();
         bench.is_done(1)
     });
-    // Each time it is awake for the heartbeat of 50 ms after which it should have looked.
+    // Each time it runs for one 50 ms heartbeat interval.
     assert_eq!(slept, Some(4));
     assert_eq!(acknowledgement(&bench, 1), Some(Acknowledgement::AsyncFallback));
 }
 
 #[test]
-fn synchronous_replication_waits_for_every_standby_that_counts_and_for_no_other() {
+fn synchronous_replication_waits_for_exactly_the_required_standbys() {
     for (standbys, done) in [("standbys=all", false), ("standbys=n1,n2", true)] {
         let mut bench = Bench::new(3, &["replication=sync", standbys]);
         bench.elect(N1, &[N1, N2, N3]);
@@ -99,7 +100,7 @@ fn synchronous_replication_waits_for_every_standby_that_counts_and_for_no_other(
 }
 
 #[test]
-fn a_follower_that_falls_behind_is_no_longer_waited_for_down_to_the_smallest_set() {
+fn lagging_followers_leave_the_in_sync_set_down_to_its_minimum_size() {
     let all = [N1, N2, N3];
     let mut bench = Bench::new(3, &["replication=isr", "replica-lag=100ms"]);
     bench.elect(N1, &all);
@@ -129,7 +130,7 @@ fn a_follower_that_falls_behind_is_no_longer_waited_for_down_to_the_smallest_set
 }
 
 #[test]
-fn after_commit_shows_a_write_to_others_before_its_writer_is_answered() {
+fn after_commit_makes_a_write_visible_before_it_is_acknowledged() {
     for (wait_point, seen) in [("after-commit", Some("1")), ("after-sync", None)] {
         let wait_point = format!("wait-point={wait_point}");
         let overrides = ["replication=semi-sync", "fallback=never", "reads=leader", &wait_point];
@@ -145,7 +146,7 @@ fn after_commit_shows_a_write_to_others_before_its_writer_is_answered() {
 }
 
 #[test]
-fn a_write_that_waits_to_be_applied_is_seen_by_local_reads_when_it_is_answered() {
+fn with_level_applied_an_acknowledged_write_is_visible_to_local_reads() {
     let mut bench = Bench::new(3, &["replication=sync", "level=applied"]);
     bench.elect(N1, &[N1, N2, N3]);
     bench.settle(&[N1, N2, N3]);

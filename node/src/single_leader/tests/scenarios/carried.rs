@@ -1,9 +1,9 @@
-//! What entries carry besides their change: the leader's clock, and a name for clients.
+//! Entry metadata: the leader's timestamp and the GTID.
 
 use super::*;
 
 #[test]
-fn an_entry_carries_the_clock_of_its_leader_to_every_node_and_a_clock_may_step_back() {
+fn every_node_sees_the_leaders_timestamp_even_if_the_clock_steps_back() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &[N1, N2, N3]);
     bench.step(N2, Input::Clock(WallTime(7)));
@@ -19,7 +19,7 @@ fn an_entry_carries_the_clock_of_its_leader_to_every_node_and_a_clock_may_step_b
 }
 
 #[test]
-fn an_acknowledged_write_is_named_by_its_gtid_wherever_it_was_sent() {
+fn a_write_is_acknowledged_with_its_gtid_at_any_node() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &[N1, N2, N3]);
     bench.put(N2, 5);

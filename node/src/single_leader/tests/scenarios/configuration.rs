@@ -1,5 +1,5 @@
-//! Written-out changes of the members: what counts when, who disturbs whom, and the two mistakes
-//! that are known of it.
+//! Membership changes: when a configuration takes effect, disruption by removed nodes, and two
+//! known bugs.
 
 use super::*;
 
@@ -8,7 +8,7 @@ const ALL: [NodeId; 3] = [N1, N2, N3];
 const FOUR: [NodeId; 4] = [N1, N2, N3, N4];
 
 impl Bench {
-    /// A process with an empty disk that waits to be added.
+    /// Starts a node with an empty disk that waits to be added.
     fn join(&mut self, node: NodeId) {
         let settings = self.cores[&N1].settings.clone();
         let core = Core::new(node, None, settings, RecoveredState::default(), 99, self.now);
@@ -25,7 +25,7 @@ impl Bench {
         self.request(leader, id, Request::Configure(ConfigurationChange::Remove { node }));
     }
 
-    /// Lets a leader's heartbeats go to and fro for a while.
+    /// Exchanges the leader's heartbeats for a while.
     fn go_on(&mut self, leader: NodeId, among: &[NodeId]) {
         for _ in 0..8 {
             self.now += Duration::from_millis(50);
@@ -58,7 +58,7 @@ impl Bench {
 }
 
 #[test]
-fn a_new_node_learns_while_writes_go_on_and_then_votes() {
+fn a_new_node_catches_up_as_a_learner_during_writes_and_then_votes() {
     for overrides in [&[][..], &["snapshot-entries=2"], &["replication=sync"]] {
         let mut bench = Bench::led(3, overrides);
         bench.join(N4);
@@ -86,7 +86,7 @@ fn a_new_node_learns_while_writes_go_on_and_then_votes() {
 }
 
 #[test]
-fn a_configuration_counts_as_soon_as_it_is_in_the_log_and_is_cut_with_it() {
+fn a_configuration_takes_effect_when_appended_and_is_reverted_by_truncation() {
     let mut bench = Bench::led(4, &[]);
     bench.go_on(N1, &FOUR);
     bench.remove(N1, 2, N2);
@@ -109,7 +109,7 @@ fn a_configuration_counts_as_soon_as_it_is_in_the_log_and_is_cut_with_it() {
 }
 
 #[test]
-fn a_second_change_waits_for_the_first_and_an_addition_can_be_called_off() {
+fn a_second_change_waits_for_the_first_and_an_addition_can_be_cancelled() {
     let mut bench = Bench::led(3, &[]);
     bench.add(N1, 2, N4);
     bench.settle(&ALL);
@@ -130,10 +130,11 @@ fn a_second_change_waits_for_the_first_and_an_addition_can_be_called_off() {
     assert_eq!(bench.refusal(8), expected);
 }
 
-/// A disk that is lost while nobody leads is known to nobody. If the new leader took the node for
-/// one that is up, two would be left of which one has to learn from a majority without it.
+/// A disk lost while there is no leader goes unnoticed. If the new leader assumed that node
+/// healthy, a removal could leave two nodes, one of which needs a majority without itself to
+/// recover.
 #[test]
-fn a_new_leader_removes_nobody_before_the_others_have_answered_it() {
+fn a_new_leader_removes_no_node_before_the_others_have_responded() {
     let mut bench = Bench::led(3, &[]);
     bench.elect(N2, &[N2, N3]);
     bench.put(N2, 2);
@@ -151,7 +152,7 @@ fn a_new_leader_removes_nobody_before_the_others_have_answered_it() {
 }
 
 #[test]
-fn a_leader_that_removes_itself_serves_until_that_is_committed_and_hands_over() {
+fn a_leader_that_removes_itself_serves_until_the_commit_and_then_hands_over() {
     let mut bench = Bench::led(3, &[]);
     bench.go_on(N1, &ALL);
     bench.remove(N1, 2, N1);
@@ -168,9 +169,9 @@ fn a_leader_that_removes_itself_serves_until_that_is_committed_and_hands_over() 
     assert!(bench.cores[&N1].is_removed() && !bench.cores[&N1].is_voter());
 }
 
-/// n1 alone has the entry that removes it, so n2 cannot be elected, and n1 is no voter by its log.
+/// Only n1 has the entry that removes it. n2 cannot win, and by its own log n1 is not a voter.
 #[test]
-fn a_leader_whose_removal_only_it_has_may_still_be_elected() {
+fn a_leader_with_an_unreplicated_self_removal_can_still_be_elected() {
     let mut bench = Bench::led(2, &[]);
     bench.go_on(N1, &[N1, N2]);
     bench.remove(N1, 2, N1);
@@ -184,9 +185,9 @@ fn a_leader_whose_removal_only_it_has_may_still_be_elected() {
     assert_eq!((bench.voters(N2), bench.role(N2)), (vec![2], RoleName::Leader));
 }
 
-/// Paxos: {1,2,3} becomes {1,2}, which n3 does not know, and then {2}, which n1 does not know.
+/// Paxos: {1,2,3} becomes {1,2} without n3's knowledge, then {2} without n1's.
 #[test]
-fn a_proposer_that_counts_by_an_earlier_configuration_is_promised_nothing() {
+fn a_proposer_with_an_outdated_configuration_gets_no_promises() {
     let mut bench = Bench::led(3, &["election=paxos"]);
     bench.go_on(N1, &ALL);
     bench.remove(N1, 2, N3);
@@ -203,7 +204,7 @@ fn a_proposer_that_counts_by_an_earlier_configuration_is_promised_nothing() {
 }
 
 #[test]
-fn a_removed_node_disturbs_nobody_and_is_told() {
+fn a_removed_node_causes_no_disruption_and_learns_of_its_removal() {
     for method in ["raft", "paxos", "most-recent", "bully", "ring"] {
         let mut bench = Bench::led(3, &[&format!("election={method}")]);
         let leader = ALL.into_iter().find(|node| bench.role(*node) == RoleName::Leader);
@@ -247,7 +248,7 @@ fn a_removed_node_that_is_added_again_catches_up_and_votes() {
 }
 
 #[test]
-fn a_removal_that_would_leave_no_majority_that_is_heard_is_refused() {
+fn a_removal_that_would_leave_no_responsive_majority_is_refused() {
     let mut bench = Bench::led(3, &[]);
     bench.go_on(N1, &ALL);
     for _ in 0..20 {
@@ -264,7 +265,7 @@ fn a_removal_that_would_leave_no_majority_that_is_heard_is_refused() {
 }
 
 #[test]
-fn settings_that_would_not_keep_their_promise_meanwhile_refuse_a_change() {
+fn a_change_is_refused_under_settings_that_it_would_make_unsafe() {
     for (nodes, overrides, expected) in [
         (3, &["replication=semi-sync", "fallback=never"][..], "replicas=1: expected at least 3 no"),
         (3, &["replication=isr", "min-in-sync=1"], "min-in-sync=1: expected at least 3 nodes"),
@@ -283,9 +284,9 @@ fn settings_that_would_not_keep_their_promise_meanwhile_refuse_a_change() {
     assert!(refusal.to_string().starts_with(begin), "{refusal}");
 }
 
-/// Four nodes. n1 leads and removes n2, which reaches nobody. n2 is elected by the others and, before
-/// anything of its own is committed, removes n1, which n4 has. Now {n2, n4} and {n1, n3} are each a
-/// majority of a configuration.
+/// Four nodes. Leader n1 appends the removal of n2 but does not replicate it. The others elect n2,
+/// which removes n1 before committing an entry of its own epoch, and replicates that to n4. Now
+/// {n2, n4} and {n1, n3} are disjoint majorities of different configurations.
 fn two_leaders_change_the_same_configuration(bugs: &[Bug]) -> Bench {
     let mut settings = Settings::resolve("raft", &[]).expect("a profile");
     settings.bugs = bugs.iter().copied().fold(Bugs::NONE, Bugs::with);
@@ -312,7 +313,7 @@ fn two_leaders_change_the_same_configuration(bugs: &[Bug]) -> Bench {
         bench.step(to, frame(from, message));
     }
     assert_eq!(bench.role(N2), RoleName::Leader);
-    // N4 alone hears it.
+    // Only n4 receives it.
     bench.lose(|from, to| from == N2 && to != N4);
     bench.settle(&[N2, N4]);
     bench.remove(N2, 3, N1);
@@ -320,7 +321,7 @@ fn two_leaders_change_the_same_configuration(bugs: &[Bug]) -> Bench {
 }
 
 #[test]
-fn a_new_leader_changes_nothing_before_an_entry_of_its_own_is_settled() {
+fn a_new_leader_changes_no_members_before_it_commits_an_entry_of_its_epoch() {
     let bench = two_leaders_change_the_same_configuration(&[]);
     let (kind, message) = bench.refusal(3);
     assert_eq!(kind, FailureKind::ChangeInProgress);
@@ -332,7 +333,7 @@ fn a_new_leader_changes_nothing_before_an_entry_of_its_own_is_settled() {
 }
 
 #[test]
-fn a_change_before_the_leaders_own_commit_lets_two_majorities_meet_nobody() {
+fn a_change_before_the_leaders_first_commit_allows_disjoint_majorities() {
     let mut bench = two_leaders_change_the_same_configuration(&[Bug::ChangeBeforeOwnCommit]);
     bench.put(N2, 4);
     bench.go_on(N2, &[N2, N4]);

@@ -1,8 +1,9 @@
-//! How long a leader goes on that has met a later one: `demote`; and whether a restart ends it: `resume`.
+//! When a leader steps down after meeting a newer one (`demote`), and whether it leads again after
+//! a restart (`resume`).
 
 use super::*;
 
-/// n1 leads and hears nothing while an operator makes n2 the leader of n3; then it hears n2.
+/// An operator promotes n2 while leader n1 is partitioned away; then the partition heals.
 fn an_old_leader_meets_a_later_one(demote: &str) -> Bench {
     let settings =
         Settings::resolve("async", &["election=manual".into(), format!("demote={demote}")]);
@@ -16,7 +17,7 @@ fn an_old_leader_meets_a_later_one(demote: &str) -> Bench {
     bench
 }
 
-/// Time passes for both, and everybody hears what they say.
+/// Advances time for both leaders and delivers all messages.
 fn later(bench: &mut Bench, by: Duration) {
     bench.now += by;
     bench.step(N2, Input::Tick);
@@ -25,7 +26,7 @@ fn later(bench: &mut Bench, by: Duration) {
 }
 
 #[test]
-fn a_leader_gives_way_on_contact_or_after_a_while_or_never() {
+fn a_leader_steps_down_on_contact_or_after_a_delay_or_never() {
     let bench = an_old_leader_meets_a_later_one("on-contact");
     assert_eq!(bench.role(N1), RoleName::Follower);
 
@@ -47,7 +48,7 @@ fn a_leader_gives_way_on_contact_or_after_a_while_or_never() {
     }
 }
 
-/// A leader is killed, `meanwhile` happens, and it starts again with what is on its disk.
+/// Kills the leader, runs `meanwhile`, and restarts it from its disk.
 fn restart(bench: &mut Bench, node: NodeId, meanwhile: impl FnOnce(&mut Bench)) {
     assert_eq!(bench.role(node), RoleName::Leader);
     let old = &bench.cores[&node];
@@ -59,7 +60,7 @@ fn restart(bench: &mut Bench, node: NodeId, meanwhile: impl FnOnce(&mut Bench)) 
     bench.cores.insert(node, again);
     bench.unflushed.retain(|(owner, _)| *owner != node);
     bench.step(node, Input::Tick);
-    // Others are heard before its claim is on disk.
+    // Messages from other nodes arrive before its claim is durable.
     while let Some(at) = bench.wires.iter().position(|(_, to, _)| *to == node) {
         let (from, to, message) = bench.wires.remove(at).expect("it was found");
         bench.step(to, frame(from, message));
@@ -68,7 +69,7 @@ fn restart(bench: &mut Bench, node: NodeId, meanwhile: impl FnOnce(&mut Bench)) 
 }
 
 #[test]
-fn a_leader_that_was_killed_leads_again_only_with_resume() {
+fn a_killed_leader_leads_again_only_with_resume() {
     for (resume, role) in [("off", RoleName::Follower), ("on", RoleName::Leader)] {
         let settings =
             Settings::resolve("async", &["election=manual".into(), format!("resume={resume}")]);
@@ -80,7 +81,7 @@ fn a_leader_that_was_killed_leads_again_only_with_resume() {
 }
 
 #[test]
-fn a_leader_that_leads_again_gives_way_to_its_successor_whatever_their_numbers_are() {
+fn a_resumed_leader_yields_to_its_successor_regardless_of_node_ids() {
     for (old, new) in [(N1, N2), (N3, N1)] {
         let settings = ["election=manual", "resume=on", "demote=after 3s"].map(String::from);
         let settings = Settings::resolve("async", &settings);

@@ -1,9 +1,9 @@
-//! Written-out elections: messages counted, an operator's promotion, a bully that comes back.
+//! Elections: message counts per method and the return of a bully.
 
 use super::*;
 
-/// Election messages until one node leads, when the highest node is gone and all others miss it
-/// at once: the worst case of a bully.
+/// Counts election messages until a leader exists, when the highest node is down and all others
+/// time out at once. This is the bully algorithm's worst case.
 fn election_messages(nodes: u16, method: &str) -> u64 {
     let mut bench = Bench::new(nodes, &[method, "completeness=off"]);
     let left: Vec<NodeId> = (1..nodes).map(NodeId).collect();
@@ -34,7 +34,7 @@ fn election_messages(nodes: u16, method: &str) -> u64 {
 }
 
 #[test]
-fn the_messages_of_an_election_per_method_and_size() {
+fn election_message_counts_per_method_and_cluster_size() {
     let mut table = String::new();
     for method in ["raft", "paxos", "most-recent", "seniority", "bully", "ring"] {
         table += &format!("{method:>12}");
@@ -54,29 +54,7 @@ fn the_messages_of_an_election_per_method_and_size() {
 }
 
 #[test]
-fn under_manual_election_nobody_takes_over_until_an_operator_says_so() {
-    let all = [N1, N2, N3];
-    let mut bench = Bench::new(3, &["election=manual"]);
-    bench.elect(N1, &all);
-    assert_eq!(bench.role(N1), RoleName::Leader, "the first node of a new cluster begins");
-    bench.put(N1, 1);
-    bench.settle(&all);
-    for node in [N2, N3] {
-        bench.elect(node, &[N2, N3]);
-        assert_eq!(bench.role(node), RoleName::Follower);
-    }
-    bench.wires.clear();
-    bench.request(N2, 2, Request::Promote);
-    bench.settle(&[N2, N3]);
-    assert!(bench.is_done(2));
-    assert_eq!(bench.role(N2), RoleName::Leader);
-    bench.read(N2, 3);
-    bench.settle(&[N2, N3]);
-    assert_eq!(bench.value(3).as_deref(), Some("1"));
-}
-
-#[test]
-fn a_bully_that_comes_back_erases_what_it_missed_unless_logs_are_compared() {
+fn a_returning_bully_erases_the_writes_it_missed_unless_logs_are_compared() {
     for (completeness, kept) in [("completeness=off", "1"), ("completeness=on", "2")] {
         let all = [N1, N2, N3];
         let mut bench = Bench::new(3, &["election=bully", completeness]);
@@ -84,7 +62,7 @@ fn a_bully_that_comes_back_erases_what_it_missed_unless_logs_are_compared() {
         assert_eq!(bench.role(N3), RoleName::Leader);
         bench.put(N3, 1);
         bench.settle(&all);
-        // n3 is away; n2 takes over and acknowledges.
+        // n3 is unreachable; n2 takes over and acknowledges a write.
         bench.elect(N2, &[N1, N2]);
         bench.now += Duration::from_millis(200);
         bench.step(N2, Input::Tick);
@@ -94,7 +72,7 @@ fn a_bully_that_comes_back_erases_what_it_missed_unless_logs_are_compared() {
         bench.settle(&[N1, N2]);
         assert!(bench.is_done(2));
         bench.wires.clear();
-        // It comes back as a process that was restarted on its log.
+        // n3 returns as if restarted from its log.
         bench.step(N3, frame(N2, bench_refusal(&bench)));
         bench.cores.get_mut(&N3).expect("it exists").timer.has_met_leader = false;
         bench.now += Duration::from_millis(50);
@@ -114,7 +92,7 @@ fn a_bully_that_comes_back_erases_what_it_missed_unless_logs_are_compared() {
     }
 }
 
-/// What the successor of n3 answers when n3 speaks as a leader.
+/// The reply of n3's successor to a message that n3 sends as leader.
 fn bench_refusal(bench: &Bench) -> Message {
     let leader_id = bench.cores[&N2].hard.leader_id();
     Message::Refused { epoch: leader_id.epoch, leader_id }

@@ -1,23 +1,22 @@
-//! Written-out leases: from when one counts, what a leader does that overslept it, and which
-//! tokens are no epochs.
+//! Leases: when they start and expire, paused leaders, and lock tokens as epochs.
 
 use super::*;
 
 const TTL: Duration = Duration::from_secs(3);
 
 impl Bench {
-    /// What a node last asked the lock service, with its number.
+    /// A node's latest request to the lock service, with its number.
     fn asked(&self, node: NodeId) -> Option<(u64, LockRequest)> {
         self.locks.iter().rev().find(|(asker, ..)| *asker == node).map(|(_, n, ask)| (*n, *ask))
     }
 
-    /// Answers what a node last asked.
+    /// Answers a node's latest lock request.
     fn grant(&mut self, node: NodeId, token: u64) {
         let (number, _) = self.asked(node).expect("it asked");
         self.step(node, Input::Lock { number, response: LockResponse::Held { token } });
     }
 
-    /// Lets a node miss its leader, win a pre-vote, get the lock and be elected.
+    /// Makes a node time out, win the pre-vote, acquire the lock and become leader.
     fn lead_by_lock(&mut self, node: NodeId, token: u64) {
         let all = [N1, N2, N3];
         self.elect(node, &all);
@@ -32,7 +31,7 @@ fn bench(overrides: &[&str]) -> Bench {
 }
 
 #[test]
-fn the_token_of_the_lock_is_the_epoch_and_only_a_greater_one_is_used() {
+fn the_lock_token_becomes_the_epoch_only_if_it_is_greater() {
     let mut bench = bench(&[]);
     bench.lead_by_lock(N1, 7);
     assert_eq!((bench.role(N1), bench.cores[&N1].epoch()), (RoleName::Leader, 7));
@@ -44,7 +43,7 @@ fn the_token_of_the_lock_is_the_epoch_and_only_a_greater_one_is_used() {
 }
 
 #[test]
-fn a_lease_counts_from_the_question_and_ends_a_margin_early() {
+fn a_lease_starts_at_the_request_and_ends_one_margin_early() {
     let mut bench = bench(&["lock-margin=500ms"]);
     bench.elect(N1, &[N1, N2, N3]);
     let asked = bench.now;
@@ -53,7 +52,7 @@ fn a_lease_counts_from_the_question_and_ends_a_margin_early() {
     bench.grant(N1, 5);
     bench.settle(&[N1, N2, N3]);
     assert_eq!(bench.role(N1), RoleName::Leader);
-    // Nothing more comes from the lock service, while followers go on answering.
+    // The lock service stops responding while the followers still do.
     let end = asked + TTL - Duration::from_millis(500);
     while bench.now + Duration::from_millis(50) < end {
         bench.now += Duration::from_millis(50);
@@ -68,7 +67,7 @@ fn a_lease_counts_from_the_question_and_ends_a_margin_early() {
     assert!(matches!(bench.asked(N1), Some((_, LockRequest::Release { token: 5 }))));
 }
 
-/// A leader sleeps for longer than its lease, and then a read comes first.
+/// Pauses a leader beyond its lease; the first input afterwards is a read.
 fn a_read_at_a_leader_that_overslept(margin: &str) -> Bench {
     let mut bench = bench(&["reads=leader", margin]);
     bench.lead_by_lock(N1, 5);
@@ -81,14 +80,14 @@ fn a_read_at_a_leader_that_overslept(margin: &str) -> Bench {
 }
 
 #[test]
-fn a_leader_that_overslept_its_lease_serves_nothing() {
+fn a_leader_paused_beyond_its_lease_serves_no_requests() {
     let bench = a_read_at_a_leader_that_overslept("lock-margin=0ms");
     assert!(!bench.is_done(2));
     assert_eq!(bench.role(N1), RoleName::Follower);
 }
 
 #[test]
-fn a_leader_that_does_not_mind_its_lease_serves_on_until_it_is_told() {
+fn a_leader_that_ignores_its_lease_serves_until_it_is_deposed() {
     let mut bench = a_read_at_a_leader_that_overslept("lock-margin=off");
     assert_eq!(bench.value(2).as_deref(), Some("1"));
     bench.step(N1, Input::Tick);
@@ -99,7 +98,7 @@ fn a_leader_that_does_not_mind_its_lease_serves_on_until_it_is_told() {
 }
 
 #[test]
-fn a_grant_that_nobody_waits_for_any_more_is_given_back() {
+fn a_grant_that_is_no_longer_needed_is_released() {
     let mut bench = bench(&[]);
     bench.elect(N1, &[N1, N2, N3]);
     let (number, _) = bench.asked(N1).expect("it asked");

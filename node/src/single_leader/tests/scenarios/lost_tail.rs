@@ -1,12 +1,12 @@
-//! Followers that start again without the end of their log: the power went off and `fsync` was not
-//! `always`, or the last frame was damaged.
+//! Followers that restart without the end of their log, after a power failure without
+//! `fsync=always` or a corrupt last frame.
 
 use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
 impl Bench {
-    /// The node's process dies, and the next one finds the log up to an entry.
+    /// Restarts a node with its log cut after the given entry.
     fn restart_with(&mut self, node: NodeId, upto: u64) {
         let old = &self.cores[&node];
         let (peers, settings, hard) =
@@ -21,7 +21,7 @@ impl Bench {
         self.wires.retain(|(_, to, _)| *to != node);
     }
 
-    /// Heartbeats, each with all that it leads to.
+    /// Runs heartbeats, settling the cluster after each.
     fn beats(&mut self, leader: NodeId, count: u32) {
         for _ in 0..count {
             self.now += self.cores[&leader].settings.heartbeat;
@@ -31,7 +31,7 @@ impl Bench {
     }
 }
 
-/// n1 leads and n2 and n3 hold ten writes; then n3 starts again with the first of them.
+/// n1 leads and all nodes hold ten writes; then n3 restarts with only the first.
 fn n3_loses_its_tail(overrides: &[&str]) -> Bench {
     let mut bench = Bench::new(3, overrides);
     bench.elect(N1, &ALL);
@@ -44,11 +44,11 @@ fn n3_loses_its_tail(overrides: &[&str]) -> Bench {
 }
 
 #[test]
-fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_leader() {
+fn the_same_leader_resends_the_log_tail_that_a_follower_lost() {
     for overrides in [&["fsync=never"][..], &["fsync=interval 1s", "topology=chain"], &[]] {
         let mut bench = n3_loses_its_tail(overrides);
         let leader_id = bench.cores[&N1].hard.leader_id();
-        // The first message finds out, the next ones bring what is missing.
+        // The first message detects the loss; the next ones repair it.
         bench.beats(N1, 5);
         assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state, "{overrides:?}");
         assert_eq!(bench.cores[&N1].hard.leader_id(), leader_id, "under the same leader");
@@ -58,9 +58,9 @@ fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_leader()
     }
 }
 
-/// What the dead process had confirmed arrives after the first answer of its successor.
+/// A confirmation from before the crash arrives after the restarted node's first reply.
 #[test]
-fn a_late_confirmation_by_the_dead_process_keeps_its_successor_from_nothing() {
+fn a_stale_confirmation_from_before_a_restart_does_not_block_catch_up() {
     let mut bench = n3_loses_its_tail(&["fsync=never"]);
     let (leader_id, upto) = (bench.cores[&N1].hard.leader_id(), bench.cores[&N1].log.last());
     let round = 1;
@@ -71,9 +71,9 @@ fn a_late_confirmation_by_the_dead_process_keeps_its_successor_from_nothing() {
     assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state);
 }
 
-/// A crash came between a snapshot and the log that begins anew behind it, or the log was not synced.
+/// The node crashed between saving a snapshot and resetting its log, or the log was not synced.
 #[test]
-fn a_node_whose_snapshot_is_ahead_of_its_log_starts_again_and_again() {
+fn a_node_whose_snapshot_is_ahead_of_its_log_survives_repeated_restarts() {
     let leader_id = LeaderId { epoch: 1, node: N1 };
     let id = |index| EntryId { leader_id, index };
     let entry = |index| {
@@ -104,9 +104,9 @@ fn a_node_whose_snapshot_is_ahead_of_its_log_starts_again_and_again() {
     }
 }
 
-/// Two answers to one round change places on their way: nothing was lost.
+/// Two replies of the same round are reordered; no entry was lost.
 #[test]
-fn a_late_mismatch_takes_back_nothing_that_was_confirmed_since() {
+fn a_delayed_mismatch_does_not_undo_later_confirmations() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &ALL);
     bench.put(N1, 1);

@@ -1,16 +1,16 @@
-//! Written-out losses of a disk: who counts, who may vote, and when again.
+//! Disk loss: when a wiped node counts towards quorums and votes again.
 
 use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
 impl Bench {
-    /// The node's process dies with its disk, and a new one begins with an empty one.
+    /// Restarts a node with an empty disk.
     fn wipe(&mut self, node: NodeId) {
         let old = &self.cores[&node];
         let (peers, settings) = (old.membership.peers().to_vec(), old.settings.clone());
         let fresh = RecoveredState::default();
-        // No two disks of a node are alike.
+        // Every disk of a node gets a different id.
         let seed = 1000 * (1 + self.now.as_millis() as u64) + u64::from(node.0);
         self.cores.insert(node, Core::new(node, Some(peers), settings, fresh, seed, self.now));
         self.unflushed.retain(|(owner, _)| *owner != node);
@@ -34,7 +34,7 @@ impl Bench {
 }
 
 #[test]
-fn a_follower_that_lost_its_disk_gets_everything_again_from_the_same_leader() {
+fn the_same_leader_resends_the_whole_log_to_a_wiped_follower() {
     for profile in ["replication=quorum", "replication=sync", "replication=semi-sync"] {
         let mut bench = Bench::new(3, &[profile]);
         bench.elect(N1, &ALL);
@@ -50,9 +50,9 @@ fn a_follower_that_lost_its_disk_gets_everything_again_from_the_same_leader() {
     }
 }
 
-/// n1 and n3 hold a write, n2 does not; n3 loses its disk, and then n1 is gone.
+/// n1 and n3 hold a write that n2 lacks; n3 is wiped, then n1 goes down.
 #[test]
-fn a_node_that_lost_its_disk_helps_nobody_to_lead_who_lacks_what_it_had() {
+fn a_wiped_node_does_not_elect_a_candidate_that_lacks_its_lost_entries() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &ALL);
     bench.settle(&ALL);
@@ -77,10 +77,9 @@ fn a_node_that_lost_its_disk_helps_nobody_to_lead_who_lacks_what_it_had() {
     assert!(bench.cores[&N3].disk.votes());
 }
 
-/// n3 has voted for n2, which does not know it yet, and loses its disk: it has forgotten that it
-/// must not confirm anything to n1.
+/// n3 votes for n2 and is wiped before n2 receives the vote, so it forgets that it must reject n1.
 #[test]
-fn what_a_new_disk_confirms_does_not_count_before_a_majority_without_it_holds_the_mark() {
+fn a_wiped_node_counts_only_after_a_majority_without_it_holds_the_mark() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &ALL);
     bench.settle(&ALL);
@@ -97,7 +96,7 @@ fn what_a_new_disk_confirms_does_not_count_before_a_majority_without_it_holds_th
 }
 
 #[test]
-fn a_late_word_of_the_old_disk_counts_for_nothing_once_the_new_one_was_heard() {
+fn messages_from_the_old_disk_are_ignored_once_the_new_disk_has_responded() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &ALL);
     bench.settle(&ALL);
@@ -123,7 +122,7 @@ fn a_late_word_of_the_old_disk_counts_for_nothing_once_the_new_one_was_heard() {
 }
 
 #[test]
-fn a_cluster_is_founded_by_all_its_nodes_and_by_no_fewer() {
+fn bootstrapping_a_cluster_needs_all_its_nodes() {
     let mut bench = Bench::new(3, &[]);
     ALL.into_iter().for_each(|node| bench.wipe(node));
     for (among, votes) in [(&ALL[..2], false), (&ALL[..], true)] {

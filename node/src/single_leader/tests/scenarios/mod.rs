@@ -1,5 +1,6 @@
-//! Written-out schedules: the known traps of replication, one test each, and the two protections
-//! whose absence chance alone hardly ever punishes.
+//! Hand-written schedules for the known pitfalls of replication, including those that the random
+//! simulation rarely reaches. Schedules that need no access to a core's internals are text files;
+//! see [`script`].
 
 mod acknowledge;
 mod carried;
@@ -14,6 +15,7 @@ mod membership;
 mod paxos;
 mod reads;
 mod relay;
+mod script;
 mod seeded_bugs;
 mod snapshots;
 mod suspicion;
@@ -27,16 +29,17 @@ use crate::codec;
 use crate::single_leader::tests::*;
 use crate::state::{Answer, Command, Configuration, Query, Transaction, VALUE_BYTES_MAX};
 
-/// Cores on a bench: every message and every flush happens when the test says so.
+/// A cluster of cores in which the test decides when each message is delivered and each write is
+/// flushed.
 struct Bench {
     cores: BTreeMap<NodeId, Core>,
     wires: VecDeque<(NodeId, NodeId, Message)>,
     unflushed: VecDeque<(NodeId, Token)>,
-    /// Snapshots on their way to disk.
+    /// Snapshots that are being saved.
     unsaved: VecDeque<(NodeId, u64)>,
-    /// How many snapshots were encoded or decoded beside a core.
+    /// The number of snapshots encoded or decoded off the event loop.
     beside: usize,
-    /// What was asked of the lock service.
+    /// Requests sent to the lock service.
     locks: Vec<(NodeId, u64, LockRequest)>,
     replies: BTreeMap<RequestId, Outcome>,
     now: Now,
@@ -108,8 +111,8 @@ impl Bench {
         }
     }
 
-    /// Delivers what is on the wires among some nodes, and flushes their disks, until all is quiet
-    /// among them. Everything else stays on the wires.
+    /// Delivers messages between the given nodes and flushes their disks until they are idle. Other
+    /// messages stay in flight.
     fn settle(&mut self, among: &[NodeId]) {
         loop {
             for node in among {
@@ -122,7 +125,7 @@ impl Bench {
         }
     }
 
-    /// The first message on the wires from one node to another.
+    /// Removes the oldest in-flight message from one node to another.
     fn take(&mut self, from: NodeId, to: NodeId) -> (NodeId, NodeId, Message) {
         let at = self.wires.iter().position(|(a, b, _)| (*a, *b) == (from, to));
         at.and_then(|at| self.wires.remove(at)).expect("it was sent")
@@ -132,7 +135,7 @@ impl Bench {
         self.wires.retain(|(from, to, _)| !lost(*from, *to));
     }
 
-    /// Lets a node lose patience and stand for election among some nodes.
+    /// Expires a node's election timer and settles the given nodes.
     fn elect(&mut self, node: NodeId, among: &[NodeId]) {
         let timeout = self.cores[&node].settings.election_timeout_max();
         self.now = (self.now + timeout).max(self.cores[&node].next_timer());
@@ -141,8 +144,8 @@ impl Bench {
         self.settle(among);
     }
 
-    /// Lets a node win an election with the vote of one other, and stops as soon as it leads: what
-    /// it then says is still on the wires.
+    /// Elects a node with one other vote and stops as soon as it leads, with its first messages
+    /// still in flight.
     fn win(&mut self, node: NodeId, voter: NodeId) {
         self.now += self.cores[&node].settings.election_timeout_max();
         self.cores.get_mut(&node).expect("it exists").timer.deadline = self.now;
@@ -193,46 +196,9 @@ impl Bench {
     }
 }
 
-/// n1 leads and is cut off from n2. n3 votes for n2, which wins, but n2's first message to n3 is
-/// slow: then n3 is sent an entry by n1.
-fn a_deposed_leader_reaches_a_voter_first(fencing: &[&str]) -> Bench {
-    let mut bench = Bench::new(3, fencing);
-    bench.elect(N1, &[N1, N2, N3]);
-    bench.put(N1, 1);
-    bench.settle(&[N1, N2, N3]);
-    assert!(bench.is_done(1));
-    bench.win(N2, N3);
-    bench.lose(|from, to| from == N2 && to == N1);
-    bench.put(N1, 2);
-    bench.settle(&[N1, N3]);
-    bench
-}
-
-#[test]
-fn with_fencing_a_deposed_leader_acknowledges_nothing() {
-    let bench = a_deposed_leader_reaches_a_voter_first(&[]);
-    assert!(!bench.is_done(2));
-    assert_eq!(bench.role(N1), RoleName::Follower);
-    let Some(Outcome::Failed(failure)) = bench.replies.get(&2) else { panic!("it was refused") };
-    assert_eq!((failure.kind, failure.definite), (FailureKind::LeadershipLost, false));
-}
-
-#[test]
-fn without_fencing_a_deposed_leader_acknowledges_what_its_successor_erases() {
-    let overrides = ["fencing=off"];
-    let mut bench = a_deposed_leader_reaches_a_voter_first(&overrides);
-    assert!(bench.is_done(2), "n1 has a majority with n3");
-    bench.now += Duration::from_millis(100);
-    bench.step(N2, Input::Tick);
-    bench.settle(&[N1, N2, N3]);
-    bench.read(N2, 3);
-    bench.settle(&[N1, N2, N3]);
-    assert_eq!(bench.value(3).as_deref(), Some("1"), "the acknowledged 2 is gone");
-}
-
-/// Figure 8 of the Raft paper. n1 leads epoch 1 and its entry reaches only n2; n5 leads epoch 2
-/// and its entry reaches nobody; n1 leads again and its old entry reaches n3, so a majority holds
-/// it; then n5 leads again, elected by nodes whose last entry is older than its own.
+/// Figure 8 of the Raft paper. n1 leads epoch 1 and replicates an entry to n2 only. n5 leads epoch
+/// 2 and appends an entry that it never replicates. n1 leads again and copies its old entry to n3,
+/// so a majority holds it. n5 can still win, because its last entry has a higher epoch.
 fn figure_8(settings: &Settings) -> Bench {
     let (n4, n5) = (NodeId(4), NodeId(5));
     let all = [N1, N2, N3, n4, n5];
@@ -251,7 +217,7 @@ fn figure_8(settings: &Settings) -> Bench {
 
     bench.elect(N1, &[N1, N2, N3]);
     if bench.role(N1) != RoleName::Leader {
-        // Its first try only taught it the epoch.
+        // The first attempt only discovered the current epoch.
         bench.elect(N1, &[N1, N2, N3]);
     }
     assert_eq!(bench.role(N1), RoleName::Leader);
@@ -259,7 +225,7 @@ fn figure_8(settings: &Settings) -> Bench {
 }
 
 #[test]
-fn without_commit_own_epoch_what_was_counted_is_erased() {
+fn without_commit_own_epoch_a_committed_entry_is_erased() {
     let settings = Settings::resolve("raft", &["commit-own-epoch=off".to_string()]);
     what_was_counted_is_erased(&settings.expect("the settings make sense"));
 }
@@ -282,7 +248,7 @@ fn what_was_counted_is_erased(settings: &Settings) {
 }
 
 #[test]
-fn an_entry_of_an_earlier_epoch_is_committed_only_together_with_one_of_the_leaders_own() {
+fn an_entry_of_an_earlier_epoch_commits_only_with_one_of_the_current_epoch() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &[N1, N2, N3]);
     bench.put(N1, 1);
@@ -306,7 +272,7 @@ fn an_entry_of_an_earlier_epoch_is_committed_only_together_with_one_of_the_leade
 }
 
 #[test]
-fn a_vote_is_given_when_it_is_on_disk_and_not_before() {
+fn a_vote_is_granted_only_after_it_is_durable() {
     let mut bench = Bench::new(3, &[]);
     let vote = Message::Vote { epoch: 7, last: EntryId::ORIGIN };
     bench.step(N2, frame(N1, vote));
@@ -317,28 +283,7 @@ fn a_vote_is_given_when_it_is_on_disk_and_not_before() {
 }
 
 #[test]
-fn an_acknowledgement_waits_for_the_disk_and_the_leader_counts_its_own_disk_too() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &[N1, N2, N3]);
-    bench.put(N1, 1);
-    bench.lose(|_, to| to == N3);
-    let (from, to, message) = bench.wires.pop_front().expect("n2 is sent the entry at once");
-    bench.step(to, frame(from, message));
-    let acks = |bench: &Bench| {
-        bench.wires.iter().filter(|(_, _, m)| matches!(m, Message::Matched { .. })).count()
-    };
-    assert_eq!(acks(&bench), 0, "n2's disk has not got it");
-    bench.flush(N2);
-    assert_eq!(acks(&bench), 1);
-    let (from, to, message) = bench.wires.pop_back().expect("the acknowledgement");
-    bench.step(to, frame(from, message));
-    assert!(!bench.is_done(1), "one disk is no majority");
-    bench.flush(N1);
-    assert!(bench.is_done(1));
-}
-
-#[test]
-fn a_late_short_message_cuts_nothing_that_is_present() {
+fn a_delayed_append_does_not_truncate_later_entries() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &[N1, N2, N3]);
     bench.put(N1, 1);
@@ -354,7 +299,7 @@ fn a_late_short_message_cuts_nothing_that_is_present() {
 }
 
 #[test]
-fn an_acknowledgement_of_an_earlier_leadership_moves_nothing() {
+fn an_acknowledgement_for_an_earlier_leadership_is_ignored() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &[N1, N2, N3]);
     bench.put(N1, 1);
@@ -377,45 +322,7 @@ fn an_acknowledgement_of_an_earlier_leadership_moves_nothing() {
 }
 
 #[test]
-fn a_round_confirms_only_the_reads_that_arrived_before_it_was_sent() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &[N1, N2, N3]);
-    bench.put(N1, 1);
-    bench.settle(&[N1, N2, N3]);
-    bench.read(N1, 10);
-    bench.lose(|_, to| to == N3);
-    // The round of the first read is answered, and the answer is slow.
-    let (from, to, message) = bench.wires.pop_front().expect("a round began");
-    bench.step(to, frame(from, message));
-    bench.read(N1, 11);
-    let (from, to, message) = bench.wires.pop_front().expect("the round's answer");
-    bench.step(to, frame(from, message));
-    assert_eq!(bench.value(10).as_deref(), Some("1"));
-    assert!(!bench.is_done(11), "its leader was confirmed before it arrived");
-    bench.settle(&[N1, N2, N3]);
-    assert_eq!(bench.value(11).as_deref(), Some("1"));
-}
-
-#[test]
-fn a_leader_without_a_majority_answers_no_read_and_gives_up() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &[N1, N2, N3]);
-    bench.put(N1, 1);
-    bench.settle(&[N1, N2, N3]);
-    bench.read(N1, 10);
-    for _ in 0..20 {
-        bench.now += Duration::from_millis(50);
-        bench.step(N1, Input::Tick);
-        bench.wires.clear();
-    }
-    assert!(!bench.is_done(10));
-    assert_eq!(bench.role(N1), RoleName::Follower);
-    let Some(Outcome::Failed(failure)) = bench.replies.get(&10) else { panic!("it ended") };
-    assert!(failure.definite, "a read that failed has no effect");
-}
-
-#[test]
-fn a_forward_is_definite_only_if_it_was_not_sent() {
+fn a_failed_forward_is_definite_only_if_it_was_never_sent() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &[N1, N2, N3]);
     bench.settle(&[N1, N2, N3]);

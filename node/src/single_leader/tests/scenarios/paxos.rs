@@ -1,12 +1,11 @@
-//! Written-out agreements on who leads: what binds a proposer, what a crash must not undo.
+//! Leader election by Paxos: what constrains a proposer, and what must survive a crash.
 
 use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
 impl Bench {
-    /// Lets a node lose patience and win the pre-vote of one other, and stops with its `Prepare`s
-    /// on the wires.
+    /// Makes a node time out and win one pre-vote, leaving its `Prepare` messages in flight.
     fn prepares(&mut self, node: NodeId, content: NodeId) {
         self.now += self.cores[&node].settings.election_timeout_max();
         self.cores.get_mut(&node).expect("it exists").timer.deadline = self.now;
@@ -24,7 +23,7 @@ impl Bench {
         self.flush(to);
     }
 
-    /// A node that crashed starts again with what was on its disk.
+    /// Restarts a node from its disk.
     fn restart(&mut self, node: NodeId) {
         let core = &self.cores[&node];
         let hard = core.durable_hard();
@@ -37,8 +36,8 @@ impl Bench {
     }
 }
 
-/// n1 has its own leadership in an epoch accepted by n2, and never learns it. Then n3 proposes in
-/// the same epoch, to n2.
+/// n2 accepts n1 as the leader of an epoch, but n1 never learns that. Then n3 proposes to n2 in the
+/// same epoch.
 fn a_value_is_chosen_and_its_proposer_does_not_know(overrides: &[&str], crash: bool) -> Bench {
     let mut bench = Bench::new(3, &[&["election=paxos"], overrides].concat());
     bench.prepares(N1, N2);
@@ -56,7 +55,7 @@ fn a_value_is_chosen_and_its_proposer_does_not_know(overrides: &[&str], crash: b
 }
 
 #[test]
-fn a_proposer_is_bound_by_what_may_have_been_chosen_before() {
+fn a_proposer_adopts_a_value_that_may_have_been_chosen() {
     let mut bench = a_value_is_chosen_and_its_proposer_does_not_know(&[], false);
     let epoch = bench.cores[&N3].hard.epoch();
     assert_eq!(bench.cores[&N3].leader(), Some(N1), "n3 has learned whom a majority accepted");
@@ -69,10 +68,10 @@ fn a_proposer_is_bound_by_what_may_have_been_chosen_before() {
 }
 
 #[test]
-fn an_acceptance_survives_a_crash_and_without_durable_votes_one_epoch_may_have_two_leaders() {
+fn an_epoch_can_have_two_leaders_after_a_crash_only_without_durable_votes() {
     let bench = a_value_is_chosen_and_its_proposer_does_not_know(&[], true);
     assert_eq!(bench.cores[&N3].leader(), Some(N1));
-    // Without it n2 has forgotten that it accepted n1, and accepts n3 in the same epoch.
+    // Without durable votes, n2 forgets that it accepted n1 and accepts n3 in the same epoch.
     let bench = a_value_is_chosen_and_its_proposer_does_not_know(&["durable-vote=off"], true);
     assert_eq!(bench.role(N3), RoleName::Leader);
     let (first, second) = (bench.cores[&N1].hard.epoch(), bench.cores[&N3].epoch());
@@ -80,7 +79,7 @@ fn an_acceptance_survives_a_crash_and_without_durable_votes_one_epoch_may_have_t
 }
 
 #[test]
-fn a_promise_and_an_acceptance_are_given_when_they_are_on_disk_and_not_before() {
+fn promises_and_acceptances_are_sent_only_after_they_are_durable() {
     let mut bench = Bench::new(3, &["election=paxos"]);
     let ballot = Ballot { number: 1, proposer: N1 };
     let messages = [
@@ -95,7 +94,7 @@ fn a_promise_and_an_acceptance_are_given_when_they_are_on_disk_and_not_before() 
     }
 }
 
-/// n1 leads and acknowledges with n2 while n3 is away. Then n1 is gone, and n3 proposes to n2.
+/// n1 and n2 commit a write while n3 is unreachable. Then n1 goes down and n3 proposes to n2.
 fn a_proposer_whose_log_lacks_an_acknowledged_write(completeness: &str) -> Bench {
     let mut bench = Bench::new(3, &["election=paxos", completeness]);
     bench.elect(N1, &ALL);
@@ -114,7 +113,7 @@ fn a_proposer_whose_log_lacks_an_acknowledged_write(completeness: &str) -> Bench
 }
 
 #[test]
-fn a_proposer_with_a_short_log_proposes_the_one_with_the_best() {
+fn a_proposer_with_a_short_log_proposes_the_most_up_to_date_node() {
     let bench = a_proposer_whose_log_lacks_an_acknowledged_write("completeness=on");
     assert_eq!(bench.role(N2), RoleName::Leader);
     assert_eq!(bench.value(3).as_deref(), Some("2"));
@@ -128,7 +127,7 @@ fn without_completeness_a_proposer_with_a_short_log_proposes_itself() {
 }
 
 #[test]
-fn a_proposer_that_was_outbid_tries_again_beyond_it_in_the_same_epoch() {
+fn a_preempted_proposer_retries_with_a_higher_ballot_in_the_same_epoch() {
     let mut bench = Bench::new(3, &["election=paxos"]);
     bench.prepares(N3, N2);
     bench.pass(N3, N2);
@@ -144,7 +143,7 @@ fn a_proposer_that_was_outbid_tries_again_beyond_it_in_the_same_epoch() {
 }
 
 #[test]
-fn who_is_told_to_lead_and_knows_too_little_goes_on_to_the_first_epoch_that_is_not_settled() {
+fn a_chosen_node_with_an_incomplete_log_moves_on_to_the_first_undecided_epoch() {
     let mut bench = Bench::new(3, &["election=paxos"]);
     bench.elect(N3, &ALL);
     bench.elect(N2, &[N1, N2]);
@@ -164,7 +163,7 @@ fn who_is_told_to_lead_and_knows_too_little_goes_on_to_the_first_epoch_that_is_n
 }
 
 #[test]
-fn who_has_led_in_an_epoch_does_not_lead_in_it_again_after_a_crash() {
+fn a_node_never_leads_the_same_epoch_again_after_a_crash() {
     let mut bench = Bench::new(3, &["election=paxos"]);
     bench.elect(N1, &ALL);
     let leader_id = bench.cores[&N1].hard.leader_id();

@@ -1,11 +1,11 @@
-//! Reads at followers: within a bound, and after a write.
+//! Follower reads: bounded staleness and read-your-writes.
 
 use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
 impl Bench {
-    /// A heartbeat of a leader, and what follows from it among some nodes.
+    /// Sends a leader's heartbeat and settles the given nodes.
     fn beat_among(&mut self, leader: NodeId, among: &[NodeId]) {
         self.now += self.cores[&leader].settings.heartbeat;
         self.step(leader, Input::Tick);
@@ -38,7 +38,7 @@ impl Bench {
 }
 
 #[test]
-fn a_read_after_a_write_waits_at_a_follower_until_it_has_applied_the_write() {
+fn a_follower_delays_a_read_until_it_has_applied_the_named_write() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &ALL);
     bench.put(N1, 1);
@@ -51,9 +51,10 @@ fn a_read_after_a_write_waits_at_a_follower_until_it_has_applied_the_write() {
     assert_eq!(bench.source(2).map(|source| source.node), Some(N2));
 }
 
-/// n1 acknowledges alone, is cut off, and others agree on another entry in the same place.
+/// n1 acknowledges a write alone and is partitioned away; the others commit a different entry at
+/// that index.
 #[test]
-fn a_read_after_a_write_that_is_lost_is_refused_at_every_node() {
+fn every_node_refuses_a_read_that_names_a_lost_write() {
     let mut bench = Bench::new(3, &["replication=async"]);
     bench.elect(N1, &ALL);
     bench.settle(&ALL);
@@ -74,7 +75,7 @@ fn a_read_after_a_write_that_is_lost_is_refused_at_every_node() {
 }
 
 #[test]
-fn a_follower_answers_within_a_bound_while_it_hears_its_leader_and_else_passes_on() {
+fn a_follower_serves_bounded_reads_while_it_hears_its_leader_and_forwards_them_otherwise() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &ALL);
     for _ in 0..4 {
@@ -94,7 +95,7 @@ fn a_follower_answers_within_a_bound_while_it_hears_its_leader_and_else_passes_o
 }
 
 #[test]
-fn the_follower_of_a_leader_without_a_majority_does_not_take_heartbeats_for_freshness() {
+fn heartbeats_from_a_leader_without_a_majority_do_not_make_a_follower_fresh() {
     let all = [N1, N2, N3, NodeId(4), NodeId(5)];
     let mut bench = Bench::new(5, &[]);
     bench.elect(N1, &all);
@@ -111,10 +112,10 @@ fn the_follower_of_a_leader_without_a_majority_does_not_take_heartbeats_for_fres
     assert!(!bench.replies.contains_key(&2), "others may have elected another leader");
 }
 
-/// n2 answers a round, is restarted, and receives that round again, as if for the first time, and
-/// then what the leader said of the answer.
+/// n2 answers a round and restarts. It then receives the same round again, followed by the leader's
+/// reaction to the first answer.
 #[test]
-fn what_a_process_had_answered_before_it_was_restarted_does_not_make_its_successor_fresh() {
+fn a_round_answered_before_a_restart_does_not_make_a_follower_fresh() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &ALL);
     let mut sent = Vec::new();

@@ -1,4 +1,4 @@
-//! Written-out delays: when a follower applies, and what a winner makes of what it has not applied.
+//! Delayed apply: when a follower applies entries, and what a new leader does with unapplied ones.
 
 use super::*;
 
@@ -23,7 +23,7 @@ impl Bench {
     }
 }
 
-/// n1 leads and has committed a write; its followers know it and have not applied it.
+/// n1 has committed a write that its followers know to be committed but have not applied.
 fn followers_that_have_not_applied(overrides: &[&str]) -> Bench {
     let delay = ["apply-delay=200ms"];
     let mut bench = Bench::new(3, &[&delay[..], overrides].concat());
@@ -36,7 +36,7 @@ fn followers_that_have_not_applied(overrides: &[&str]) -> Bench {
 }
 
 #[test]
-fn a_delayed_follower_has_received_what_it_applies_only_when_it_is_old_enough() {
+fn a_delayed_follower_applies_received_entries_only_after_the_delay() {
     let mut bench = followers_that_have_not_applied(&[]);
     let (committed, applied) = bench.positions(N2);
     assert!(bench.is_done(1) && bench.positions(N1) == (committed, committed));
@@ -51,7 +51,7 @@ fn a_delayed_follower_has_received_what_it_applies_only_when_it_is_old_enough() 
 }
 
 #[test]
-fn a_leader_measures_the_lag_of_a_silent_follower_by_what_it_lacks() {
+fn the_lag_of_a_silent_follower_is_measured_by_its_missing_entries() {
     let mut bench = Bench::new(3, &[]);
     bench.elect(N1, &ALL);
     bench.let_pass(Duration::from_millis(50));
@@ -66,7 +66,7 @@ fn a_leader_measures_the_lag_of_a_silent_follower_by_what_it_lacks() {
 }
 
 #[test]
-fn a_winner_applies_what_it_has_received_or_drops_it_as_promote_by_says() {
+fn promote_by_decides_whether_a_new_leader_applies_or_drops_unapplied_entries() {
     for (promote_by, seen) in [("promote-by=received", Some("1")), ("promote-by=applied", None)] {
         let mut bench = followers_that_have_not_applied(&["apply-delay=10s", promote_by]);
         assert!(bench.is_done(1));

@@ -1,16 +1,16 @@
-//! The seeded bugs that chance hardly ever punishes, each with the one schedule that does.
+//! Schedules that trigger the seeded bugs which the random simulation rarely finds.
 
 use super::*;
 
-/// The same bench with a bug seeded in every core, for the length of a explanation.
+/// Seeds a bug in every core of the bench.
 fn seeded(bench: &mut Bench, bug: Bug) {
     for core in bench.cores.values_mut() {
         core.settings.bugs = Bugs::NONE.with(bug);
     }
 }
 
-/// A round is under way and n3 has answered it, slowly. Meanwhile n2 takes over and a write is
-/// acknowledged there; then a read arrives at n1, and after it that answer.
+/// n3's reply to a heartbeat round is delayed while n2 takes over and acknowledges a write. Then n1
+/// receives a read, followed by that reply.
 fn a_read_after_its_round_was_answered(bug: Option<Bug>) -> Bench {
     let mut bench = Bench::new(3, &[]);
     if let Some(bug) = bug {
@@ -36,7 +36,7 @@ fn a_read_after_its_round_was_answered(bug: Option<Bug>) -> Bench {
 }
 
 #[test]
-fn a_read_that_joins_a_round_that_was_answered_is_stale() {
+fn a_read_that_joins_an_already_answered_round_is_stale() {
     let honest = a_read_after_its_round_was_answered(None);
     assert_eq!(honest.value(10).as_deref(), Some("1"), "it began before the write");
     assert!(!honest.is_done(11));
@@ -45,7 +45,7 @@ fn a_read_that_joins_a_round_that_was_answered_is_stale() {
 }
 
 #[test]
-fn a_vote_that_was_not_written_down_is_given_again_after_a_restart() {
+fn an_unpersisted_vote_is_granted_again_after_a_restart() {
     for (bugs, again) in [(Bugs::NONE, false), (Bugs::NONE.with(Bug::VoteNotPersisted), true)] {
         let mut settings = Settings::profile("raft").expect("it exists");
         settings.bugs = bugs;
@@ -83,7 +83,7 @@ fn a_vote_that_was_not_written_down_is_given_again_after_a_restart() {
 }
 
 #[test]
-fn an_entry_of_an_older_epoch_that_was_counted_is_erased() {
+fn an_entry_of_an_older_epoch_committed_by_counting_is_erased() {
     let mut settings = Settings::profile("raft").expect("it exists");
     settings.bugs = Bugs::NONE.with(Bug::CommitOlderEpoch);
     what_was_counted_is_erased(&settings);

@@ -1,4 +1,4 @@
-//! Snapshots of a state that is large: no step of the core is taken for every key.
+//! Snapshots of a large state: no step of the core takes time proportional to the number of keys.
 
 use super::*;
 
@@ -15,8 +15,7 @@ impl Bench {
     }
 }
 
-/// How many maps hold the value of a key by a reference of their own: one, if all that were made of
-/// the state share it.
+/// The reference count of a key's value; 1 if all copies of the state share their structure.
 fn copies(state: &State, key: &str) -> usize {
     match state.read(&Query::Get { key: key.into() }) {
         Some(Answer::Value(Some(value))) => Arc::strong_count(&value) - 1,
@@ -25,22 +24,22 @@ fn copies(state: &State, key: &str) -> usize {
 }
 
 #[test]
-fn a_snapshot_that_is_taken_copies_no_key() {
+fn taking_a_snapshot_copies_no_key() {
     let mut bench = Bench::new(1, &["snapshot-entries=1000"]);
     bench.elect(N1, &[N1]);
-    // The last of these entries is the one after which a snapshot is taken, and nothing has changed
-    // since.
+    // The last of these entries triggers a snapshot, and the state does not change afterwards.
     (2..=1000).for_each(|number| bench.put_key(number, number, &[N1]));
     assert_eq!(bench.cores[&N1].snapshots.newest.last.index, 1000);
     assert_eq!(copies(&bench.cores[&N1].state, "k0500"), 1);
 }
 
 #[test]
-fn a_snapshot_that_is_sent_is_encoded_and_decoded_beside_the_core_and_installed_without_a_copy() {
+fn a_transferred_snapshot_is_encoded_and_decoded_off_the_event_loop_and_installed_without_a_copy() {
     let mut bench = Bench::new(3, &["snapshot-entries=300"]);
     bench.elect(N1, &ALL);
     bench.settle(&ALL);
-    // After the last of these entries the third snapshot is taken, and nothing changes behind it.
+    // The last of these entries triggers the third snapshot, and the state does not change
+    // afterwards.
     (2..=900).for_each(|number| bench.put_key(number, number % 200, &[N1, N2]));
     bench.wires.clear();
     assert!(bench.cores[&N1].log.base().index > 0, "n3 needs a snapshot");

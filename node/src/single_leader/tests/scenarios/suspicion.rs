@@ -1,12 +1,12 @@
-//! Written-out silences: a leader that is slow and alive, and one that has died.
+//! Failure detection: slow leaders and dead leaders.
 
 use super::*;
 
-/// Milliseconds from one heartbeat of a slow leader to the next.
+/// The slow leader's heartbeat interval in milliseconds.
 const SLOW: [u64; 4] = [350, 700, 450, 550];
 
 impl Bench {
-    /// Lets time pass at n2, whose timer is looked at every few milliseconds.
+    /// Advances time at n2, ticking it every few milliseconds.
     fn pass_time_at_n2(&mut self, span: Duration) {
         let end = self.now + span;
         while self.now < end {
@@ -32,7 +32,7 @@ impl Bench {
     }
 }
 
-/// n2 follows n1, whose heartbeats come slowly for a minute.
+/// n2 follows n1, which sends slow heartbeats for a minute.
 fn a_follower_of_a_slow_leader(overrides: &[&str]) -> Bench {
     let mut bench = Bench::new(3, overrides);
     bench.elect(N1, &[N1, N2, N3]);
@@ -46,7 +46,7 @@ fn a_follower_of_a_slow_leader(overrides: &[&str]) -> Bench {
 }
 
 #[test]
-fn a_slow_leader_is_suspected_again_and_again_with_fixed_suspicion() {
+fn a_slow_leader_is_suspected_repeatedly_with_fixed_suspicion() {
     let counts = a_follower_of_a_slow_leader(&[]).counts_of_n2();
     assert!(counts.false_suspicions > 20, "{counts:?}");
 }
@@ -58,7 +58,7 @@ fn a_slow_leader_is_never_suspected_with_adaptive_suspicion() {
 }
 
 #[test]
-fn a_leader_that_died_is_suspected_within_twice_the_longest_silence_that_is_tolerated() {
+fn a_dead_leader_is_suspected_within_twice_the_longest_tolerated_silence() {
     for longest in [800, 1500] {
         let most = format!("suspicion-max={longest}ms");
         let mut bench = a_follower_of_a_slow_leader(&["suspicion=adaptive", &most]);
@@ -69,7 +69,7 @@ fn a_leader_that_died_is_suspected_within_twice_the_longest_silence_that_is_tole
 }
 
 #[test]
-fn a_leader_that_was_regular_and_died_is_suspected_as_soon_as_with_fixed_suspicion() {
+fn a_dead_leader_with_regular_heartbeats_is_suspected_as_early_as_with_fixed_suspicion() {
     let mut bench = Bench::new(3, &["suspicion=adaptive"]);
     bench.elect(N1, &[N1, N2, N3]);
     for _ in 0..20 {
@@ -85,7 +85,7 @@ fn a_leader_that_was_regular_and_died_is_suspected_as_soon_as_with_fixed_suspici
 }
 
 #[test]
-fn who_tolerates_the_silence_of_a_slow_leader_does_not_help_to_depose_it() {
+fn a_node_that_tolerates_a_slow_leader_does_not_help_to_depose_it() {
     let mut bench = a_follower_of_a_slow_leader(&["suspicion=adaptive"]);
     bench.pass_time_at_n2(Duration::from_millis(500));
     let (epoch, last) = (bench.cores[&N2].hard.epoch() + 1, bench.cores[&N2].log.last());

@@ -1,11 +1,11 @@
-//! Written-out chains: which way entries travel, and what happens when a link of it is gone.
+//! Chained replication: the path of entries, and bypassing a failed link.
 
 use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
 impl Bench {
-    /// A heartbeat of a leader passes among some nodes.
+    /// Sends a leader's heartbeat and settles the given nodes.
     fn pulse(&mut self, leader: NodeId, among: &[NodeId]) {
         self.now += Duration::from_millis(50);
         self.step(leader, Input::Tick);
@@ -26,7 +26,7 @@ impl Bench {
     }
 }
 
-/// n1 leads n2, which hands on to n3.
+/// n1 leads and replicates to n2, which relays to n3.
 fn chain_of_three() -> Bench {
     let mut bench = Bench::new(3, &["topology=chain"]);
     bench.elect(N1, &ALL);
@@ -36,7 +36,7 @@ fn chain_of_three() -> Bench {
 }
 
 #[test]
-fn entries_go_down_the_chain_and_every_follower_confirms_to_the_leader_itself() {
+fn entries_follow_the_chain_and_followers_confirm_directly_to_the_leader() {
     let mut bench = chain_of_three();
     assert_eq!(ALL.map(|node| bench.upstream(node)), [None, Some(N1), Some(N2)]);
     let followers = bench.cores[&N1].view()["followers"].clone();
@@ -56,7 +56,7 @@ fn entries_go_down_the_chain_and_every_follower_confirms_to_the_leader_itself() 
 }
 
 #[test]
-fn a_parent_that_is_gone_is_bypassed() {
+fn a_dead_parent_is_bypassed() {
     let mut bench = chain_of_three();
     let survivors = [N1, N3];
     bench.put(N1, 1);
@@ -70,9 +70,9 @@ fn a_parent_that_is_gone_is_bypassed() {
     assert_eq!(bench.received(N3), bench.received(N1));
 }
 
-/// n2 is heard, and what it sends n3 is lost.
+/// n2 stays reachable, but its messages to n3 are lost.
 #[test]
-fn a_parent_that_is_alive_and_hands_nothing_on_is_bypassed_too_and_later_tried_again() {
+fn a_live_parent_that_relays_nothing_is_bypassed_and_retried_later() {
     let mut bench = chain_of_three();
     let handed = bench.relayed(N2);
     bench.put(N1, 1);
@@ -91,7 +91,7 @@ fn a_parent_that_is_alive_and_hands_nothing_on_is_bypassed_too_and_later_tried_a
 }
 
 #[test]
-fn another_leader_has_another_chain() {
+fn a_new_leader_builds_a_new_chain() {
     let mut bench = chain_of_three();
     bench.elect(N2, &ALL);
     assert_eq!(bench.role(N2), RoleName::Leader);
@@ -105,9 +105,9 @@ fn another_leader_has_another_chain() {
     assert!(bench.relayed(N3) > 0);
 }
 
-/// Only its leader makes a node follow, and entries travel upwards in the order of the chain only.
+/// A relayed message never establishes a leader, and entries only move forwards along the chain.
 #[test]
-fn what_is_handed_on_is_taken_from_those_before_and_for_the_leader_that_is_followed_only() {
+fn relayed_entries_are_accepted_only_from_predecessors_and_for_the_current_leader() {
     let mut bench = chain_of_three();
     let prev = bench.cores[&N3].log.last();
     let own = prev.leader_id;
