@@ -91,11 +91,11 @@ fn curl(command: &str) -> Option<Value> {
 }
 
 /// The page with free addresses, and with its directories under this one.
-fn page_in(folder: &Path) -> String {
+fn page_in(dir: &Path) -> String {
     let free: Vec<TcpListener> =
         ADDRESSES.iter().map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
     let page =
-        include_str!("../../docs/http-api.md").replace("/tmp/", &format!("{}/", folder.display()));
+        include_str!("../../docs/http-api.md").replace("/tmp/", &format!("{}/", dir.display()));
     ADDRESSES.iter().zip(free).fold(page, |page, (address, free)| {
         page.replace(address, &free.local_addr().expect("its address").to_string())
     })
@@ -103,9 +103,9 @@ fn page_in(folder: &Path) -> String {
 
 #[test]
 fn every_example_of_the_page_is_answered_as_the_page_says() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let (mut nodes, mut asked) = (Vec::new(), 0);
-    for step in steps(&page_in(folder.path())) {
+    for step in steps(&page_in(dir.path())) {
         let (command, answer) = match step {
             Step::Start(arguments) => {
                 nodes.push(Node::start(&arguments));

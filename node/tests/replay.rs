@@ -88,7 +88,7 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 #[test]
 fn a_data_directory_is_replayed_to_a_point_and_a_node_starts_from_there() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let (old, new) = (dir.path().join("old"), dir.path().join("new"));
     let node = Node::start(&old);
     for value in ["1", "2", "3", "4", "5"] {

@@ -17,7 +17,7 @@ fn source_root() -> PathBuf {
 }
 
 fn rust_files(directory: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(directory).expect("a folder") {
+    for entry in fs::read_dir(directory).expect("a directory") {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
             rust_files(&path, found);
@@ -33,7 +33,7 @@ fn sources() -> BTreeMap<String, String> {
     rust_files(&source_root(), &mut paths);
     let source = |path: PathBuf| {
         let text = fs::read_to_string(&path).expect("a source");
-        let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default().to_string();
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default().to_string();
         let name = path.strip_prefix(source_root()).expect("it is below").display().to_string();
         (name, code)
     };
@@ -96,7 +96,7 @@ fn places(cell: &str) -> Vec<Place> {
 /// The places that read a switch.
 fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<Place> {
     let field = format!("settings.{}", switch.replace('-', "_"));
-    let is_test = |file: &str| ["tests/", "settings/"].iter().any(|folder| file.contains(folder));
+    let is_test = |file: &str| ["tests/", "settings/"].iter().any(|dir| file.contains(dir));
     let mut places = BTreeSet::new();
     for (file, code) in sources.iter().filter(|(file, _)| !is_test(file)) {
         for (at, _) in code.match_indices(&field) {

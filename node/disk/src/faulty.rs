@@ -241,7 +241,7 @@ impl Faulty {
         fs::rename(from, to)
     }
 
-    /// Removes a file or an empty folder.
+    /// Removes a file or an empty directory.
     pub fn remove(&self, path: &Path) -> io::Result<()> {
         let path = std::path::absolute(path)?;
         let mut state = self.state();

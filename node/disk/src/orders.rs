@@ -85,8 +85,8 @@ impl Orders {
     }
 
     /// Fails with `InvalidData` if the file is malformed or has another version.
-    pub(super) fn read(folder: &Path) -> io::Result<Orders> {
-        let path = path_in(folder);
+    pub(super) fn read(dir: &Path) -> io::Result<Orders> {
+        let path = path_in(dir);
         let bytes = match fs::read(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Orders::default()),
@@ -111,8 +111,8 @@ impl Orders {
     }
 }
 
-fn path_in(folder: &Path) -> PathBuf {
-    folder.join("orders")
+fn path_in(dir: &Path) -> PathBuf {
+    dir.join("orders")
 }
 
 #[cfg(test)]
@@ -121,12 +121,12 @@ mod tests {
 
     #[test]
     fn orders_are_parsed_as_documented_and_invalid_ones_are_refused() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let read = |text: &str| {
-            fs::write(path_in(folder.path()), text).expect("it is written");
-            Orders::read(folder.path())
+            fs::write(path_in(dir.path()), text).expect("it is written");
+            Orders::read(dir.path())
         };
-        assert_eq!(Orders::read(folder.path()).expect("none"), Orders::default());
+        assert_eq!(Orders::read(dir.path()).expect("none"), Orders::default());
         let all = r#"{"version":1,"power-cut":{"number":1,"torn":77},"full":"growth",
             "fail":"syncs","sync-delay-ms":20,"stall-syncs":true}"#;
         let expected = Orders {

@@ -55,8 +55,8 @@ impl Default for Report {
 impl Report {
     /// An empty report if there is no file. Fails with `InvalidData` if it is malformed or has
     /// another version.
-    pub(super) fn read(folder: &Path) -> io::Result<Report> {
-        let path = path_in(folder);
+    pub(super) fn read(dir: &Path) -> io::Result<Report> {
+        let path = path_in(dir);
         let bytes = match fs::read(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Report::default()),
@@ -73,13 +73,13 @@ impl Report {
         Ok(report)
     }
 
-    pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
-        let unfinished = folder.join("report.tmp");
+    pub(super) fn write(&self, dir: &Path) -> io::Result<()> {
+        let unfinished = dir.join("report.tmp");
         fs::write(&unfinished, serde_json::to_vec(self)?)?;
-        fs::rename(unfinished, path_in(folder))
+        fs::rename(unfinished, path_in(dir))
     }
 }
 
-fn path_in(folder: &Path) -> PathBuf {
-    folder.join("report")
+fn path_in(dir: &Path) -> PathBuf {
+    dir.join("report")
 }

@@ -10,7 +10,7 @@ use crate::Disk;
 
 /// A data directory and its orders. Dropping a [`Disk`] stands for killing the process.
 pub struct Machine {
-    folder: TempDir,
+    dir: TempDir,
     power_cuts: u64,
 }
 
@@ -18,32 +18,32 @@ impl Machine {
     /// Creates both directories in a temporary one.
     #[expect(clippy::new_without_default, reason = "it creates files")]
     pub fn new() -> Machine {
-        let folder = tempfile::tempdir().expect("a folder");
-        fs::create_dir(folder.path().join("orders")).expect("a folder");
-        fs::create_dir(folder.path().join("data")).expect("a folder");
-        Machine { folder, power_cuts: 0 }
+        let dir = tempfile::tempdir().expect("a directory");
+        fs::create_dir(dir.path().join("orders")).expect("a directory");
+        fs::create_dir(dir.path().join("data")).expect("a directory");
+        Machine { dir, power_cuts: 0 }
     }
 
     /// The data directory.
     pub fn data(&self) -> PathBuf {
-        self.folder.path().join("data")
+        self.dir.path().join("data")
     }
 
-    pub(crate) fn folder_of_orders(&self) -> PathBuf {
-        self.folder.path().join("orders")
+    pub(crate) fn orders_dir(&self) -> PathBuf {
+        self.dir.path().join("orders")
     }
 
     /// Opens the disk, as a starting process does.
     pub fn start(&self) -> Disk {
-        Disk::faulty(&self.folder_of_orders(), &self.data()).expect("a disk")
+        Disk::faulty(&self.orders_dir(), &self.data()).expect("a disk")
     }
 
     /// Replaces the orders.
     pub fn order(&self, mut orders: Value) {
         orders["version"] = json!(1);
-        let unfinished = self.folder.path().join("orders.tmp");
+        let unfinished = self.dir.path().join("orders.tmp");
         fs::write(&unfinished, orders.to_string()).expect("orders");
-        fs::rename(unfinished, self.folder_of_orders().join("orders")).expect("orders");
+        fs::rename(unfinished, self.orders_dir().join("orders")).expect("orders");
     }
 
     /// Orders a power failure, which the next start carries out.
@@ -54,7 +54,7 @@ impl Machine {
 
     /// A counter of the report.
     pub fn report(&self, counter: &str) -> u64 {
-        let text = fs::read(self.folder_of_orders().join("report")).unwrap_or_default();
+        let text = fs::read(self.orders_dir().join("report")).unwrap_or_default();
         let report: Value = serde_json::from_slice(&text).unwrap_or_default();
         report[counter].as_u64().unwrap_or(0)
     }

@@ -49,7 +49,7 @@ fn a_kill_loses_nothing_and_a_power_failure_loses_all_unsynced_data() {
 }
 
 #[test]
-fn names_are_lost_until_their_folder_is_synced_and_bytes_until_their_file_is() {
+fn names_are_lost_until_their_directory_is_synced_and_bytes_until_their_file_is() {
     let mut machine = Machine::new();
     let disk = machine.start();
     let dir = machine.data();
@@ -96,7 +96,7 @@ fn a_power_cut_before_a_new_name_is_synced_leaves_the_old_file_and_after_it_the_
         let expected = if synced { "the new one" } else { "the old one" };
         assert_eq!(machine.read("snapshot").as_deref(), Some(expected));
         assert_eq!(machine.read("snapshot.tmp"), None);
-        let kept = fs::read_dir(machine.data().join("unsynced.kept")).expect("a folder").count();
+        let kept = fs::read_dir(machine.data().join("unsynced.kept")).expect("a directory").count();
         assert_eq!(kept, 0, "files without a name are gone");
     }
 }
@@ -219,18 +219,18 @@ fn writes_fail_and_syncs_are_late_or_stall_as_ordered() {
 }
 
 #[test]
-fn a_folder_that_was_used_with_faults_is_refused_without_them_and_by_a_second_process() {
+fn a_directory_that_was_used_with_faults_is_refused_without_them_and_by_a_second_process() {
     let machine = Machine::new();
     let disk = machine.start();
     let error = Disk::sound(&machine.data()).expect_err("refused").to_string();
     assert!(error.contains("expected --disk-faults"), "{error}");
-    Disk::faulty(&machine.folder_of_orders(), &machine.data()).expect_err("it is locked");
+    Disk::faulty(&machine.orders_dir(), &machine.data()).expect_err("it is locked");
     drop(disk);
     drop(machine.start());
     let missing = machine.data().join("no-orders");
     let error = Disk::faulty(&missing, &machine.data()).expect_err("refused");
     assert!(format!("{error:#}").contains("expected a directory"), "{error:#}");
-    Disk::sound(Path::new("/nowhere")).expect("a folder that is yet to come");
+    Disk::sound(Path::new("/nowhere")).expect("a directory that is yet to come");
 }
 
 #[test]
@@ -259,16 +259,15 @@ fn an_incomplete_event_is_not_undone() {
 #[test]
 fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is_undone() {
     let mut machine = Machine::new();
-    let start = |machine: &Machine| {
-        Faulty::open(&machine.folder_of_orders(), &machine.data()).expect("a layer")
-    };
+    let start =
+        |machine: &Machine| Faulty::open(&machine.orders_dir(), &machine.data()).expect("a layer");
     let disk = start(&machine);
     let dir = machine.data();
     let inode = |file: &fs::File| file.metadata().expect("it is there").ino();
     let log = disk.create(&dir.join("log")).expect("a file");
     disk.write(&log, inode(&log), b"0123456789", 0).expect("written");
     disk.sync_journal(Some(inode(&log)), || false).expect("synced");
-    disk.add(&dir.join("folder"), |path| fs::create_dir(path)).expect("a folder");
+    disk.add(&dir.join("folder"), |path| fs::create_dir(path)).expect("a directory");
     let other = disk.create(&dir.join("folder/other")).expect("a file");
     disk.write(&other, inode(&other), b"text", 0).expect("written");
     disk.sync_journal(Some(inode(&log)), || false).expect("synced");
@@ -282,7 +281,7 @@ fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is
     let disk = start(&machine);
     assert_eq!(machine.read("log").as_deref(), Some("0123456789"));
     assert_eq!(machine.read("folder/other").as_deref(), Some(""));
-    assert!(disk.remove(&dir.join("folder")).is_err(), "a folder that is not empty was removed");
+    assert!(disk.remove(&dir.join("folder")).is_err(), "a directory that is not empty was removed");
     // The kernel writes back what is old.
     let log = super::open_options().open(dir.join("log")).expect("it is there");
     disk.write(&log, inode(&log), b"old", 0).expect("written");
@@ -298,7 +297,7 @@ fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is
 #[test]
 fn a_sync_that_stalls_ends_when_its_program_is_killed() {
     let machine = Machine::new();
-    let disk = Faulty::open(&machine.folder_of_orders(), &machine.data()).expect("a layer");
+    let disk = Faulty::open(&machine.orders_dir(), &machine.data()).expect("a layer");
     machine.order(json!({ "stall-syncs": true }));
     let error = disk.sync_journal(None, || true).expect_err("it must not be done");
     assert_eq!(error.raw_os_error(), Some(nix::errno::Errno::EINTR as i32));

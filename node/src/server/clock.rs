@@ -187,19 +187,19 @@ mod tests {
 
     /// A skew that starts ten seconds after the machine has booted.
     struct Told {
-        folder: tempfile::TempDir,
+        dir: tempfile::TempDir,
         skew: Skew,
     }
 
     impl Told {
         fn new() -> Told {
-            let folder = tempfile::tempdir().expect("a folder");
-            let skew = Skew::new(folder.path().join("clock"), 10 * SECOND);
-            Told { folder, skew }
+            let dir = tempfile::tempdir().expect("a directory");
+            let skew = Skew::new(dir.path().join("clock"), 10 * SECOND);
+            Told { dir, skew }
         }
 
         fn tell(&mut self, at: Duration, text: &str) -> Result<()> {
-            fs::write(self.folder.path().join("clock"), text).expect("it is written");
+            fs::write(self.dir.path().join("clock"), text).expect("it is written");
             self.skew.look(at)
         }
     }

@@ -22,7 +22,7 @@ const DESCRIBED_NODES: u16 = 3;
 ///  "progress": true}
 /// ```
 ///
-/// `progress` says whether a majority that is up and connected serves without anybody's help.
+/// `progress` says whether a majority that is up and connected serves requests without operator intervention.
 ///
 /// # Errors
 /// When the settings make no sense, alone or for so many nodes.

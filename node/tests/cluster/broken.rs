@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use crate::rig::Cluster;
 
 fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a folder");
+    fs::create_dir_all(to).expect("a directory");
     for entry in fs::read_dir(from).expect("the data directory") {
         let entry = entry.expect("an entry");
         let target = to.join(entry.file_name());

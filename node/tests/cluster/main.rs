@@ -110,7 +110,7 @@ fn a_node_that_cannot_save_a_snapshot_exits_with_the_disk_failure_code_and_resta
     let leader = cluster.leader_of_equals();
     let follower = 1 + leader % NODES;
     let in_the_way = cluster.dir.path().join(format!("n{follower}/snapshot.tmp"));
-    fs::create_dir(&in_the_way).expect("a folder where the file should be written");
+    fs::create_dir(&in_the_way).expect("a directory where the file should be written");
     let mut acknowledged = "k0".to_string();
     cluster.write(leader, &acknowledged, "1");
     let mut child = cluster.nodes[follower as usize - 1].take().expect("it runs");
@@ -512,7 +512,7 @@ fn a_lock_holder_in_etcd_serves_no_stale_read_after_its_lease() {
     let mut service = Cluster {
         address: address_of_its_own(),
         profile: Vec::new(),
-        dir: tempfile::tempdir().expect("a folder"),
+        dir: tempfile::tempdir().expect("a directory"),
         nodes: Vec::new(),
     };
     let [client, peer] = [21001, 22001].map(|port| format!("http://{}:{port}", service.address));

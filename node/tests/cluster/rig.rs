@@ -37,7 +37,7 @@ pub(crate) fn address_of_its_own() -> String {
 
 impl Cluster {
     pub(crate) fn start(profile: &[&str]) -> Self {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let address = address_of_its_own();
         let profile = profile.iter().map(ToString::to_string).collect();
         let mut cluster =

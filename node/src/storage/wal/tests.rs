@@ -496,7 +496,7 @@ proptest! {
 
 /// Writes batches into small segments with a bug, and reads them back without it.
 fn written_under(bug: Bug, batches: &[Vec<Record>]) -> TempDir {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let options = Options { bugs: Bugs::NONE.with(bug), ..SMALL };
     let (mut log, _) = open(dir.path(), US, &options).expect("a new log");
     for batch in batches {

@@ -319,7 +319,7 @@ mod tests {
             .arg("-c")
             .arg(format!("{shell} exec \"$0\" \"$@\""))
             .arg(std::env::current_exe().unwrap())
-            .args(["--exact", &format!("wal::writer::tests::{test}"), "--nocapture"])
+            .args(["--exact", &format!("storage::wal::writer::tests::{test}"), "--nocapture"])
             .env(CHILD, dir)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());

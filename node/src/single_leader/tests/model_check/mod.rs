@@ -301,6 +301,6 @@ impl Model for Cluster {
 }
 
 const COMMITS: &str = "two entries are committed";
-const SUCCEEDS: &str = "somebody leads after something was committed";
-const ADDED: &str = "somebody is elected among voters one of whom was added";
-const REMOVED: &str = "somebody is elected among voters of whom one was removed";
+const SUCCEEDS: &str = "a new leader is elected after a commit";
+const ADDED: &str = "a leader is elected after a voter was added";
+const REMOVED: &str = "a leader is elected after a voter was removed";

@@ -266,7 +266,7 @@ impl Pair {
         theirs(&mut self.theirs);
     }
 
-    fn everybody_confirms(&mut self) {
+    fn confirm_all(&mut self) {
         let last = self.theirs.look().last;
         for from in (2..=NODES).map(NodeId) {
             self.both(|ours| ours.confirm(from, last), |theirs| theirs.confirm(from, last));
@@ -276,7 +276,7 @@ impl Pair {
     /// Adds or removes a node. Both must refuse a second change meanwhile; it is an error if only
     /// one does.
     fn change(&mut self, node: NodeId, other: NodeId, tally: &mut Tally) -> Result<(), String> {
-        self.everybody_confirms();
+        self.confirm_all();
         let before = self.ours.core.membership.voters();
         let adds = self.ours.core.membership.configuration().member(node).is_none();
         self.ours.change(node);
@@ -299,13 +299,13 @@ impl Pair {
             tally.put_off += 1;
             self.ours.write();
         }
-        self.everybody_confirms();
+        self.confirm_all();
         if adds {
             // This core has promoted the learner by itself; in raft-rs the application does that.
             if self.theirs.propose(node, ConfChangeType::AddNode) {
                 return Err(format!("raft-rs puts the seat of {node} off"));
             }
-            self.everybody_confirms();
+            self.confirm_all();
         }
         if adds {
             tally.added += 1

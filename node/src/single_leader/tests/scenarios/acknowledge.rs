@@ -30,7 +30,7 @@ fn a_semi_synchronous_leader_reports_its_fallback_and_resumes_waiting_after_catc
 
     bench.put(N1, 2);
     bench.settle(&[N1]);
-    assert!(!bench.is_done(2), "nobody has confirmed");
+    assert!(!bench.is_done(2), "no follower has confirmed");
     stay_awake(&mut bench, 3);
     assert!(!bench.is_done(2), "150 of 200 ms have passed");
     stay_awake(&mut bench, 1);

@@ -71,7 +71,7 @@ fn a_new_node_catches_up_as_a_learner_during_writes_and_then_votes() {
         );
         bench.add(N1, 2, N4);
         bench.settle(&ALL);
-        assert!(bench.is_done(2), "{overrides:?}: nobody waits for it");
+        assert!(bench.is_done(2), "{overrides:?}: writes do not wait for the learner");
         assert_eq!((bench.voters(N2), bench.cores[&N2].membership.id().index), (vec![1, 2, 3], 3));
         bench.put(N1, 3);
         bench.settle(&ALL);
@@ -90,7 +90,7 @@ fn a_configuration_takes_effect_when_appended_and_is_reverted_by_truncation() {
     let mut bench = Bench::led(4, &[]);
     bench.go_on(N1, &FOUR);
     bench.remove(N1, 2, N2);
-    assert_eq!(bench.voters(N1), [1, 3, 4], "before anybody else has it");
+    assert_eq!(bench.voters(N1), [1, 3, 4], "before it is replicated");
     bench.put(N1, 3);
     bench.settle(&[N1, N3]);
     assert!(bench.is_done(2) && bench.is_done(3), "two of three are a majority");
@@ -104,7 +104,7 @@ fn a_configuration_takes_effect_when_appended_and_is_reverted_by_truncation() {
     bench.elect(N3, &[N2, N3, N4]);
     assert_eq!(bench.role(N3), RoleName::Leader);
     bench.go_on(N3, &FOUR);
-    assert_eq!(bench.voters(N1), [1, 2, 3, 4], "nobody else ever had it");
+    assert_eq!(bench.voters(N1), [1, 2, 3, 4], "it was never replicated");
     assert_eq!(bench.cores[&N1].membership.id().index, 0);
 }
 
@@ -124,7 +124,7 @@ fn a_second_change_waits_for_the_first_and_an_addition_can_be_cancelled() {
     bench.remove(N1, 6, N3);
     bench.settle(&[N1]);
     bench.remove(N1, 7, N2);
-    assert_eq!(bench.refusal(7).0, FailureKind::ChangeInProgress, "nobody has entry 5 yet");
+    assert_eq!(bench.refusal(7).0, FailureKind::ChangeInProgress, "no follower has entry 5 yet");
     bench.remove(N1, 8, N3);
     let expected = (FailureKind::ConfigurationRefused, "n3 is not a member".to_string());
     assert_eq!(bench.refusal(8), expected);
@@ -208,7 +208,7 @@ fn a_removed_node_causes_no_disruption_and_learns_of_its_removal() {
     for method in ["raft", "paxos", "most-recent", "bully", "ring"] {
         let mut bench = Bench::led(3, &[&format!("election={method}")]);
         let leader = ALL.into_iter().find(|node| bench.role(*node) == RoleName::Leader);
-        let leader = leader.expect("somebody leads");
+        let leader = leader.expect("there is a leader");
         let [stays, leaves] = [1, 2].map(|step| ALL[(usize::from(leader.0) - 1 + step) % 3]);
         bench.go_on(leader, &ALL);
         bench.remove(leader, 2, leaves);

@@ -85,7 +85,7 @@ fn a_returning_bully_erases_the_writes_it_missed_unless_logs_are_compared() {
         bench.step(N3, Input::Tick);
         bench.settle(&all);
         let leader = all.into_iter().find(|node| bench.role(*node) == RoleName::Leader);
-        let leader = leader.expect("somebody leads");
+        let leader = leader.expect("there is a leader");
         bench.read(leader, 3);
         bench.settle(&all);
         assert_eq!(bench.value(3).as_deref(), Some(kept), "{completeness}, {leader} leads");

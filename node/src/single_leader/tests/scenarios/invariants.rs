@@ -43,7 +43,7 @@ fn invalid_frames_are_rejected_and_change_nothing() {
     let mut bench = working_cluster(&[]);
     let (leader_id, last) = (bench.cores[&N1].hard.leader_id(), bench.cores[&N1].log.last());
     let huge = || Command::Put { key: "k".into(), value: "v".repeat(5 << 20).into() };
-    let nobody = || Command::Configuration(Configuration::default());
+    let empty = || Command::Configuration(Configuration::default());
     let get = crate::state::Operation::Get { key: "".into() };
     let long =
         Transaction { compare: Vec::new(), success: vec![get; 300_000], failure: Vec::new() };
@@ -53,9 +53,9 @@ fn invalid_frames_are_rejected_and_change_nothing() {
         (N1, N2, append(leader_id, last, 3, vec![0xff; 9])),
         (N1, N2, append(leader_id, last, 9, encoded(Command::Noop))),
         (N1, N2, append(leader_id, last, 3, encoded(huge()))),
-        (N1, N2, append(leader_id, last, 3, encoded(nobody()))),
+        (N1, N2, append(leader_id, last, 3, encoded(empty()))),
         (N2, N3, append(LeaderId { node: N2, ..leader_id }, last, 3, encoded(Command::Noop))),
-        (N2, N1, forward(nobody())),
+        (N2, N1, forward(empty())),
         (N2, N1, forward(huge())),
         (N2, N1, forward(Command::Transaction(long))),
         (N2, N1, Message::Alive { leader_id, round: u64::MAX, boot_id: 0 }),
