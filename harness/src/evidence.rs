@@ -77,6 +77,16 @@ pub fn judge(
         final_questions.extend(plan.workload.local_operations());
     }
     records.push(final_reads(history, &final_questions));
+    if let Some(silent) = &traces.silent {
+        let observed = match silent.is_empty() {
+            true => "all".to_string(),
+            false => {
+                listed(silent.iter().map(|(node, why)| format!("only errors at {node}: {why}")))
+            }
+        };
+        let rule = "every node serves or refuses a read after the heal";
+        records.push(question("nodes-after-heal", rule, observed, silent.is_empty()));
+    }
     if plan.backup.is_some() {
         let copied = traces.copied.clone().and_then(Result::ok);
         let keys = copied.map_or("no copy".to_string(), |keys| format!("{keys} keys"));

@@ -321,3 +321,52 @@ fn a_short_pause_is_not_charged_for_a_long_one_that_overlaps_it() {
                  - pause: { node: follower, at: 1s, for: 6s }\n";
     ends(tempfile::tempdir().unwrap().path(), suite, PASS, &["recovery held"]);
 }
+
+#[test]
+fn an_error_field_that_reports_no_error_hides_no_answer() {
+    Toy::new().flaw("error-field=false").ends(PASS, &[]);
+    for none in ["0", r#""""#, "[]"] {
+        let answer = format!(r#"answer-read={{"value": 987654, "error": {none}}}"#);
+        Toy::new().flaw(&answer).ends(FAIL, &["phantom"]);
+    }
+}
+
+#[test]
+fn a_broken_chunk_is_a_malformed_answer_and_a_cut_chunk_is_not() {
+    let chunked = |body: &str| {
+        Toy::new().flaw(&format!("raw=HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{body}"))
+    };
+    chunked("xyz\r\n").ends(FAIL, &["bytes that are not HTTP"]);
+    chunked("9\r\n{").ends(PASS, &["connection-lost"]);
+}
+
+#[test]
+fn a_typo_in_the_pointer_of_a_list_is_no_loss_of_writes() {
+    // Each of them waits for the element to appear, so they run side by side.
+    std::thread::scope(|scope| {
+        for workload in ["set", "append"] {
+            scope.spawn(move || {
+                let toy = Toy::new().workload(workload).instead_of("/values", "/valeus");
+                toy.ends(ENVIRONMENT, &["`values` finds no element"]);
+            });
+        }
+    });
+}
+
+#[test]
+fn a_node_that_serves_nothing_after_its_restart_does_not_pass() {
+    let killed = || {
+        let toy = Toy::new().nodes(2).instead_of(r#", local: "{consistency}""#, "");
+        toy.instead_of("  consistency: { linearizable: false, local: true }\n", "")
+            .run("duration: 3s")
+            .run("faults: [{ kill: { node: n2, at: 2s, for: 100ms } }]")
+    };
+    killed().flaw("useless-after-restart").ends(UNDECIDED, &["only errors at n2: not-loaded"]);
+    killed().ends(PASS, &["nodes-after-heal"]);
+}
+
+#[test]
+fn a_store_is_named_after_its_script_and_not_after_an_option_of_the_interpreter() {
+    let command = COMMAND.replace("python3", "python3 -u");
+    Toy::new().command(&command).ends(PASS, &["test on toy_store.py"]);
+}

@@ -116,6 +116,9 @@ def serve(kind, request):
         return (200, "") if body["swapped"] else (409, body)
     if "terse" in FLAWS and (status == 404 or not body):
         return 200, ""
+    # error-field=JSON: every successful answer has a field `error` with this value.
+    if "error-field" in FLAWS and status == 200:
+        body["error"] = json.loads(FLAWS["error-field"])
     # doubles: returns 7.0 for 7.
     if "doubles" in FLAWS and kind == "read" and status == 200:
         return 200, {"value": float(body["value"])}
@@ -197,6 +200,9 @@ class Handler(BaseHTTPRequestHandler):
         kind = self.path[1:]
         if kind == "pull":
             return self.reply(200, log[request["from"] :])
+        # useless-after-restart: a node that was restarted answers every client with an error.
+        if "useless-after-restart" in FLAWS and WAS_RESTARTED:
+            return self.reply(500, {"error": "not-loaded"})
         if not IS_LEADER and not request.get("local"):
             return self.reply(*ask_leader(self.path, request))
         with lock:

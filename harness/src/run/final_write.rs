@@ -15,10 +15,10 @@ use super::recorder::micros;
 use super::{Run, SETTLE_BOUND, roles};
 
 /// The shortest timeout of an attempt. A suite may test a shorter one; this write does not.
-const TIMEOUT_MIN: Duration = Duration::from_secs(1);
+pub(super) const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// The pause after an attempt that wrote nothing.
-const PAUSE: Duration = Duration::from_millis(20);
+pub(super) const PAUSE: Duration = Duration::from_millis(20);
 
 impl Run<'_> {
     /// Sends the next operations of the workload, to one node after the other, until a write takes

@@ -29,6 +29,7 @@ pub mod recorder;
 pub mod roles;
 pub mod series;
 mod settle;
+mod silent_nodes;
 mod space;
 pub mod sparse;
 pub mod stale;
@@ -47,11 +48,11 @@ use anyhow::Context as _;
 use chrono::SecondsFormat;
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::record::{
-    Event, EventRecord, FaultRecord, FinalWrite, Phase, RegionsRecord, Settling, StopRecord,
+    Event, EventRecord, FaultRecord, FinalWrite, Part, Phase, RegionsRecord, Settling, StopRecord,
     WatchRecord,
 };
 use splitbrain_workloads::history::{Header, Micros};
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::operation::{NodeId, Reason};
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::workload::Generator;
 use tokio::sync::watch;
@@ -114,6 +115,9 @@ pub struct Traces {
     pub ends: Vec<Exit>,
     /// Whether the nodes cannot be asked for what they hold themselves.
     pub incomparable: bool,
+    /// The nodes that neither served nor refused a read after the heal, each with its last error;
+    /// `None` if this was not tried.
+    pub silent: Option<Vec<(NodeId, Reason)>>,
     /// What the logs of nodes say that means a crash.
     pub logged: Vec<String>,
     /// Whether the target promises to serve as long as a majority is up and connected.
@@ -367,12 +371,12 @@ impl Run<'_> {
         tokio::select! {
             biased;
             _ = interrupt.wait_for(|stop| *stop) => traces.interrupted = true,
-            observed = self.after_the_heal() => observed?,
+            observed = self.after_the_heal(traces) => observed?,
         }
         Ok(())
     }
 
-    async fn after_the_heal(&self) -> anyhow::Result<()> {
+    async fn after_the_heal(&self, traces: &mut Traces) -> anyhow::Result<()> {
         self.journal.report(Event::Phase(Phase::Quiesce));
         let settling = self.settle().await;
         self.journal.report(Event::Settling(settling.clone()));
@@ -387,7 +391,13 @@ impl Run<'_> {
             }
             Settling::After(_) | Settling::NoPositions => self.final_write().await,
         };
+        let is_serving = matches!(write, FinalWrite::Accepted { .. });
         self.journal.report(Event::FinalWrite(write));
+        // With local reads, the final reads have already asked every node. A control may stop serving.
+        let is_unasked = traces.incomparable && self.target.nodes() > 1;
+        if is_serving && is_unasked && self.plan.part == Part::Test {
+            traces.silent = Some(self.silent_nodes().await);
+        }
         Ok(())
     }
 

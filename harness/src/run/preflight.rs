@@ -12,6 +12,7 @@ use splitbrain_workloads::operation::{
 use tokio::time::Instant;
 
 use super::Run;
+use crate::target::request::Request;
 
 /// How long it is tried, at one node after the other: a cluster that tells no leader may still elect.
 const BOUND: Duration = Duration::from_secs(10);
@@ -26,7 +27,7 @@ const ABSENT: &str = "preflight-absent";
 const AGAIN: Duration = Duration::from_millis(100);
 
 impl Run<'_> {
-    /// Tries what the workload will ask, if it asks for registers.
+    /// Tries the requests of the workload, if it uses registers or lists.
     ///
     /// # Errors
     ///
@@ -36,6 +37,7 @@ impl Run<'_> {
         if let Some(misread) = self.target.misread(&wiring, false, BOUND).await {
             bail!("{misread}\n  = help: docs/targets.md explains the keys of a description");
         }
+        self.try_list().await?;
         let kinds = self.plan.workload.kinds();
         if !kinds.contains(&OpKind::Read) || !kinds.contains(&OpKind::Write) {
             return Ok(());
@@ -90,6 +92,58 @@ impl Run<'_> {
             }
             tokio::time::sleep(AGAIN).await;
         }
+    }
+
+    /// Adds an element to a list and reads it back. A `values` pointer that finds nothing means an
+    /// empty list, because stores omit empty fields, so a typo in it would look like the loss of
+    /// every write. All other wrong answers are left to the checkers.
+    async fn try_list(&self) -> anyhow::Result<()> {
+        let (key, value) = (Key::new("preflight/1"), Value(1));
+        let consistency = Consistency::Linearizable;
+        let (write, read) = match self.plan.workload.final_operations().first() {
+            Some(Op::List { .. }) => {
+                (Op::Write { key, value }, Op::List { prefix: Key::new("preflight/"), consistency })
+            }
+            Some(Op::ReadList { .. }) => {
+                let key = Key::new("preflight-list");
+                (Op::Append { key: key.clone(), value }, Op::ReadList { key, consistency })
+            }
+            _ => return Ok(()),
+        };
+        // A request without a key would show the element to the workload too.
+        let has_key = |op: &Op| {
+            let request = self.target.description().http.get(&op.kind());
+            let names = request.map(Request::names).unwrap_or_default();
+            names.iter().any(|name| name.starts_with("key") || name.starts_with("prefix"))
+        };
+        let wiring = self.cluster.wiring();
+        // The descriptions that come with splitbrain are tested, and a driver has no pointers.
+        let is_own = self.plan.target.own.is_some() && wiring.driver.is_none();
+        if !is_own || !has_key(&write) || !has_key(&read) {
+            return Ok(());
+        }
+        let timeout = self.plan.timeout.duration().max(TIMEOUT);
+        for node in NodeId::first(self.target.nodes()) {
+            let address = wiring.nodes[&node].client;
+            let mut client = self.target.client(&wiring, address, &BTreeMap::new(), timeout);
+            if !matches!(client.call(&write).await, Outcome::Ok(_)) {
+                continue;
+            }
+            let deadline = Instant::now() + BOUND;
+            while client.call_finally(&read).await == Outcome::Ok(Reply::Listed(Vec::new())) {
+                if Instant::now() > deadline {
+                    bail!(
+                        "the store or its description is wrong, before any fault: after `{write}`, \
+                         {node} answered `{read}` with {}, in which `values` finds no element\n  \
+                         = help: docs/targets.md explains `values`",
+                        client.answered()
+                    );
+                }
+                tokio::time::sleep(AGAIN).await;
+            }
+            break;
+        }
+        Ok(())
     }
 }
 

@@ -276,7 +276,9 @@ impl Description {
     pub fn name(&self) -> String {
         const INTERPRETERS: [&str; 6] = ["python3", "python", "node", "java", "sh", "bash"];
         let words = self.run.as_deref().unwrap_or_default().split_whitespace();
-        let program = words.into_iter().find(|word| !INTERPRETERS.contains(word));
+        let words = words.map(|word| word.trim_matches(['\'', '"']));
+        let mut words = words.filter(|word| !word.starts_with('-'));
+        let program = words.find(|word| !INTERPRETERS.contains(word));
         let path = program.and_then(|word| template::path(template::names(word).first()?));
         let program = path.as_deref().or(program);
         let program = program.and_then(|program| Path::new(program).file_name()?.to_str());

@@ -9,6 +9,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
+use std::io;
 use std::time::Duration;
 
 use base64::Engine;
@@ -207,11 +208,14 @@ impl Answered {
             && documents.any(|document| document.is_err())
     }
 
-    /// Whether it says by itself that it is an error. Some stores send those with status 200.
+    /// Whether the body reports an error. Some stores send those with status 200, and others have a
+    /// field `error` in every answer, which is `false`, `0` or empty after a success. `{}` is an error:
+    /// JavaScript serializes its exceptions like that.
     pub(super) fn is_an_error(&self) -> bool {
         let begins = self.text.trim_start().get(..5);
+        let error = template::plain(&self.find("/error"));
         begins.is_some_and(|word| word.eq_ignore_ascii_case("error"))
-            || !self.find("/error").is_null()
+            || !["", "false", "0", "[]"].contains(&error.as_str())
     }
 }
 
@@ -298,7 +302,7 @@ impl Request {
     }
 
     /// The names of all places in what is sent.
-    pub(super) fn names(&self) -> Vec<&str> {
+    pub(crate) fn names(&self) -> Vec<&str> {
         let texts = self.headers.values().chain(self.form.values()).chain(&self.command);
         let texts = texts.flat_map(|text| template::names(text));
         let path = self.line().map_or_else(Vec::new, |(_, path)| template::names(path));
@@ -365,8 +369,15 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<Answered, Outcome> {
 
 fn indefinite(error: &reqwest::Error) -> Outcome {
     let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    let cause = causes.find_map(|cause| cause.downcast_ref::<hyper::Error>());
-    if let Some(cause) = cause.filter(|cause| cause.is_parse()) {
+    // hyper reports a broken header as a parse error, and a broken chunk of a body as invalid input.
+    let is_broken_chunk = |cause: &io::Error| {
+        cause.kind() == io::ErrorKind::InvalidInput && cause.raw_os_error().is_none()
+    };
+    let unparsable = causes.find(|cause| {
+        cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_parse)
+            || (error.is_decode() && cause.downcast_ref().is_some_and(is_broken_chunk))
+    });
+    if let Some(cause) = unparsable {
         return malformed(&format!("bytes that are not HTTP ({cause})"));
     }
     let reason = if error.is_timeout() { "timeout" } else { "connection-lost" };
