@@ -297,6 +297,10 @@ fn doubt(facts: &Facts<'_>) -> Option<String> {
                     "; a longer `duration` or a less busy machine gives more evidence".to_string()
                 }
             },
+            "nodes-after-heal" => {
+                "; see the node's log, or add the answer to `fails` if it means \"not leader\""
+                    .to_string()
+            }
             _ => String::new(),
         };
         return Some(format!(
@@ -329,8 +333,9 @@ fn refused(history: &History) -> Option<String> {
 }
 
 fn unknown(judgements: &[Judgement]) -> String {
-    let undecided = judgements.iter().find(|judgement| judgement.verdict == Verdict::Unknown);
-    match undecided {
+    let undecided = judgements.iter().filter(|judgement| judgement.verdict == Verdict::Unknown);
+    // Answers that were not understood are the reason why the other checkers have nothing to check.
+    match undecided.min_by_key(|judgement| judgement.checker != "answers") {
         Some(judgement) => format!("{}: {}", judgement.checker, judgement.summary),
         None => "nothing was checked".to_string(),
     }

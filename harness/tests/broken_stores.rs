@@ -216,7 +216,7 @@ fn empty_bodies_pass_where_nothing_is_read_from_them() {
 fn a_pointer_that_never_finds_its_field_is_not_charged_to_the_store() {
     let toy = Toy::new().workload("counter");
     toy.instead_of(r#""{by}" }, value: /value"#, r#""{by}" }, value: /sum"#)
-        .ends(UNDECIDED, &["no answer to `increment` was understood"]);
+        .ends(UNDECIDED, &["only: answers: no answer to `increment` was understood"]);
 }
 
 #[test]
