@@ -9,11 +9,12 @@
 use crate::checker::consistency::{self, Standing};
 use crate::checker::frontier::{Budget, Decision};
 use crate::checker::without_panic;
-use crate::consistency::{Level, implies};
+use crate::consistency::{Bound, Level, implies};
 use crate::history::{
     Ambiguity, Choice, EventOrder, Format, HistoryError, Opened, Reading, Remark, Sessions,
 };
-use crate::recording::{Explanation, Recording};
+use crate::operation::ClientId;
+use crate::recording::{Explanation, ModelName, Recording};
 use crate::verdict::{Judgement, Verdict};
 use crate::workload;
 
@@ -98,11 +99,14 @@ pub fn file(
     let verdict = shown.finding.verdict();
     // A caller who asks for a level about sessions has said that the processes are sessions.
     let is_of_sessions = level.is_some_and(is_only_of_sessions);
+    let passed_in_real_time =
+        verdict == Verdict::Pass && level.is_none_or(|level| level.row.needs_real_time());
     let (mut pending, mut tried) = (Vec::new(), Vec::new());
     let others = |judged: &Judged| {
         let ambiguities = judged.opened.ambiguities.iter();
         let matter = ambiguities.filter(|open| verdict != Verdict::Pass || !open.only_weakens);
         let matter = matter.filter(|open| open.flag != Sessions::FLAG || !is_of_sessions);
+        let matter = matter.filter(|open| !open.adds_real_time || passed_in_real_time);
         matter.map(|open| (open.clone(), judged.finding.reason())).collect::<Vec<_>>()
     };
     pending.extend(others(&shown));
@@ -210,6 +214,10 @@ fn as_read(
     }
     let finding = without_panic(|| find(&opened.recording, is_run, level));
     let finding = finding.unwrap_or_else(Finding::undecided);
+    if finding.verdict() == Verdict::Pass {
+        let doubt = level.and_then(|level| doubt_about_unit(&opened, level));
+        opened.remarks.extend(doubt.map(Remark::NoPass));
+    }
     let doubt = opened.remarks.iter().find_map(|remark| match (remark, finding.verdict()) {
         (Remark::NoPass(why), Verdict::Pass) => Some(why.clone()),
         (Remark::NoProof(why), Verdict::Fail) => {
@@ -220,15 +228,47 @@ fn as_read(
     Ok(Judged { finding: doubt.map_or(finding, Finding::undecided), opened })
 }
 
+/// Why a pass at a bound on the age of reads may rest on a wrong unit. `:time` is read as nanoseconds. If it
+/// is in a larger unit, the whole history seems shorter than the bound, and every old read passes.
+fn doubt_about_unit(opened: &Opened, level: Level) -> Option<String> {
+    /// No round trip to a store is faster.
+    const FASTEST_MICROS: u64 = 20;
+    let (Some(Bound::Age(age)), Recording::Operations(history)) = (level.bound, &opened.recording)
+    else {
+        return None;
+    };
+    let operations = history.operations.iter().filter(|op| op.client != ClientId::INITIAL);
+    let times = operations.filter_map(|op| Some((op.invoked.at.0, op.completed?.at.0)));
+    let times: Vec<(u64, u64)> = times.collect();
+    let first = times.iter().map(|(began, _)| *began).min()?;
+    let span = times.iter().map(|(_, ended)| *ended).max()?.saturating_sub(first);
+    let too_fast = times.iter().filter(|(began, ended)| *ended < began + FASTEST_MICROS).count();
+    let is_doubtful = opened.format != Format::Jsonl && span <= age.0 && 2 * too_fast > times.len();
+    // A linearizable history keeps the bound in any unit.
+    let is_linearizable =
+        || consistency::judge(history, Level::named("linearizable")).verdict == Verdict::Pass;
+    (is_doubtful && !is_linearizable()).then(|| {
+        format!(
+            "the history is not linearizable, and :time does not look like nanoseconds: all operations \
+             would have taken {span} microseconds. Convert the times to check {level}"
+        )
+    })
+}
+
 fn expect_level_applies(opened: &Opened, level: Level) -> Result<(), HistoryError> {
-    let what = if matches!(opened.recording, Recording::Observed(_)) {
+    let is_of_ids =
+        opened.format != Format::Jsonl && opened.recording.model() == ModelName::UniqueIds;
+    let what = if is_of_ids || matches!(opened.recording, Recording::Observed(_)) {
         format!(
             "--consistency asks for an order of operations, but the model {} asks for other promises; \
              help: leave it out",
             opened.recording.model().name()
         )
     } else if level.needs_times() && opened.remarks.contains(&Remark::NoTimes) {
-        format!("the file has no times, so it does not show whether it keeps {level}")
+        format!(
+            "the file has no times in a known unit, so it does not show whether it keeps {level}; \
+             help: give each invocation and completion a :time in nanoseconds"
+        )
     } else {
         return Ok(());
     };

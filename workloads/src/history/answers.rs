@@ -10,6 +10,7 @@ use bumpalo::Bump;
 use super::edn::Edn;
 use super::error::HistoryError;
 use super::events::{End, Told, shortened};
+use super::forms::is_status;
 use super::reading::{Choices, NilRead, OkFalse, Written};
 
 /// What stores answer to a write instead of its value, in any case of letters.
@@ -60,6 +61,10 @@ impl Answers {
         if told.function == "broadcast" {
             told.function = "add";
         }
+        if told.function == "final-read" {
+            (told.function, told.is_final) = ("read", true);
+        }
+        status(told);
         yes_or_no(told, choices);
         let is_unknown = matches!(told.end, End::Info | End::Open);
         let is_blank = matches!(told.asked, Edn::Nil | Edn::Sequence([] | [_, Edn::Nil]));
@@ -81,7 +86,7 @@ impl Answers {
             ("cas", End::Ok(Edn::Bool(false))) => {}
             // A count of rows and the old value look alike, and do not show whether it swapped.
             ("cas", End::Ok(answer))
-                if !answer.has_parts()
+                if !matches!(answer, Edn::Sequence(_))
                     && !is_acknowledgement(&answer)
                     && new_value(&told.asked) != Some(answer) =>
             {
@@ -227,6 +232,43 @@ pub(super) fn are_steps(value: &Edn<'_>) -> bool {
 
 fn is_of_log(step: &Edn<'_>) -> bool {
     is_step(step, &["send", "poll"])
+}
+
+/// Interprets a map that answers an update. `{:ok false}` stands for `false`, and `{:error ...}` leaves the
+/// outcome unknown. A document that the invocation has, or left open, is no status.
+fn status(told: &mut Told<'_>) {
+    let (asked, answer) = match (told.asked, told.end) {
+        (Edn::Sequence([key, asked]), End::Ok(Edn::Sequence([same, answer]))) if key == same => {
+            (*asked, *answer)
+        }
+        (asked, End::Ok(answer)) => (asked, answer),
+        _ => return,
+    };
+    let Edn::Map(entries) = answer else { return };
+    let is_update = match told.function {
+        "acquire" | "release" | "delete" => true,
+        "write" | "put" | "append" | "cas" | "add" | "remove" | "enqueue" | "transfer" => {
+            !matches!(asked, Edn::Nil | Edn::Bool(_))
+        }
+        _ => false,
+    };
+    if !is_update || asked.holds(&answer) {
+        return;
+    }
+    let says = |done: bool| {
+        entries.iter().any(|(name, value)| {
+            matches!(name, Edn::Keyword(name) | Edn::Text(name) if is_status(name.as_bytes()))
+                && *value == Edn::Bool(done)
+        })
+    };
+    let is_error = |error: &Edn<'_>| !matches!(error, Edn::Nil | Edn::Bool(false) | Edn::Text(""));
+    if answer.get("error").is_some_and(is_error) {
+        told.end = End::Info;
+    } else if says(false) {
+        told.end = End::Ok(Edn::Bool(false));
+    } else if says(true) && told.function == "cas" {
+        told.end = End::Ok(Edn::Bool(true));
+    }
 }
 
 /// Interprets `true` or `false`, perhaps behind a key, as the answer to something that is no boolean: it says

@@ -16,7 +16,7 @@
 //!
 //! Histories are also written as completions alone, as in the tests of Elle and Maelstrom. An operation then
 //! counts as open from the last completion of its process on, or from the beginning of the file. Reads that
-//! are marked as final begin in their own line.
+//! are marked as final begin in their own line. With [`Sessions::Serial`] no two operations overlap.
 
 mod told;
 
@@ -140,6 +140,10 @@ pub(super) fn read(
     let mut remarks = Vec::new();
     if let Some(timeline) = timeline.flatten() {
         pairing.counts_lines = false;
+        if timeline.is_one_moment() {
+            let why = "all operations have the same times, so the file does not show their order";
+            remarks.push(Remark::NoPass(why.to_string()));
+        }
         for (place, event) in timeline.sorted() {
             pairing.pair(place, &event, &mut give)?;
         }
@@ -154,12 +158,23 @@ pub(super) fn read(
         choices.ask::<EventOrder>(line);
         let order = format!("that of the lines, although :time runs backwards in line {line}");
         remarks.push(Remark::Order(order));
+        // The file cannot be judged by its times, so the judge cannot compare the two readings.
+        if let Some(untimed) = pairing.clock.untimed.filter(|_| choices.reading.order.is_none()) {
+            let why = format!(
+                "in line {line} :time contradicts the order of the lines, and line {untimed} has no \
+                 time; if the lines are in order, say so with --order lines"
+            );
+            remarks.extend([Remark::NoPass(why.clone()), Remark::NoProof(why)]);
+        }
     }
     if pairing.uninvoked.is_some() {
         let order = "that in which operations ended, as nothing says when they began";
         remarks.push(Remark::Order(order.to_string()));
         if let Some(line) = pairing.second_completion {
             choices.ask::<Sessions>(line);
+        }
+        if let Some(line) = pairing.assumed_overlap {
+            choices.ask_serial(line);
         }
     }
     remarks.extend(pairing.overlapping.take().map(|process| {
@@ -200,6 +215,10 @@ struct Pairing<'c> {
     uninvoked: Option<HistoryError>,
     /// In such a history, the first line that is not the first of its process.
     second_completion: Option<u64>,
+    /// In such a history, the place and time of the last completion, and the first line whose operation is
+    /// taken to overlap the one before it.
+    last_end: Option<(u64, Micros)>,
+    assumed_overlap: Option<u64>,
     /// The first process that went on in its session after an unknown outcome.
     goes_on: Option<String>,
     /// The first process that had several operations open at once.
@@ -411,6 +430,8 @@ impl<'c> Pairing<'c> {
             indices: Indices::default(),
             uninvoked: None,
             second_completion: None,
+            last_end: None,
+            assumed_overlap: None,
             goes_on: None,
             overlapping: None,
             lacks_times: false,
@@ -460,9 +481,7 @@ impl<'c> Pairing<'c> {
         };
         // The order of lines is the order of events; two on one line need a place each.
         self.last = (self.last + 1).max(if self.counts_lines { place.line } else { 0 });
-        if let Some(time) = event.time.and_then(timeline::time) {
-            self.clock.take(place, kind == "invoke", time);
-        }
+        self.clock.take(place, kind == "invoke", event.moment().and_then(timeline::time));
         let at = match event.time {
             Some(Edn::Int(nanoseconds)) => Micros(u64::try_from(nanoseconds).unwrap_or(0) / 1000),
             _ => {
@@ -504,6 +523,12 @@ impl<'c> Pairing<'c> {
                 });
                 return Ok(None);
             }
+            "ok" if event.is_denied => match function {
+                "cas" | "acquire" => (End::Ok(Edn::Bool(false)), Edn::Nil),
+                // The field may be the value, or say that the key was absent.
+                "read" | "get" | "dequeue" => (End::Ok(value), Edn::Nil),
+                _ => (End::Info, value),
+            },
             "ok" => (End::Ok(value), Edn::Nil),
             "fail" => (End::Fail, value),
             "info" => (End::Info, value),
@@ -545,9 +570,15 @@ impl<'c> Pairing<'c> {
                     (*id, *last_end) = (Some(ClientId(number as u32)), None);
                 }
                 let client = *id.get_or_insert_with(|| self.clients.next(process));
-                let before = last_end.replace((self.last, at));
+                let mut before = last_end.replace((self.last, at));
                 if before.is_some() {
                     self.second_completion.get_or_insert(place.line);
+                }
+                let of_any_process = self.last_end.replace((self.last, at));
+                if sessions == Sessions::Serial {
+                    before = of_any_process;
+                } else if before != of_any_process {
+                    self.assumed_overlap.get_or_insert(place.line);
                 }
                 uninvoked(place, function, event, (client, number), before, (self.last, at))
             }

@@ -69,6 +69,10 @@ pub(super) struct Event<'a> {
     /// The two times of a line that stands for a whole operation.
     pub(super) start: Option<Edn<'a>>,
     pub(super) end: Option<Edn<'a>>,
+    /// Another name for the time, whose unit is not known.
+    pub(super) timestamp: Option<Edn<'a>>,
+    /// Whether a field such as `:success` is false.
+    pub(super) is_denied: bool,
     /// Another name for the process.
     pub(super) client: Option<Edn<'a>>,
     /// The names of the first two unknown fields that have numbers or times.
@@ -108,12 +112,22 @@ impl<'a> Form<'a> {
     }
 }
 
-/// Names of the times of invocation and completion and of the client, in lower case and without `-` and `_`.
+/// Names of the times of invocation, completion and event, and of the client, in lower case and without `-` and `_`.
 const STARTS: [&str; 8] =
     ["start", "starttime", "begin", "call", "calltime", "invoke", "invoked", "invoketime"];
 const ENDS: [&str; 8] =
     ["end", "endtime", "finish", "return", "returntime", "complete", "completed", "completetime"];
-const CLIENTS: [&str; 2] = ["client", "clientid"];
+const TIMES: [&str; 5] = ["timestamp", "ts", "timens", "timeus", "timems"];
+const CLIENTS: [&str; 8] =
+    ["client", "clientid", "thread", "threadid", "worker", "workerid", "session", "sessionid"];
+
+/// Whether a field of this name, in an event or in an answer, says if the operation was done.
+pub(super) fn is_status(name: &[u8]) -> bool {
+    const NAMES: [&str; 8] =
+        ["ok", "success", "succeeded", "applied", "swapped", "acquired", "result", "output"];
+    let letters = name.iter().filter(|byte| byte.is_ascii_alphanumeric());
+    NAMES.iter().any(|known| known.bytes().eq(letters.clone().map(u8::to_ascii_lowercase)))
+}
 
 impl<'a> Event<'a> {
     /// Takes a field, whose value has this text and stands `at` so many bytes.
@@ -172,11 +186,21 @@ impl<'a> Event<'a> {
             self.end.get_or_insert(form);
         } else if is_one_of(&CLIENTS) {
             self.client.get_or_insert(form);
-        } else if super::timeline::time(form).is_some()
-            && let Some(free) = self.unknown_numbers.iter_mut().find(|name| name.is_none())
-        {
-            *free = Some(name);
+        } else if form == Edn::Bool(false) {
+            self.is_denied |= is_status(name);
+        } else if super::timeline::time(form).is_some() {
+            if is_one_of(&TIMES) {
+                self.timestamp.get_or_insert(form);
+            }
+            if let Some(free) = self.unknown_numbers.iter_mut().find(|name| name.is_none()) {
+                *free = Some(name);
+            }
         }
+    }
+
+    /// The time of the event under any of its names.
+    pub(super) fn moment(&self) -> Option<Edn<'a>> {
+        self.time.or(self.timestamp)
     }
 
     /// Whether the map had any of the fields that make an event.
@@ -209,6 +233,8 @@ impl<'a> Event<'a> {
             is_final: copy(self.is_final),
             start: copy(self.start),
             end: copy(self.end),
+            timestamp: copy(self.timestamp),
+            is_denied: self.is_denied,
             client: copy(self.client),
             unknown_numbers: self.unknown_numbers.map(|name| name.map(bytes)),
             consumed: Consumed { rebalances: copy(self.consumed.rebalances), ..self.consumed },

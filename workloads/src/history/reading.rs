@@ -50,6 +50,9 @@ pub struct Ambiguity {
     pub reading: Reading,
     /// Whether the other answer only removes constraints, so that a pass stands under it as well.
     pub only_weakens: bool,
+    /// Whether the other answer only adds order in real time, so that it matters only for a pass at a level
+    /// about real time.
+    pub adds_real_time: bool,
 }
 
 /// The answers to one question.
@@ -132,6 +135,9 @@ choices! {
         None "none",
         /// Those of one process up to an operation of unknown outcome, after which it connects again.
         UntilInfo "until-info",
+        /// Those of one process. In a file without invocations, each operation began when the one in the
+        /// line before it ended.
+        Serial "serial",
     }
     /// What `:ok` with the value `false` means for a compare-and-set or an acquire.
     OkFalse, ok_false, "--ok-false", only_weakens: true, "an acquire is answered with false" {
@@ -194,6 +200,7 @@ impl<'r> Choices<'r> {
                 other,
                 reading,
                 only_weakens,
+                adds_real_time: false,
             });
         }
         self.get()
@@ -209,7 +216,25 @@ impl<'r> Choices<'r> {
             other: "--initial 0".to_string(),
             reading: Reading { initial: Some("0".to_string()), ..self.reading.clone() },
             only_weakens: true,
+            adds_real_time: false,
         });
+    }
+
+    /// Reports that operations without invocations, which were read as concurrent, may have run one after
+    /// the other.
+    pub(super) fn ask_serial(&self, line: u64) {
+        if self.reading.sessions.is_none() {
+            self.open.borrow_mut().push(Ambiguity {
+                line,
+                flag: Sessions::FLAG,
+                what: "an operation has no invocation, so it may or may not overlap the one before it",
+                taken: format!("{} {}", Sessions::FLAG, Sessions::Process),
+                other: format!("{} {}", Sessions::FLAG, Sessions::Serial),
+                reading: Reading { sessions: Some(Sessions::Serial), ..self.reading.clone() },
+                only_weakens: false,
+                adds_real_time: true,
+            });
+        }
     }
 
     pub(super) fn into_ambiguities(self) -> Vec<Ambiguity> {

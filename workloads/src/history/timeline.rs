@@ -5,6 +5,7 @@
 //! with it, unless both are of one process.
 
 use bumpalo::Bump;
+use chrono::{FixedOffset, NaiveDateTime};
 use rustc_hash::FxHashSet;
 
 use super::edn::Edn;
@@ -17,7 +18,7 @@ pub(super) type Time = i128;
 
 const SCALE: Time = 1_000_000_000;
 
-/// A number, or a timestamp such as `2026-01-31T12:00:00.25Z`. Time zones are not looked at.
+/// A number, or a timestamp such as `2026-01-31T12:00:00.25Z`. One without an offset is taken for UTC.
 pub(super) fn time(form: Edn<'_>) -> Option<Time> {
     let text = match form {
         Edn::Int(number) => return Some(Time::from(number) * SCALE),
@@ -33,9 +34,22 @@ pub(super) fn time(form: Edn<'_>) -> Option<Time> {
     }
     let (seconds, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
     let digits: String = seconds.chars().filter(char::is_ascii_digit).collect();
-    let seconds: Time = digits.parse().ok().filter(|_| digits.len() == 14)?;
-    let fraction = rest.split(|letter: char| letter != '.' && !letter.is_ascii_digit()).next()?;
-    Some(seconds * SCALE + scaled(fraction.parse().unwrap_or(0.0)))
+    let local = NaiveDateTime::parse_from_str(&digits, "%Y%m%d%H%M%S").ok()?;
+    let is_of_fraction = |letter: char| matches!(letter, '.' | ',' | '0'..='9');
+    let (fraction, zone) =
+        rest.split_at(rest.len() - rest.trim_start_matches(is_of_fraction).len());
+    let seconds = Time::from(local.and_utc().timestamp() - offset(zone)?);
+    Some(seconds * SCALE + scaled(fraction.replace(',', ".").parse().unwrap_or(0.0)))
+}
+
+/// The seconds by which a zone such as `+01`, `+0100` or `+01:00` is ahead of UTC; 0 without an offset.
+fn offset(zone: &str) -> Option<i64> {
+    let zone = zone.split([' ', '[']).find(|word| !word.is_empty()).unwrap_or_default();
+    if !zone.starts_with(['+', '-']) {
+        return Some(0);
+    }
+    let zone: FixedOffset = format!("{zone:0<5}").parse().ok()?;
+    Some(zone.local_minus_utc().into())
 }
 
 /// Events that wait until the whole file is read.
@@ -63,7 +77,7 @@ impl<'a> Timeline<'a> {
             })
         };
         if !self.has_intervals {
-            let at = time_of(event.time, "time")?;
+            let at = time_of(event.moment(), "time")?;
             self.events.push((at, at, place, event));
             return Ok(());
         }
@@ -84,10 +98,15 @@ impl<'a> Timeline<'a> {
             event.process = Some(Edn::Text(self.arena.alloc_str(&name)));
         }
         // The unit is not known, so the times cannot be shown.
-        event.time = None;
+        (event.time, event.timestamp) = (None, None);
         let invocation = Event { kind: Some(Edn::Keyword("invoke")), ..event };
         self.events.extend([(start, start, place, invocation), (start, end, place, event)]);
         Ok(())
+    }
+
+    /// Whether several operations all have one and the same time, as if the times were never filled in.
+    pub(super) fn is_one_moment(&self) -> bool {
+        self.events.len() > 2 && self.events.iter().all(|event| event.1 == self.events[0].1)
     }
 
     /// The events by time. At the same time, invocations come before completions as far as the order within
@@ -130,10 +149,16 @@ pub(super) struct Clock {
     last_completion: Option<Time>,
     /// The line of that event.
     pub(super) contradiction: Option<u64>,
+    /// The first line without a time.
+    pub(super) untimed: Option<u64>,
 }
 
 impl Clock {
-    pub(super) fn take(&mut self, place: Place, is_invocation: bool, at: Time) {
+    pub(super) fn take(&mut self, place: Place, is_invocation: bool, at: Option<Time>) {
+        let Some(at) = at else {
+            self.untimed.get_or_insert(place.line);
+            return;
+        };
         let (own, other) = match is_invocation {
             true => (&mut self.last_invocation, self.last_completion),
             false => (&mut self.last_completion, self.last_invocation),

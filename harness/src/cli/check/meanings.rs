@@ -15,7 +15,7 @@ pub(in crate::cli) struct Meanings {
     #[arg(long, value_name = "BY", help_heading = HEADING)]
     pub(super) order: Option<EventOrder>,
     /// Which operations are one session: those of a `process`, those of a process `until-info` (up to an
-    /// unknown outcome), or `none`
+    /// unknown outcome), or `none`; `serial` is like `process`, and operations without invocations do not overlap
     #[arg(long, value_name = "WHICH", help_heading = HEADING)]
     pub(super) sessions: Option<Sessions>,
     /// What :ok with false means for a compare-and-set or acquire: `refused` (the value differed, the lock

@@ -8,8 +8,15 @@
 
 use super::{no_answer, value_of};
 use crate::history::HistoryError;
+use crate::history::edn::Edn;
 use crate::history::events::{End, Told};
 use crate::operation::{Key, Op, Outcome, Reply};
+
+/// Why the history cannot pass, if a request succeeded without an ID.
+pub(super) fn doubt(told: &[Told<'_>]) -> Option<String> {
+    let line = told.iter().find(|request| request.end == End::Ok(Edn::Nil))?.end_line();
+    Some(format!("line {line} is :ok but has no ID, so it is not known whether all IDs differ"))
+}
 
 /// A request for an id, and the id.
 pub(super) fn operation(told: &Told<'_>) -> Result<(Op, Outcome), HistoryError> {

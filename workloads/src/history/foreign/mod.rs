@@ -132,6 +132,11 @@ pub(super) fn read(
             "the operation of line {line} has an unknown outcome and does not say what it wrote"
         )));
     }
+    match model {
+        ModelName::FifoQueue | ModelName::UnorderedQueue => queue::empty_as_nil(&mut told),
+        ModelName::UniqueIds => remarks.extend(ids::doubt(&told).map(Remark::NoPass)),
+        _ => {}
+    }
     let recording = match model {
         ModelName::Register => {
             let history = history("register", operations);

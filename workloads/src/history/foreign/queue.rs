@@ -35,6 +35,20 @@ pub(super) fn in_order(told: &[Told<'_>]) -> Result<History, HistoryError> {
     Ok(super::history_of("queue", &told, operations))
 }
 
+/// Reads `:empty` as the answer to a dequeue like `nil`, unless it is an element that was enqueued.
+pub(super) fn empty_as_nil(told: &mut [Told<'_>]) {
+    for word in [Edn::Keyword("empty"), Edn::Text("empty"), Edn::Keyword("exhausted")] {
+        if told.iter().any(|call| call.function == "enqueue" && call.asked == word) {
+            continue;
+        }
+        for call in told.iter_mut().filter(|call| call.function == "dequeue") {
+            if call.end == End::Ok(word) {
+                call.end = End::Ok(Edn::Nil);
+            }
+        }
+    }
+}
+
 /// An element of a queue in any order. `1` and `"1"` are different ones.
 fn element_of(edn: &Edn<'_>) -> Key {
     Key::new(edn.to_string())
