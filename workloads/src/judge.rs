@@ -298,8 +298,17 @@ fn find(recording: &Recording, is_run: bool, level: Option<Level>) -> Finding {
 }
 
 /// Searches for one order of all operations. If there is one, every level is kept; if not, only the
-/// strongest level is known to be broken.
+/// strongest level is known to be broken, unless an answer is impossible in every order.
 fn search(recording: &Recording, level: Option<Level>) -> Finding {
+    // Read uncommitted allows to see failed updates, and these recordings do not have them.
+    let uncommitted = Level::named("read-uncommitted");
+    if let Some(level) = level.filter(|level| !level.is_strongest() && *level != uncommitted)
+        && let Some(explanation) = recording.phantom()
+    {
+        let sentence = format!("not {level}: an answer shows what no update can have produced");
+        let explanation = Some(explanation);
+        return Finding::Summary { verdict: Verdict::Fail, sentence, explanation };
+    }
     let (verdict, sentence, explanation) = match (recording.decide(Budget::default()), level) {
         (Decision::Possible, _) => {
             (Verdict::Pass, "an order of all operations explains every answer", None)

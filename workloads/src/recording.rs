@@ -4,6 +4,7 @@
 //! Read by [`crate::history::open`]; [`crate::judge`] picks the checkers for it.
 
 mod observed;
+mod phantoms;
 
 use std::str::FromStr;
 

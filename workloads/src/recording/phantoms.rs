@@ -1,0 +1,99 @@
+//! Finds an answer that no updates of a history can produce, in any order and at any time.
+//!
+//! Counters, queues, sets with removes and maps of strings have no checkers for weaker levels of consistency.
+//! Such an answer still refutes them. Failed updates count as absent. Called by [`crate::judge`].
+
+use std::collections::BTreeSet;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::{Calls, Explanation, Recording};
+use crate::model::{Model, counter, key_value, queue, set};
+
+impl Recording {
+    /// The first such answer, in linear time. `None` proves nothing.
+    pub(crate) fn phantom(&self) -> Option<Explanation> {
+        match self {
+            Recording::Counter(calls) => calls.as_phantom(of_counter(calls)?),
+            Recording::KeyValue(calls) => calls.as_phantom(of_strings(calls)?),
+            Recording::Set(calls) => calls.as_phantom(of_set(calls)?),
+            Recording::UnorderedQueue(calls) => calls.as_phantom(of_queue(calls)?),
+            Recording::Operations(_) | Recording::Mutex(_) | Recording::Observed(_) => None,
+        }
+    }
+}
+
+impl<M: Model> Calls<M> {
+    fn as_phantom(&self, index: usize) -> Option<Explanation> {
+        let sentence = format!(
+            "No updates that may have happened explain {}'s \"{}\", in any order.",
+            self.calls[index].client,
+            self.show(index)
+        );
+        let calls = self.told(&[index], index, u64::MAX);
+        // The update may be in a missing part of the file.
+        self.doubt.is_none().then(|| Explanation { calls, sentences: vec![sentence] })
+    }
+}
+
+/// A read outside the range from all decrements to all increments.
+fn of_counter(Calls { model, calls, .. }: &Calls<counter::Counter>) -> Option<usize> {
+    let mut ranges = FxHashMap::<_, (i128, i128)>::default();
+    for call in calls {
+        let (low, high) = ranges.entry(&call.input.key).or_default();
+        if let counter::Action::Add(amount) = call.input.action {
+            *(if amount < 0 { low } else { high }) += i128::from(amount);
+        }
+    }
+    calls.iter().position(|call| {
+        let (low, high) = ranges[&call.input.key];
+        matches!(call.output, Some(counter::Output::Sum(sum))
+            if !(low..=high).contains(&(i128::from(sum) - i128::from(model.initial))))
+    })
+}
+
+/// A string that was not put and does not end with an appended one.
+fn of_strings(Calls { model, calls, .. }: &Calls<key_value::KeyValue>) -> Option<usize> {
+    let (mut put, mut appended) = (FxHashSet::default(), FxHashSet::default());
+    for call in calls {
+        match &call.input.action {
+            key_value::Action::Put(text) => drop(put.insert((&call.input.key, &**text))),
+            key_value::Action::Append(text) => drop(appended.insert((&call.input.key, &**text))),
+            key_value::Action::Get => {}
+        }
+    }
+    let lengths: BTreeSet<usize> = appended.iter().map(|(_, text)| text.len()).collect();
+    calls.iter().position(|call| {
+        let Some(key_value::Output::Got(text)) = &call.output else { return false };
+        let key = &call.input.key;
+        let mut ends = lengths.range(..=text.len()).filter_map(|n| text.get(text.len() - n..));
+        *text != model.initial
+            && !put.contains(&(key, &**text))
+            && !ends.any(|end| appended.contains(&(key, end)))
+    })
+}
+
+/// A read with an element that was never added.
+fn of_set(Calls { calls, .. }: &Calls<set::Set>) -> Option<usize> {
+    let added = calls.iter().filter_map(|call| match call.input.action {
+        set::Action::Add(element) => Some((&call.input.key, element)),
+        _ => None,
+    });
+    let added: FxHashSet<_> = added.collect();
+    calls.iter().position(|call| {
+        matches!(&call.output, Some(set::Output::Held(elements))
+            if elements.iter().any(|element| !added.contains(&(&call.input.key, *element))))
+    })
+}
+
+/// A dequeue of an element that was never enqueued.
+fn of_queue(Calls { calls, .. }: &Calls<queue::Queue>) -> Option<usize> {
+    let enqueued = calls.iter().filter_map(|call| match &call.input {
+        queue::Input::Enqueue(element) => Some(element),
+        _ => None,
+    });
+    let enqueued: FxHashSet<_> = enqueued.collect();
+    calls.iter().position(|call| {
+        matches!(&call.output, Some(queue::Output::Took(Some(element))) if !enqueued.contains(element))
+    })
+}
