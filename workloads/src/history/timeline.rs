@@ -5,7 +5,6 @@
 //! with it, unless both are of one process.
 
 use bumpalo::Bump;
-use chrono::{FixedOffset, NaiveDateTime};
 use rustc_hash::FxHashSet;
 
 use super::edn::Edn;
@@ -34,11 +33,11 @@ pub(super) fn time(form: Edn<'_>) -> Option<Time> {
     }
     let (seconds, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
     let digits: String = seconds.chars().filter(char::is_ascii_digit).collect();
-    let local = NaiveDateTime::parse_from_str(&digits, "%Y%m%d%H%M%S").ok()?;
+    let local = seconds_of(digits.parse().ok().filter(|_| digits.len() == 14)?);
     let is_of_fraction = |letter: char| matches!(letter, '.' | ',' | '0'..='9');
     let (fraction, zone) =
         rest.split_at(rest.len() - rest.trim_start_matches(is_of_fraction).len());
-    let seconds = Time::from(local.and_utc().timestamp() - offset(zone)?);
+    let seconds = Time::from(local - offset(zone)?);
     Some(seconds * SCALE + scaled(fraction.replace(',', ".").parse().unwrap_or(0.0)))
 }
 
@@ -48,8 +47,17 @@ fn offset(zone: &str) -> Option<i64> {
     if !zone.starts_with(['+', '-']) {
         return Some(0);
     }
-    let zone: FixedOffset = format!("{zone:0<5}").parse().ok()?;
-    Some(zone.local_minus_utc().into())
+    let number = i64::from(format!("{:0<5}", zone.replace(':', "")).parse::<i16>().ok()?);
+    Some(number / 100 * 3600 + number % 100 * 60)
+}
+
+/// The seconds from a fixed day to the Gregorian date and time `YYYYMMDDhhmmss`.
+fn seconds_of(digits: i64) -> i64 {
+    let [month, day, hour, minute, second] = [8, 6, 4, 2, 0].map(|n| digits / 10i64.pow(n) % 100);
+    // Years begin in March, so that a leap day is the last day of its year.
+    let (year, month) = (digits / 10i64.pow(10) - i64::from(month < 3), (month + 9) % 12);
+    let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
+    ((days * 24 + hour) * 60 + minute) * 60 + second
 }
 
 /// Events that wait until the whole file is read.
