@@ -1,13 +1,9 @@
-//! Names the version, and packs the texts that come with the program, which makes it a hundredth smaller.
-//! `src/texts.rs` unpacks them.
+//! Names the version, and packs the texts that come with the program for `src/texts.rs`.
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
-
-use flate2::Compression;
-use flate2::write::GzEncoder;
 
 /// Paths in the repository, in the order in which `splitbrain list` names them.
 const TEXTS: &[&str] = &[
@@ -82,14 +78,12 @@ fn commit() -> Option<String> {
 }
 
 fn pack() {
-    let packed = Path::new(&std::env::var_os("OUT_DIR").expect("cargo names it")).join("texts.gz");
-    let packed = File::create(packed).expect("cargo made the folder");
-    let mut packed = GzEncoder::new(packed, Compression::best());
+    let packed = Path::new(&std::env::var_os("OUT_DIR").expect("cargo names it")).join("texts.txt");
+    let mut packed = File::create(packed).expect("cargo made the folder");
     for path in TEXTS {
         let file = Path::new("..").join(path);
         println!("cargo::rerun-if-changed={}", file.display());
         let text = fs::read_to_string(file).unwrap_or_else(|error| panic!("{path}: {error}"));
         write!(packed, "{path}\0{text}\0").expect("the disk has room");
     }
-    packed.finish().expect("the disk has room");
 }

@@ -31,7 +31,6 @@ timed() { # command...: sets `seconds`
 
 timed cargo build --locked
 row 'cargo run -- run, until the gate begins' "$seconds" 240 s
-row 'size of the program' "$((($(stat -c %s target/debug/splitbrain) + 999999) / 1000000))" 20 MB
 
 timed cargo test --workspace --locked --no-run
 compiled=$seconds

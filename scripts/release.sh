@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds what people install: a small program with completions and man pages, as an archive and as a
-# Debian package, with checksums. Usage: scripts/release.sh [DIRECTORY]
+# Builds what people install: the program with its drivers, completions and man pages, as an archive and
+# as a Debian package, with checksums. Then it runs the release gate with the program from the archive, and
+# keeps the packages only if the gate passes. Usage: scripts/release.sh [DIRECTORY]
 # It builds for the machine that it runs on, or for another one with Cargo's own variables. For Arm:
 #   CARGO_BUILD_TARGET=aarch64-unknown-linux-gnu CC_aarch64_unknown_linux_gnu=aarch64-linux-gnu-gcc \
 #   CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc scripts/release.sh
@@ -13,32 +14,14 @@ host=$(rustc -vV | sed -n 's/^host: //p')
 machine=${CARGO_BUILD_TARGET:-$host}
 machine=${machine%%-*}
 name=splitbrain-$version-$machine-linux
-# Every CI job downloads it, so nothing may be added unnoticed.
-most=10000000
 target=${CARGO_TARGET_DIR:-target}
 built=$target/${CARGO_BUILD_TARGET:-}
 
-# Every one of these makes the program smaller: frame pointers need shorter tables for stack traces, the
-# folder of the dependencies is not named in it, a fixed address needs no relocations, the linker that comes
-# with Rust folds functions with the same code, and LLVM shares instructions that are repeated. Sharing less than
-# 64 bytes would cost more in tables for stack traces than it saves.
-tools=$(rustc --print sysroot)/lib/rustlib/$host/bin/gcc-ld
-cargo fetch --quiet --locked
-flags="-C force-frame-pointers=yes"
-for sources in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*; do flags+=" --remap-path-prefix=$sources="; done
-RUSTFLAGS=$flags cargo rustc --profile dist --locked -p splitbrain --bin splitbrain -- \
-  -C relocation-model=static -C link-arg=-B"$tools" -C link-arg=-fuse-ld=lld -C link-arg=-Wl,--icf=all \
-  -C llvm-args=-enable-machine-outliner -C llvm-args=-outliner-benefit-threshold=64
-
-size=$(stat -c %s "$built/dist/splitbrain")
-if [ "$size" -gt "$most" ]; then
-  echo "error: the program has $size bytes, expected at most $most" >&2
-  exit 1
-fi
+cargo build --release --locked -p splitbrain --bin splitbrain
 
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
-install -D -m 755 "$built/dist/splitbrain" "$folder/$name/bin/splitbrain"
+install -D -m 755 "$built/release/splitbrain" "$folder/$name/bin/splitbrain"
 # The drivers for stores that do not speak HTTP. Splitbrain finds them beside itself.
 cargo build --release --locked --manifest-path workloads/drivers/Cargo.toml --target-dir "$target" --all-features
 for driver in workloads/drivers/src/bin/*.rs; do
@@ -48,8 +31,17 @@ env -u CARGO_BUILD_TARGET cargo run --quiet --locked -p splitbrain --example pag
 install -D -m 755 scripts/install-targets.sh "$folder/$name/scripts/install-targets.sh"
 install -m 644 LICENSE README.md CHANGELOG.md "$folder/$name/"
 
+tar -C "$folder" --owner=0 --group=0 -czf "$folder/$name.tar.gz" "$name"
+
+if [ "${CARGO_BUILD_TARGET:-$host}" = "$host" ]; then
+  mkdir "$folder/unpacked"
+  tar -C "$folder/unpacked" -xzf "$folder/$name.tar.gz"
+  "$folder/unpacked/$name/bin/splitbrain" run --quiet --out "$target/release-gate"
+else
+  echo "warning: this machine cannot run the program for $machine; run its gate before you publish it" >&2
+fi
 mkdir -p "$out"
-tar -C "$folder" --owner=0 --group=0 -czf "$out/$name.tar.gz" "$name"
+mv "$folder/$name.tar.gz" "$out/"
 
 if command -v dpkg-deb >/dev/null; then
   case $machine in # Debian's names

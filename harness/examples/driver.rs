@@ -12,9 +12,13 @@ use serde_json::{Value, json};
 
 #[tokio::main]
 async fn main() {
+    // reqwest needs a TLS provider even for plain HTTP.
+    #[expect(deprecated, reason = "ring needs only a C compiler to build")]
+    rustls::crypto::ring::default_provider().install_default().ok();
     // A redirect would lead past the proxies, and a retry would do a write twice.
     let client = Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
-    let client = client.retry(reqwest::retry::never()).build().expect("it needs nothing");
+    let client =
+        client.tls_certs_only([]).retry(reqwest::retry::never()).build().expect("it needs nothing");
     for line in std::io::stdin().lines().map_while(Result::ok) {
         let request: Value = serde_json::from_str(&line).expect("every request is a JSON object");
         let client = client.clone();

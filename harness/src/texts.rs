@@ -1,18 +1,8 @@
 //! The texts that come with the program: suites, descriptions of targets, and the pages that `explain` prints.
 //! `build.rs` has their list.
 
-use std::io::Read as _;
-use std::sync::LazyLock;
-
-use flate2::read::GzDecoder;
-
 /// Paths in the repository and texts, each followed by a zero byte.
-static TEXTS: LazyLock<String> = LazyLock::new(|| {
-    let packed: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/texts.gz"));
-    let mut texts = String::new();
-    GzDecoder::new(packed).read_to_string(&mut texts).expect("the build packed texts");
-    texts
-});
+static TEXTS: &str = include_str!(concat!(env!("OUT_DIR"), "/texts.txt"));
 
 /// The files in a folder of the repository, in the order of the list: their names and their texts.
 pub(crate) fn files(folder: &str) -> impl Iterator<Item = (&'static str, &'static str)> {

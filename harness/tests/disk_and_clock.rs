@@ -58,13 +58,20 @@ impl Store {
     async fn start(acts: bool, layered: bool) -> Arc<Store> {
         let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
         let address = RunAddress::take().unwrap();
+        // reqwest needs a TLS provider even for plain HTTP.
+        #[expect(deprecated, reason = "ring needs only a C compiler to build")]
+        rustls::crypto::ring::default_provider().install_default().ok();
         let store = Arc::new(Store {
             processes: reaper.into_async().unwrap(),
             running: Mutex::default(),
             folder: tempfile::tempdir().unwrap(),
             address: address.port("client").unwrap(),
             _kept: address,
-            client: reqwest::Client::builder().timeout(Duration::from_secs(1)).build().unwrap(),
+            client: reqwest::Client::builder()
+                .tls_certs_only([])
+                .timeout(Duration::from_secs(1))
+                .build()
+                .unwrap(),
             clock: Mutex::default(),
             layered,
             acts,

@@ -1,4 +1,4 @@
-# etcd whose clients speak TLS and log in. Splitbrain must be built with `--features tls`.
+# etcd whose clients speak TLS and log in.
 like: etcd
 run: >-
   {program} --name {node} --data-dir {data}

@@ -13,6 +13,7 @@ mod gate;
 mod init;
 mod list;
 mod merge;
+mod panic;
 mod plan;
 mod progress;
 mod prune;
@@ -673,10 +674,6 @@ impl From<crate::target::Unusable> for Failure {
 
 type Ended = Result<ExitCode, Failure>;
 
-/// Whether anything of ours panicked, on whatever thread. A run may survive it, since tasks are
-/// joined and checkers are caught; a green may not.
-static PANICKED: AtomicBool = AtomicBool::new(false);
-
 /// The command line, for completions and man pages.
 pub fn command() -> clap::Command {
     Cli::command()
@@ -684,10 +681,7 @@ pub fn command() -> clap::Command {
 
 /// Parses the command line and carries it out.
 pub fn main() -> std::process::ExitCode {
-    std::panic::set_hook(Box::new(|panic| {
-        PANICKED.store(true, Ordering::Relaxed);
-        say(&format!("error: a bug in splitbrain: {panic}"));
-    }));
+    panic::install_hook();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
@@ -721,9 +715,7 @@ pub fn main() -> std::process::ExitCode {
     };
     let code = match code {
         // A bug masks neither a proven violation nor what the environment did.
-        ExitCode::Pass | ExitCode::Undecided if PANICKED.load(Ordering::Relaxed) => {
-            ExitCode::HarnessBug
-        }
+        ExitCode::Pass | ExitCode::Undecided if panic::happened() => ExitCode::HarnessBug,
         ExitCode::Pass | ExitCode::Undecided if UNPRINTED.load(Ordering::Relaxed) => {
             ExitCode::Environment
         }

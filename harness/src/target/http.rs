@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use async_trait::async_trait;
-use reqwest::ClientBuilder;
+
 use reqwest::redirect::Policy;
 use serde_json::{Value as Json, json};
 use splitbrain_workloads::operation::{
@@ -32,14 +32,13 @@ const BY_HAND: Duration = Duration::from_secs(3600);
 ///
 /// # Errors
 ///
-/// When the store speaks TLS and this program does not, or the certificate cannot be used.
+/// When the client certificate cannot be read.
 pub(crate) fn client(
     limit: Duration,
     description: &Description,
 ) -> anyhow::Result<reqwest::Client> {
-    // Only the first call has to succeed; a client without TLS wants it as well.
-    #[cfg(feature = "tls")]
-    #[expect(deprecated, reason = "ring needs only a C compiler, and nobody spies on loopback")]
+    // reqwest needs a provider even for plain HTTP. Every call but the first is a harmless error.
+    #[expect(deprecated, reason = "ring needs only a C compiler to build")]
     rustls::crypto::ring::default_provider().install_default().ok();
     let builder = reqwest::Client::builder()
         .retry(reqwest::retry::never())
@@ -50,24 +49,21 @@ pub(crate) fn client(
         // One logical client has one operation open at a time, so one idle connection suffices.
         .pool_max_idle_per_host(1)
         .connect_timeout(limit)
-        .timeout(limit);
-    let builder = if description.tls { with_tls(builder, description)? } else { builder };
+        .timeout(limit)
+        // A certificate cannot name the addresses of our proxies. This also keeps reqwest from
+        // loading the root certificates of the system, which a container may lack.
+        .danger_accept_invalid_certs(true);
+    let builder = match &description.certificate {
+        Some(file) => builder.identity(identity(file)?),
+        None => builder,
+    };
     builder.build().context("no HTTP client can be made")
 }
 
-/// The store is tested and not its certificate, which cannot name the addresses of proxies.
-#[cfg(feature = "tls")]
-fn with_tls(builder: ClientBuilder, description: &Description) -> anyhow::Result<ClientBuilder> {
-    let builder = builder.danger_accept_invalid_certs(true);
-    let Some(file) = &description.certificate else { return Ok(builder) };
+/// Reads a client certificate and its key from a PEM file.
+fn identity(file: &str) -> anyhow::Result<reqwest::Identity> {
     let pem = std::fs::read(file).with_context(|| format!("cannot read {file}"))?;
-    let identity = reqwest::Identity::from_pem(&pem);
-    Ok(builder.identity(identity.with_context(|| format!("{file} has no certificate and key"))?))
-}
-
-#[cfg(not(feature = "tls"))]
-fn with_tls(_: ClientBuilder, _: &Description) -> anyhow::Result<ClientBuilder> {
-    anyhow::bail!("this splitbrain was built without TLS; build it with `--features tls`")
+    reqwest::Identity::from_pem(&pem).with_context(|| format!("{file} has no certificate and key"))
 }
 
 /// A client of one node.

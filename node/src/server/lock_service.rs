@@ -70,7 +70,12 @@ impl LockService {
         ensure!(!bases.is_empty(), "a lock service needs an address");
         // A renewal is due every third of the time to live, which leaves time to try two addresses.
         let limit = (ttl / 6).max(Duration::from_millis(50));
+        // reqwest needs a TLS provider even for plain HTTP.
+        #[expect(deprecated, reason = "ring needs only a C compiler to build")]
+        rustls::crypto::ring::default_provider().install_default().ok();
         let client = Client::builder()
+            // Do not load the root certificates of the system, which a container may lack.
+            .tls_certs_only([])
             .redirect(Policy::none())
             .no_proxy()
             .http1_only()

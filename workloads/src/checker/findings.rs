@@ -107,8 +107,8 @@ impl<P: Copy> Findings<P> {
     }
 }
 
-/// [`Findings::judge`] with the places of the proofs: compiled once and not for every checker, which makes
-/// the program half a megabyte smaller.
+/// [`Findings::judge`] with the places of the proofs: not generic, so that it is compiled once and not for
+/// every checker.
 fn judge(
     checker: &str,
     verdict_without: Verdict,

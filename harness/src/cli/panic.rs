@@ -1,0 +1,47 @@
+//! Reports a panic of any thread as a bug of Splitbrain, and remembers that one happened.
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::fmt::Display;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// A run can survive a panic, because tasks are joined and checkers are guarded. It must not pass.
+static PANICKED: AtomicBool = AtomicBool::new(false);
+
+/// Replaces the default panic hook.
+pub(super) fn install_hook() {
+    std::panic::set_hook(Box::new(|panic| {
+        PANICKED.store(true, Ordering::Relaxed);
+        super::say(&report(panic));
+    }));
+}
+
+/// Whether any thread has panicked since [`install_hook`].
+pub(super) fn happened() -> bool {
+    PANICKED.load(Ordering::Relaxed)
+}
+
+/// The backtrace does not depend on `RUST_BACKTRACE`: the timing of a run cannot be repeated, so
+/// there may be no second chance to get it.
+fn report(panic: &dyn Display) -> String {
+    let backtrace = Backtrace::force_capture();
+    match backtrace.status() {
+        BacktraceStatus::Captured => format!("error: a bug in splitbrain: {panic}\n{backtrace}"),
+        _ => format!("error: a bug in splitbrain: {panic}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_backtrace_names_our_functions_and_in_a_development_build_their_lines() {
+        let report = super::report(&"index out of bounds");
+        assert!(
+            report.starts_with("error: a bug in splitbrain: index out of bounds\n"),
+            "{report}"
+        );
+        assert!(report.contains("a_backtrace_names_our_functions"), "{report}");
+        if env!("SPLITBRAIN_VERSION").contains("dev build") {
+            assert!(report.contains("src/cli/panic.rs:"), "{report}");
+        }
+    }
+}
