@@ -241,7 +241,7 @@ async fn ask<S: Store>(
         let connected = timeout_at(deadline, store.connect(node)).await;
         let late = |_| Err(Trouble::Failed("timeout".to_string()));
         let connected = connected.unwrap_or_else(late).map_err(|trouble| {
-            let (Trouble::Failed(why) | Trouble::Unknown(why)) = trouble;
+            let (Trouble::Failed(why) | Trouble::Unknown(why) | Trouble::Malformed(why)) = trouble;
             Trouble::Failed(match operation {
                 // The user reads this when a cluster does not start.
                 Operation::Status {} | Operation::Prepare {} => format!("cannot connect: {why}"),
