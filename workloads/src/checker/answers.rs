@@ -80,8 +80,8 @@ mod tests {
     use crate::history::Operations;
     use crate::operation::Outcome;
 
-    /// The verdict and the anomalies, if the operations at `places` got invalid answers.
-    fn judged(kind: InvalidAnswer, places: &[usize]) -> Option<(Verdict, Vec<AnomalyKind>)> {
+    /// The judgement if the operations at `places` got invalid answers.
+    fn judgement(kind: InvalidAnswer, places: &[usize]) -> Option<Judgement> {
         let lines = "c1 n1 10-20 write r1=1\nc2 n1 30-40 read r1=1\nc3 n1 50-60 read r1=1";
         let mut history = history("register", lines);
         let mut operations = history.operations.to_vec();
@@ -89,7 +89,21 @@ mod tests {
             operations[*place].outcome = Outcome::invalid(kind, "\"x\"");
         }
         history.operations = Operations::new(operations).unwrap();
-        check(&history).map(|judgement| (judgement.verdict, judgement.found.into_keys().collect()))
+        check(&history)
+    }
+
+    fn judged(kind: InvalidAnswer, places: &[usize]) -> Option<(Verdict, Vec<AnomalyKind>)> {
+        judgement(kind, places).map(|found| (found.verdict, found.found.into_keys().collect()))
+    }
+
+    #[test]
+    fn a_malformed_answer_is_quoted() {
+        let anomaly = judgement(InvalidAnswer::Form, &[2]).unwrap().anomalies.remove(0);
+        let Anomaly { kind, key, explanation, .. } = anomaly;
+        insta::assert_snapshot!(format!("{NAME}: {kind} of {key}\n{}", explanation.join("\n")), @r#"
+        answers: malformed-answer of r1
+        n1 answered `read r1` at 0.060 s with success, but sent "x".
+        "#);
     }
 
     #[test]

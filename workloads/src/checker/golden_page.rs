@@ -7,7 +7,8 @@ use crate::consistency::Level;
 use crate::verdict::AnomalyKind;
 
 /// The files with golden texts.
-const GOLDENS: [&str; 11] = [
+const GOLDENS: [&str; 12] = [
+    include_str!("answers.rs"),
     include_str!("golden.rs"),
     include_str!("golden_models.rs"),
     include_str!("golden_queue.rs"),
