@@ -318,7 +318,10 @@ pub(super) const FOREIGN: [&str; 5] = [
 #[test]
 fn files_of_other_tools_are_told_apart_and_judged_by_their_rules() {
     let told = FOREIGN.map(|file| {
-        let (recording, format) = open(&mut file.as_bytes(), &Reading::default()).unwrap();
+        // The registers of the transactions begin at 0, which only the named format implies.
+        let format = file.contains(":txn").then_some(super::Format::Knossos);
+        let reading = Reading { format, ..Reading::default() };
+        let (recording, format) = open(&mut file.as_bytes(), &reading).unwrap();
         let decision = recording.decide(Budget::default());
         let explained = match &decision {
             Decision::Impossible(refusal) => recording.explain(refusal),

@@ -101,8 +101,9 @@ pub(super) fn read(
     if model != ModelName::KeyValue {
         objects::expect_one(model, &told)?;
     }
-    // In the short names of Elle, what was never written is read as nil.
-    let is_knossos = format == Format::Knossos && !is_elle;
+    // Knossos begins registers at 0, but brackets around a file do not prove that it is from Knossos.
+    // With the short names of Elle, a key that was never written is read as nil.
+    let is_knossos = choices.reading.format == Some(Format::Knossos) && !is_elle;
     let of_registers =
         || initial::of_registers(&operations, is_knossos, answers.nil_read.is_some(), choices);
     let initial = match model {
