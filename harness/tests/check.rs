@@ -55,7 +55,7 @@ fn a_register_of_another_tool_whose_values_repeat_is_judged_and_its_counterexamp
           written before c2 began
           if the store promises less, check that: --consistency sequential
 
-      workload    register, 3 clients, initial value 0
+      workload    register, 3 clients
       operations  read 1 ok, 0 failed, 0 unknown; write 3 ok, 0 failed, 0 unknown
       format      knossos
       times       none in the file; line 12 is shown at 0.012 s
@@ -220,10 +220,10 @@ fn a_pass_is_written_as_an_order_and_a_fail_has_none() {
     let folder = folder();
     let (code, stdout, stderr) = check(folder.path(), &["right.edn", "--witness", "order.jsonl"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let told = "  witness     order.jsonl: 5 operations in 1 order, verified";
+    let told = "  witness     order.jsonl: 4 operations in 1 order, verified";
     assert!(stdout.contains(told), "{stdout}");
     let order = fs::read_to_string(folder.path().join("order.jsonl")).unwrap();
-    assert_eq!(order.lines().count(), 6, "{order}");
+    assert_eq!(order.lines().count(), 5, "{order}");
     assert!(order.starts_with("{\"witness\":1,\"model\":\"register\","), "{order}");
     let (code, stdout, _) = check(folder.path(), &["register.edn", "--witness", "none.jsonl"]);
     assert_eq!(code, 1, "{stdout}");

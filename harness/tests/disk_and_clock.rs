@@ -502,7 +502,8 @@ const FAULTS: [(&str, &str, &str); 15] = [
         "still process",
     ),
     (
-        "disk-rollback: { node: n1, age: 100ms, files: 'log/*', at: 1s, for: 1s }",
+        // The node notices only if it has made a snapshot since the copy, also on a slow machine.
+        "disk-rollback: { node: n1, age: 1s, files: 'log/*', at: 2s, for: 1s }",
         "n1 ended with exit code 1 when it was started on the damaged data",
         "still process",
     ),

@@ -71,7 +71,7 @@ fn a_store_is_reached_over_tls_and_with_a_login() {
     fs::copy(root.join("workloads/targets/etcd-tls.yaml"), directory.path().join("tls.yaml"))
         .unwrap();
     let suite = "suite: tls\ntarget: { tls.yaml: { nodes: 1 } }\n\
-        runs: [{ name: only, workload: register, clients: 2, rate: 40, duration: 4s, timeout: 5s }]\n";
+        runs: [{ name: only, workload: register, clients: 2, rate: 40, duration: 4s, timeout: 3s }]\n";
     fs::write(directory.path().join("suite.yaml"), suite).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output =

@@ -39,7 +39,15 @@ def lasting():
 
 
 def short():
-    repeat(lambda: ask(http.client.HTTPConnection(address)))
+    """Many connections, each open long enough for the harness to find its process."""
+
+    def call():
+        connection = http.client.HTTPConnection(address)
+        ask(connection)
+        time.sleep(0.2)
+        connection.close()
+
+    repeat(call)
 
 
 def instant():

@@ -268,7 +268,7 @@ fn deletes_and_repeated_values_are_searched_and_named_where_that_is_possible() {
         ]
         .join("\n"),
         @"
-    non-linearizable [0, 1, 6] No order explains these operations: c4 read r1=1 at n1 from 0.130 s to 0.140 s, but before that r1 can only have been absent.
+    stale-read [0, 1, 6] c1 wrote r1=absent at n1, acknowledged at 0.040 s; c4 read r1=1 at n1 from 0.130 s to 0.140 s, although 1 was there before absent was sent, so absent overwrote it.
     phantom [6] c4 read r2=7 at n1 from 0.130 s to 0.140 s, a value that nobody ever sent.
     stale-read [3, 6] c2 wrote r2=1 at n2, acknowledged at 0.080 s; c4 found r2 absent at n1 from 0.130 s to 0.140 s, although r2 has had a value since 1 was written.
     "
