@@ -169,6 +169,7 @@ impl File {
     }
 
     /// The length in bytes.
+    #[expect(clippy::len_without_is_empty, reason = "as `std::fs::Metadata::len`")]
     pub fn len(&self) -> io::Result<u64> {
         Ok(self.real.metadata()?.len())
     }

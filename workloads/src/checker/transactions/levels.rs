@@ -211,12 +211,12 @@ impl Read<'_> {
     /// A cycle that refutes a weaker level: one that needs a search, or one that needs none.
     fn refuted_below(&mut self, row: &Row, searched: bool) -> Option<Cycle> {
         let weaker = ROWS.iter().filter(|other| other.name != row.name && implies(row, other));
-        let mut refuted = None;
+        let mut refuted: Option<(&Row, Cycle)> = None;
         // From the strongest on, because a proof of one saves all below it. The weakest is reported.
         for other in weaker.filter(|other| is_searched(other) == searched) {
             if let Kept::No(cycle) = self.own(other)
                 && !cycle.operations().is_empty()
-                && refuted.as_ref().is_none_or(|(last, _)| implies(*last, other))
+                && refuted.as_ref().is_none_or(|(last, _)| implies(last, other))
             {
                 refuted = Some((other, cycle));
             }

@@ -17,7 +17,10 @@ fn every_script_passes() {
         let mut bench = Bench::new(0, &[]);
         for (line, text) in (1..).zip(fs::read_to_string(&path).unwrap().lines()) {
             // Captured, and shown only on failure: the last line printed is the one that failed.
-            println!("{}:{line}: {text}", path.display());
+            #[expect(clippy::print_stdout, reason = "a failed test shows the lines that ran")]
+            {
+                println!("{}:{line}: {text}", path.display());
+            }
             let words = text.split_whitespace().take_while(|word| !word.starts_with('#'));
             run(&mut bench, &words.collect::<Vec<_>>());
         }
