@@ -18,11 +18,13 @@ set:
     values: [libfaketime]
     about: wall clocks are changed with libfaketime, instead of by the store itself
 
+# `--dial` keeps a member behind its proxy after `add` has announced its own address.
 run: >-
   {splitbrain} node --id {node} --cluster {cluster} --data-dir {data}
   --client-listen {client} --peer-listen {peer}
   --profile {profile} [--bug {bug}] [--set={set}...]
-  [--peer={others.node}={others.dial}...] [--dial={spares.node}={spares.dial}...]
+  [--peer={others.node}={others.dial}...]
+  [--dial={others.node}={others.dial}...] [--dial={spares.node}={spares.dial}...]
 spare: >-
   {splitbrain} node --id {node} --cluster {cluster} --data-dir {data}
   --client-listen {client} --peer-listen {peer}
