@@ -39,12 +39,16 @@ impl Poll {
         self.positions.len() == self.asked
     }
 
-    /// The best node and the highest epoch.
+    /// The node to nominate and the highest epoch.
     fn result(&self, cx: &Context) -> (NodeId, u64) {
         let ranks =
             self.positions.iter().map(|(node, one)| cx.rank(*node, one.last, one.uptime_ms));
         let (.., best) = ranks.fold(self.own_rank, Ord::max);
-        (best, self.positions.values().map(|one| one.epoch).max().unwrap_or(0))
+        // A node that hears a leader ignores a nomination. That leader is outdated for this node,
+        // or the poll would have ended, so it must start a new epoch itself.
+        let its_leader = self.positions.get(&best).and_then(|position| position.alive);
+        let nominee = its_leader.map(|leader| leader.node).filter(|node| *node != cx.me);
+        (nominee.unwrap_or(best), self.positions.values().map(|one| one.epoch).max().unwrap_or(0))
     }
 }
 
