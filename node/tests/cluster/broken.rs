@@ -34,8 +34,10 @@ fn a_node_refuses_to_lose_what_it_has_committed_and_says_why() {
     // The others will elect one of themselves, so they cannot recreate an entry of n1. On a busy
     // machine n1 may lose its leadership before it has written one.
     cluster.wait_for("an entry of n1", || {
-        if cluster.status(1)?["role"] != "leader" {
-            return cluster.ask(1, "POST /promote", "").and(None);
+        match cluster.status(1)?["role"].as_str() {
+            Some("leader") => {}
+            Some("candidate") => return None,
+            _ => return cluster.ask(1, "POST /promote", "").and(None),
         }
         cluster.write(1, "new", "1");
         (cluster.wait_until_equal()["last_entry"]["leader"] == "n1").then_some(())
@@ -55,6 +57,10 @@ fn a_node_refuses_to_lose_what_it_has_committed_and_says_why() {
         let leads = status["role"] == "leader";
         if leads && status["epoch"].as_u64() > epoch {
             return Some(());
+        }
+        // Another promotion would restart the election before a slow disk has saved the votes.
+        if status["role"] == "candidate" || cluster.status(3)?["role"] == "candidate" {
+            return None;
         }
         cluster.ask(if leads { 3 } else { 2 }, "POST /promote", "").and(None)
     });
