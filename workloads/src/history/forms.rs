@@ -150,8 +150,8 @@ impl<'a> Event<'a> {
             b"time" => &mut self.time,
             b"index" => &mut self.index,
             b"error" => &mut self.error,
-            b"key" if form == Edn::Nil => return Ok(()),
-            b"key" => {
+            b"key" | b"k" if form == Edn::Nil => return Ok(()),
+            b"key" | b"k" => {
                 self.key_text = text;
                 &mut self.key
             }
