@@ -25,6 +25,12 @@ const ABORTED: i64 = -1;
 /// Four numbers of 64 bits fit several times.
 const LINE_MAX: u64 = 1024;
 
+/// Endless empty lines must be refused before the end of the input.
+const EMPTY_LINES_MAX: u32 = 1000;
+
+/// How many characters of a wrong line an error quotes.
+const QUOTED_MAX: usize = 32;
+
 const EXPECTED: &str = "r(key,value,session,transaction) or w(key,value,session,transaction)";
 
 /// Whether a file that begins so is in this format.
@@ -75,18 +81,22 @@ pub(super) fn read(
     let mut keys: FxHashMap<i64, Key> = FxHashMap::default();
     let mut places: FxHashMap<i64, usize> = FxHashMap::default();
     let mut recorded: Vec<Recorded> = Vec::new();
-    let mut text = Vec::new();
+    let (mut text, mut empty_lines) = (Vec::new(), 0);
     for number in 1.. {
         text.clear();
         if (&mut *input).take(LINE_MAX).read_until(b'\n', &mut text)? == 0 {
             break;
         }
         let text = text.trim_ascii();
-        if text.is_empty() {
+        empty_lines = if text.is_empty() { empty_lines + 1 } else { 0 };
+        if (1..=EMPTY_LINES_MAX).contains(&empty_lines) {
             continue;
         }
         let wrong = |expected: &str| {
-            let what = format!("expected {expected}, got \"{}\"", String::from_utf8_lossy(text));
+            let line = String::from_utf8_lossy(text);
+            let quoted: String = line.chars().take(QUOTED_MAX).collect();
+            let more = if quoted.len() < line.len() { "..." } else { "" };
+            let what = format!("expected {expected}, got \"{quoted}{more}\"");
             HistoryError::at_column(number, 1, what)
         };
         let line = parse(text).ok_or_else(|| wrong(EXPECTED))?;
