@@ -116,10 +116,14 @@ runs:
   require: [{{ fault: partition }}, {{ fault: kill }}, {{ fault: pause }}]
 "#
     );
-    run(cluster.folder.path(), &suite, 0, &["linearizable"]);
-    let typo = suite[..suite.find("  duration").unwrap()].replace(".sh KILL", ".sh KLIL")
+    // First, because a node that the harness restarts ends with it. The node that is not killed must
+    // not be started again: that would replace its pid file, and the node would outlive the test.
+    let typo = suite[..suite.find("  duration").unwrap()]
+        .replace(".sh KILL", ".sh KLIL")
+        .replace("sh cluster.sh start", "echo")
         + "  duration: 2s\n  faults: [{ kill: { node: n1, at: 500ms, for: 100ms } }]\n";
     run(cluster.folder.path(), &typo, 4, &["KLIL"]);
+    run(cluster.folder.path(), &suite, 0, &["linearizable"]);
     let refused = suite.replace("- pause: {", "- wipe: {").replace("fault: pause", "fault: wipe");
     run(cluster.folder.path(), &refused, 2, &["does not support this wipe"]);
 }
