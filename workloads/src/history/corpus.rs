@@ -59,7 +59,9 @@ fn every_recorded_history_of_another_tool_is_judged_as_is_known() {
     for (path, is_possible) in known {
         let bytes = fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         let again = |reading: &Reading| read(&mut &bytes[..], reading);
-        let reading = Reading::default();
+        // The registers of this file begin at 0, which the file does not say.
+        let initial = path.ends_with("multi-register.edn").then(|| "0".to_string());
+        let reading = Reading { initial, ..Reading::default() };
         let judged = again(&reading).and_then(|opened| judge::file(opened, &reading, None, again));
         let finding = judged.unwrap_or_else(|error| panic!("{}: {error}", path.display())).finding;
         let agrees = match (finding.verdict(), &finding) {
