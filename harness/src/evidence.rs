@@ -282,7 +282,7 @@ fn served(
 }
 
 /// A test whose fault waits for another leader is a test of a failover. If the fault ran into its limit
-/// and nobody took over, the store may just need longer than the suite waits. The same
+/// and no node took over, the store may just need longer than the suite waits. The same
 /// holds if it waits for acknowledged writes and there was none. A control may refuse a
 /// failover, and a mix may draw a fault under which none is possible.
 fn failovers(plan: &PlannedRun, history: &History, traces: &Traces) -> Option<EvidenceRecord> {

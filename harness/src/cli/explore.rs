@@ -458,7 +458,8 @@ impl Exploring<'_> {
 /// did is enough to have tried the store.
 fn tried(record: RunRecord) -> RunRecord {
     let took_effect = |fault: &FaultRecord| matches!(fault.effect, Effect::Seen(_));
-    let is_met = |it: &EvidenceRecord| !it.is_missed() || it.name == "faults-took-effect";
+    let is_met =
+        |evidence: &EvidenceRecord| !evidence.is_missed() || evidence.name == "faults-took-effect";
     let found_nothing = record.result == RunResult::Undecided && record.verdict == Verdict::Pass;
     let is_enough = record.faults.iter().any(took_effect) && record.evidence.iter().all(is_met);
     match found_nothing && is_enough {

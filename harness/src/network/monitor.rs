@@ -2,7 +2,7 @@
 //!
 //! Without privileges the kernel reports no events with a process, so a thread samples the tables
 //! ([`diag`](super::diag)) and finds the owners of sockets in `/proc/<pid>/fd`. A connection that lasts
-//! is always found. Short ones are found by chance, or by the TIME_WAIT entry that they leave at a
+//! is always found. Short ones are found if a sample meets them, or by the TIME_WAIT entry that they leave at a
 //! node's peer address. Connections within one node, and those of the harness, its commands and its
 //! driver, are not reported.
 

@@ -101,7 +101,8 @@ fn failed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>)
             lines.extend(gates::not_held(run));
         }
         // Too few operations have reasons, and here they stand.
-        if run.evidence.iter().any(|it| it.name == "operations" && it.is_missed()) {
+        if run.evidence.iter().any(|evidence| evidence.name == "operations" && evidence.is_missed())
+        {
             lines.extend(operations::section(run));
         }
         lines.extend(detail.iter().flat_map(|detail| timeline::section(run, detail)));

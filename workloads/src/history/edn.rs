@@ -519,7 +519,7 @@ impl<'b> Parser<'b> {
             end += 1;
         }
         let next = rest.get(end);
-        if end == sign || next.is_some_and(|it| KINDS[usize::from(*it)] & ENDS == 0) {
+        if end == sign || next.is_some_and(|byte| KINDS[usize::from(*byte)] & ENDS == 0) {
             return None;
         }
         self.is_out |= next.is_none();

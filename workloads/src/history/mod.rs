@@ -397,7 +397,7 @@ fn sniff(start: &[u8]) -> Result<Format, HistoryError> {
         Some(b'{') if is_object(text) => {
             // The header of ours is one line that names its version first.
             let is_event = [&b"\"process\""[..], b"\"type\""];
-            let holds = |name: &&[u8]| text.windows(name.len()).any(|it| it == *name);
+            let holds = |name: &&[u8]| text.windows(name.len()).any(|window| window == *name);
             let value = inside.strip_prefix(b"\"history\"").map(<[u8]>::trim_ascii_start);
             let value = value.and_then(|it| it.strip_prefix(b":")).map(<[u8]>::trim_ascii_start);
             match value {

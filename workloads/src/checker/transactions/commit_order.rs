@@ -18,7 +18,7 @@ use rustc_hash::FxHashMap;
 
 use super::components::strongly_connected;
 use super::graph::{Dependency, Step};
-use super::objects::{NOBODY, Node, Transactions, Version};
+use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use super::paths::{Paths, Sessions};
 use super::{Cycle, Kept};
 use crate::checker::bugs::{Bug, is_seeded};
@@ -181,7 +181,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
     fn infer(&self, visible: Version, reader: Node, read: Version) -> Result<Option<Step>, Stop> {
         let object = self.transactions.object_of(read);
         let (from, to) = (self.transactions.writer(visible), self.transactions.writer(read));
-        if from == to || from == reader || from == NOBODY || object.is_torn {
+        if from == to || from == reader || from == NO_TRANSACTION || object.is_torn {
             return Ok(None);
         }
         let [place_visible, place_read] =
@@ -205,7 +205,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             sessions && visible == Visible::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
         let mut steps = Vec::new();
         // Of each transaction, the last reader that was compared with it.
-        let mut compared = vec![NOBODY; transactions.takes_part.len()];
+        let mut compared = vec![NO_TRANSACTION; transactions.takes_part.len()];
         let mut last_of_session: FxHashMap<(u32, u32), Version> = FxHashMap::default();
         // Object, place among the reads of the transaction, and version.
         let mut reads: Vec<(u32, usize, Version)> = Vec::new();
@@ -239,7 +239,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
                 let since = if is_atomic { 0 } else { at + 1 };
                 for shown in transactions.shown_by(read, &self.places) {
                     let writer = transactions.writer(*shown);
-                    if writer == NOBODY
+                    if writer == NO_TRANSACTION
                         || transactions.object_of(read).is_torn
                         || std::mem::replace(&mut compared[writer as usize], reader) == reader
                     {
@@ -315,7 +315,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         for first in (0..sessions.count()).step_by(width) {
             self.fill_clocks(&mut clocks, past, &order, first, width);
             let clock = |node: Node, session: u32| match node {
-                NOBODY => 0,
+                NO_TRANSACTION => 0,
                 _ => clocks[node as usize * width + (session - first) as usize],
             };
             for (index, object) in (0..).zip(&transactions.objects) {

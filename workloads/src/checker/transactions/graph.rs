@@ -19,7 +19,7 @@ use std::ops::Range;
 use rustc_hash::FxHashMap;
 
 use super::components::strongly_connected;
-use super::objects::{NOBODY, Node, Transactions, Version};
+use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::checker::bugs::{Bug, is_seeded};
 use crate::checker::frontier::is_time_over;
 use crate::checker::rows::Rows;
@@ -187,7 +187,7 @@ impl<'t, 'h> Graph<'t, 'h> {
 
     /// The memory of a search that has not begun.
     pub(super) fn search(&self) -> Search {
-        let nowhere = Reached { beginning: 0, from: (NOBODY, 0), how: Dependency::Session };
+        let nowhere = Reached { beginning: 0, from: (NO_TRANSACTION, 0), how: Dependency::Session };
         let reached = vec![nowhere; 2 * self.nodes.len()];
         let inside = vec![0; self.nodes.len()];
         Search { left: EDGES_MAX, inside, sets: 0, reached, beginnings: 0 }
@@ -412,7 +412,7 @@ impl Transactions<'_> {
         assert!(self.versions.len() < 1 << 30, "a version fits beside the kind of an edge");
         let writer = |version: Version| self.versions[version as usize].by;
         let mut push = |from: Node, to: Node, kind: u32, version: Version| {
-            if from != to && from != NOBODY && to != NOBODY {
+            if from != to && from != NO_TRANSACTION && to != NO_TRANSACTION {
                 each(from, Edge { to, label: version << 2 | kind });
             }
         };

@@ -42,7 +42,7 @@ use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
 use graph::{Dependency, Found, Graph, Step};
 pub(super) use levels::{forbidden_by, forbids, misses_rows};
-use objects::{NOBODY, Object, Proof, Transactions, Version, Written};
+use objects::{NO_TRANSACTION, Object, Proof, Transactions, Version, Written};
 use orders::{Decided, NODES_OF_REPORT, decide};
 use promises::Promise;
 pub(super) use tell::Cycle;
@@ -217,8 +217,9 @@ impl<'h> Read<'h> {
         if !self.is_of_lists() {
             return list::check(it.history);
         }
-        let is_acknowledged =
-            |written: &&Written| written.by != NOBODY && it.ends[written.by as usize] != NEVER;
+        let is_acknowledged = |written: &&Written| {
+            written.by != NO_TRANSACTION && it.ends[written.by as usize] != NEVER
+        };
         let counts = list::Counts {
             appends: it.versions.iter().filter(is_acknowledged).count() as u64,
             reads: it.answers,
@@ -244,7 +245,7 @@ impl<'h> Read<'h> {
                     let by = it.versions[*version as usize].by;
                     it.readers.get(*version).iter().copied().chain([by])
                 });
-                both.filter(|node| *node != NOBODY).collect()
+                both.filter(|node| *node != NO_TRANSACTION).collect()
             }
         };
         nodes.sort_unstable();

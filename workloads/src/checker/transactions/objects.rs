@@ -36,7 +36,7 @@ pub(super) type Node = u32;
 pub(super) type Version = u32;
 
 /// The writer of what was there at first.
-pub(super) const NOBODY: Node = Node::MAX;
+pub(super) const NO_TRANSACTION: Node = Node::MAX;
 
 /// A version and its writer.
 #[derive(Clone, Copy, Debug)]
@@ -170,7 +170,7 @@ struct OwnSteps {
 }
 
 impl OwnSteps {
-    const NONE: OwnSteps = OwnSteps { node: NOBODY, held: None, wrote: None };
+    const NONE: OwnSteps = OwnSteps { node: NO_TRANSACTION, held: None, wrote: None };
 
     /// The entry of an object, emptied if it is of another transaction.
     fn of(entry: &mut OwnSteps, node: Node) -> &mut OwnSteps {
@@ -443,7 +443,7 @@ impl<'h> Reader<'h> {
         let is_list = matches!(step, Step::Append(_) | Step::List(_));
         let object = *self.index.entry(key.as_str()).or_insert_with(|| {
             let object = self.objects.len() as u32;
-            self.versions.push(Written { object, by: NOBODY, value: None });
+            self.versions.push(Written { object, by: NO_TRANSACTION, value: None });
             self.written.push(FxHashMap::default());
             self.own.push(OwnSteps::NONE);
             self.objects.push(Object {
@@ -532,7 +532,7 @@ impl<'h> Reader<'h> {
         }
         let mut seen: Vec<(u32, Value)> = Vec::new();
         for (object, longest) in self.objects.iter().zip(0..).map(|(it, at)| (at, it.longest)) {
-            let (_, values) = longest.unwrap_or((NOBODY, &[]));
+            let (_, values) = longest.unwrap_or((NO_TRANSACTION, &[]));
             seen.extend(values.iter().map(|value| (object, *value)));
         }
         for node in 0..self.takes_part.len() {

@@ -13,7 +13,7 @@
 use rustc_hash::FxHashSet;
 
 use super::graph::{Dependency, Found, Graph, Step};
-use super::objects::{NOBODY, Node, Object, Transactions, Version};
+use super::objects::{NO_TRANSACTION, Node, Object, Transactions, Version};
 use crate::checker::bugs::{Bug, is_seeded};
 use crate::checker::frontier::is_time_over;
 use crate::checker::versions::Place;
@@ -276,7 +276,7 @@ impl Transactions<'_> {
             // Without its writer, a value would be a phantom.
             let writers = [one, two].map(|version| self.versions[version as usize].by);
             let all = writers.into_iter().chain(ended).chain(began);
-            witnesses.extend(all.filter(|node| *node != NOBODY).map(OperationId));
+            witnesses.extend(all.filter(|node| *node != NO_TRANSACTION).map(OperationId));
         }
         witnesses
     }
@@ -312,7 +312,7 @@ impl Transactions<'_> {
         let written = self.versions[one as usize];
         let (by, then) = (written.by, self.versions[two as usize].by);
         if places[one as usize] < self.objects[written.object as usize].known
-            || by == NOBODY
+            || by == NO_TRANSACTION
             || is_seeded(Bug::KnowsEveryOrder)
         {
             return true;

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use rustc_hash::FxHashMap;
 
 use super::graph::{Dependency, Step};
-use super::objects::{NOBODY, Node, Object, Transactions, Version};
+use super::objects::{NO_TRANSACTION, Node, Object, Transactions, Version};
 use crate::checker::frontier::is_time_over;
 use crate::checker::rows::Rows;
 use crate::history::OperationId;
@@ -74,7 +74,7 @@ impl<'h> Transactions<'h> {
     pub(super) fn read_step(&self, version: Version, reader: Node) -> Option<Step> {
         let from = self.writer(version);
         let step = Step { from, to: reader, how: Dependency::Wr(version) };
-        (from != NOBODY && from != reader).then_some(step)
+        (from != NO_TRANSACTION && from != reader).then_some(step)
     }
 
     /// From writers to the readers of one session. An element of a list leads only to the first
@@ -108,7 +108,11 @@ impl<'h> Transactions<'h> {
     /// From the writer of one version to that of a later one, if these are two transactions.
     pub(super) fn write_step(&self, earlier: Version, later: Version) -> Option<Step> {
         let (from, to) = (self.writer(earlier), self.writer(later));
-        (from != NOBODY && from != to).then_some(Step { from, to, how: Dependency::Ww(later) })
+        (from != NO_TRANSACTION && from != to).then_some(Step {
+            from,
+            to,
+            how: Dependency::Ww(later),
+        })
     }
 }
 

@@ -10,7 +10,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::graph::{Dependency, Step};
-use super::objects::{NOBODY, Node, Transactions, Version};
+use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use super::paths::Sessions;
 use crate::checker::frontier::is_time_over;
 use crate::checker::versions::NEVER;
@@ -90,7 +90,7 @@ impl Known<'_, '_> {
 
     fn is_first(&self, version: Version) -> bool {
         let by = self.it.versions[version as usize].by;
-        by == NOBODY || by < self.initial
+        by == NO_TRANSACTION || by < self.initial
     }
 
     /// Who wrote a version: the session and the place in it.

@@ -15,7 +15,7 @@
 use rustc_hash::FxHashSet;
 
 use super::links::Links;
-use super::objects::{NOBODY, Node, Transactions, Version};
+use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::checker::frontier::is_time_over;
 use crate::checker::versions::{NEVER, Place};
 
@@ -67,7 +67,7 @@ struct Scheduler<'t, 'h> {
 /// held it from the one to the other.
 pub(super) fn spans(transactions: &Transactions<'_>) -> Vec<(Place, Place)> {
     let span = |(version, written): (Version, &super::objects::Written)| {
-        let by = (written.by != NOBODY).then_some(written.by);
+        let by = (written.by != NO_TRANSACTION).then_some(written.by);
         let seen = transactions.readers.get(version).iter().copied().chain(by);
         let (mut first_end, mut last_begin) = if by.is_none() { (0, 0) } else { (NEVER, 0) };
         for node in seen {
@@ -89,7 +89,7 @@ pub(super) fn schedule(transactions: &Transactions<'_>, spans: &[(Place, Place)]
         nodes.sort_unstable_by_key(|(_, node)| places[*node as usize]);
         Links::of(1, count, &nodes)
     };
-    let later = (0..).zip(&it.versions).filter(|(_, written)| written.by != NOBODY);
+    let later = (0..).zip(&it.versions).filter(|(_, written)| written.by != NO_TRANSACTION);
     let mut versions: Vec<(u32, Version)> =
         later.map(|(version, written)| (written.object, version)).collect();
     versions.sort_unstable_by_key(|(_, version)| spans[*version as usize].0);
@@ -201,7 +201,7 @@ impl Scheduler<'_, '_> {
     fn before(&self, node: Node) -> Result<(), Option<Node>> {
         let it = self.transactions;
         let is_open =
-            |other: Node| other != NOBODY && other != node && !self.is_done[other as usize];
+            |other: Node| other != NO_TRANSACTION && other != node && !self.is_done[other as usize];
         let by =
             |version: Version| Some(it.versions[version as usize].by).filter(|by| is_open(*by));
         for version in it.reads.get(node) {

@@ -2,7 +2,7 @@
 //! before the next.
 
 use super::graph::{Dependency, Step};
-use super::objects::{NOBODY, Node, Proof, Transactions, Version};
+use super::objects::{NO_TRANSACTION, Node, Proof, Transactions, Version};
 use crate::checker::explanation;
 use crate::checker::findings::Candidate;
 use crate::consistency::Order;
@@ -138,7 +138,8 @@ impl Transactions<'_> {
                 let writers = self.versions.iter().filter(|written| {
                     written.object == object && [Some(one), Some(two)].contains(&written.value)
                 });
-                let writers = writers.filter(|it| it.by != NOBODY).map(|it| OperationId(it.by));
+                let writers =
+                    writers.filter(|it| it.by != NO_TRANSACTION).map(|it| OperationId(it.by));
                 (object, writers.chain([other, reader]).collect(), vec![text])
             }
             Proof::Aborted { object, value, by } => {

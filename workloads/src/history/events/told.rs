@@ -71,7 +71,7 @@ impl<'a> Told<'a> {
             error: self.error.map(|error| &*arena.alloc_str(error)),
             again: self.again.copied_to(arena),
             consumed: Consumed {
-                rebalances: self.consumed.rebalances.map(|it| it.copied_to(arena)),
+                rebalances: self.consumed.rebalances.map(|form| form.copied_to(arena)),
                 ..self.consumed
             },
             ..*self

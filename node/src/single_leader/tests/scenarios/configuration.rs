@@ -200,7 +200,10 @@ fn a_proposer_with_an_outdated_configuration_gets_no_promises() {
     bench.elect(N3, &[N2, N3]);
     assert_ne!(bench.role(N3), RoleName::Leader);
     let leader_id = bench.cores[&N2].hard.leader_id();
-    assert_eq!(leader_id.node, N1, "n2 follows nobody whom a majority of three has elected");
+    assert_eq!(
+        leader_id.node, N1,
+        "n2 does not follow a leader that a majority of three has elected"
+    );
 }
 
 #[test]

@@ -34,8 +34,8 @@ impl<'h> Reader<'h> {
         let writer = |value: Value| {
             self.written[object as usize]
                 .get(&value)
-                .filter(|it| !it.failed)
-                .map(|it| OperationId(it.by))
+                .filter(|version| !version.failed)
+                .map(|version| OperationId(version.by))
         };
         let before = &steps[..at - first];
         let is_first = before.iter().all(|(other, _)| *other != object);
@@ -100,7 +100,7 @@ impl<'h> Reader<'h> {
         }
         // Behind its own append it sees that, and what others had appended before.
         let order = self.objects[object as usize].order.get(..=count)?;
-        order.iter().rev().find(|it| self.versions[**it as usize].by != id.0).copied()
+        order.iter().rev().find(|version| self.versions[**version as usize].by != id.0).copied()
     }
 
     /// The same of a read of a register.
