@@ -17,9 +17,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use splitbrain::cluster::RunAddress;
-use splitbrain::network::link::Link;
-use splitbrain::network::{Network, Shape};
+use splitbrain::testbed::host::local::RunAddress;
+use splitbrain::testbed::network::link::Link;
+use splitbrain::testbed::network::{Network, Shape};
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

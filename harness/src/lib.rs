@@ -12,22 +12,11 @@
 pub const VERSION: &str = env!("SPLITBRAIN_VERSION");
 
 pub mod cli;
-pub mod cluster;
-pub mod evidence;
-pub mod explore;
+pub mod config;
 pub mod faults;
-pub mod gate;
-pub mod liveness;
-mod manual;
-pub mod nemesis;
-pub mod network;
-mod nofollow;
-pub mod recorded;
-pub mod result;
+pub mod results;
 pub mod run;
-mod scalar;
-mod secret;
-pub mod shrink;
+pub mod search;
+pub mod store;
 pub mod suite;
-pub mod target;
-mod texts;
+pub mod testbed;

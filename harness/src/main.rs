@@ -6,7 +6,7 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use splitbrain::faults::disk::{self, DiskArgs};
+use splitbrain::testbed::file_layer::{self, DiskArgs};
 use splitbrain_node::NodeArgs;
 
 /// One node of the built-in store.
@@ -27,13 +27,13 @@ struct Disk {
 
 fn main() -> ExitCode {
     // Before any thread exists: the reaper and the launcher are this same program.
-    if let Some(code) = splitbrain::cluster::reaper::main() {
+    if let Some(code) = splitbrain::testbed::host::local::reaper::main() {
         return code;
     }
     let own = std::env::args_os().skip(1);
     match std::env::args().nth(1).as_deref() {
         Some("node") => splitbrain_node::run(Node::parse_from(own).arguments),
-        Some("disk") => disk::run(Disk::parse_from(own).arguments),
+        Some("disk") => file_layer::run(Disk::parse_from(own).arguments),
         _ => splitbrain::cli::main(),
     }
 }

@@ -143,7 +143,7 @@ fn the_name_of_a_foreign_store_stands_in_its_own_file() {
 fn one_file_knows_the_yaml_library() {
     let harness = sources(&["harness/src"]);
     let bad = offenders(&harness, |source| {
-        source.path != "harness/src/suite/yaml.rs" && source.text.contains("serde_yaml::")
+        source.path != "harness/src/config/yaml.rs" && source.text.contains("serde_yaml::")
     });
     assert_eq!(bad, Vec::<&str>::new());
 }

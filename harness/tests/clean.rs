@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain::cluster::census::Census;
+use splitbrain::testbed::host::local::process_table::Census;
 
 /// Whatever must happen happens within this time, on a machine however busy. That nothing is left
 /// within the second that users are promised is shown by `scripts/prove-clean.sh`.
@@ -49,7 +49,7 @@ fn family(root: u32) -> BTreeSet<(u32, u64)> {
 }
 
 fn alive(processes: &BTreeSet<(u32, u64)>) -> Vec<u32> {
-    let entry = |pid| splitbrain::cluster::census::Entry::of(pid);
+    let entry = |pid| splitbrain::testbed::host::local::process_table::Entry::of(pid);
     let same = |(pid, started): &&(u32, u64)| {
         entry(*pid).is_some_and(|entry| entry.started == *started && !entry.is_dead())
     };

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain::cluster::census::{Census, Entry};
-use splitbrain::cluster::{
+use splitbrain::testbed::host::local::process_table::{Census, Entry};
+use splitbrain::testbed::host::local::{
     Cause, ClusterError, ExitStatus, Owner, Process, ProcessSpec, Processes, Reaper,
 };
 use splitbrain_workloads::operation::NodeId;

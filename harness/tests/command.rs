@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
 
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
-use splitbrain::run::compressed;
+use splitbrain::results::compressed;
 
 /// A run of the smoke suite, made once.
 struct Smoke {

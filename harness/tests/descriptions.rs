@@ -6,8 +6,8 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use splitbrain::store::description::{Description, Links};
 use splitbrain::suite;
-use splitbrain::target::description::{Description, Links};
 use splitbrain_workloads::operation::OpKind;
 use tempfile::TempDir;
 
@@ -57,7 +57,7 @@ impl Project {
     }
 
     fn parse(&self) -> Result<suite::Suite, String> {
-        let kinds = splitbrain::target::kinds_of(Path::new(SPLITBRAIN)).unwrap();
+        let kinds = splitbrain::store::kinds_of(Path::new(SPLITBRAIN)).unwrap();
         let file = self.directory.join("suite.yaml").display().to_string();
         suite::parse(&file, &self.read("suite.yaml"), &kinds).map_err(|error| error.to_string())
     }
@@ -311,13 +311,13 @@ done"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
-    use splitbrain::cluster::process::Reaper;
-    use splitbrain::target::driver::Driver;
-    use splitbrain::target::{Endpoints, Wiring};
+    use splitbrain::store::driver::Driver;
+    use splitbrain::store::{Endpoints, Wiring};
+    use splitbrain::testbed::host::local::process::Reaper;
     use splitbrain_workloads::operation::NodeId;
 
     let project = Project::with_target("{ driver: sh, run: sh, status: { driver: status } }");
-    let target = splitbrain::target::open(&project.parse().unwrap().target.unwrap()).unwrap();
+    let target = splitbrain::store::open(&project.parse().unwrap().target.unwrap()).unwrap();
     let processes = Reaper::start_program(Path::new(SPLITBRAIN)).unwrap().into_async().unwrap();
     let words = ["sh", "-c", REFUSING].map(str::to_string);
     let driver = Driver::start(&processes, &project.directory, &words, Default::default());

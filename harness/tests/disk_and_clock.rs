@@ -11,23 +11,23 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use splitbrain::cluster::address::RunAddress;
-use splitbrain::cluster::census::Entry;
-use splitbrain::cluster::process::{Owner, Process, ProcessSpec, Processes, Reaper};
-use splitbrain::cluster::{ExitStatus, limits};
-use splitbrain::nemesis::{
+use splitbrain::faults::{
     DataChange, Evidence, FilePattern, FileRole, InForce, Program, Replacement, Testbed, View,
 };
-use splitbrain::network::link::Link;
-use splitbrain::network::{Dials, HalfOpen, LinkEvidence, Shape};
-use splitbrain::run::sparse;
+use splitbrain::results::sparse;
+use splitbrain::store::NodeStatus;
+use splitbrain::store::clock::{ClockControl, ClockReading, NodeClock};
+use splitbrain::store::description::Description;
+use splitbrain::store::disk::{DiskOrders, DiskReport};
 use splitbrain::suite;
 use splitbrain::suite::plan;
 use splitbrain::suite::target::TargetKind;
-use splitbrain::target::NodeStatus;
-use splitbrain::target::clock::{ClockControl, ClockReading, NodeClock};
-use splitbrain::target::description::Description;
-use splitbrain::target::disk::{DiskOrders, DiskReport};
+use splitbrain::testbed::host::local::address::RunAddress;
+use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
+use splitbrain::testbed::host::local::process_table::Entry;
+use splitbrain::testbed::host::local::{ExitStatus, limits};
+use splitbrain::testbed::network::link::Link;
+use splitbrain::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
 use splitbrain_workloads::operation::{Capability, NodeId};
 use splitbrain_workloads::seed::Seed;
 
@@ -306,7 +306,7 @@ impl Testbed for Store {
     async fn change_members(
         &self,
         _via: NodeId,
-        _change: splitbrain::target::MemberChange,
+        _change: splitbrain::store::MemberChange,
     ) -> anyhow::Result<()> {
         Ok(())
     }

@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use splitbrain::cluster::process::Reaper;
-use splitbrain::run::directory::SuiteDirectory;
-use splitbrain::run::examine::examine;
+use splitbrain::results::directory::SuiteDirectory;
+use splitbrain::run::evaluate::examine;
 use splitbrain::run::{Surroundings, conduct};
+use splitbrain::store::{Client, NodeStatus, Target, Wiring};
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain::suite::target::TargetKind;
-use splitbrain::target::{Client, NodeStatus, Target, Wiring};
+use splitbrain::testbed::host::local::process::Reaper;
 use splitbrain_reports::record::{Event, Phase, Role, RunRecord, RunResult, TargetRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{

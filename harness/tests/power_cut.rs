@@ -12,7 +12,7 @@ use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use splitbrain::target::disk;
+use splitbrain::store::disk;
 
 fn is_possible() -> bool {
     let Some(why) = disk::cannot_mount() else { return true };

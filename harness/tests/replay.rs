@@ -10,9 +10,9 @@ use std::io::BufReader;
 use std::path::Path;
 use std::process::Command;
 
-use splitbrain_reports::json;
 use splitbrain_reports::measure::schedule::{self, Lived};
 use splitbrain_reports::record::FaultId;
+use splitbrain_reports::record::json;
 use splitbrain_reports::units;
 use splitbrain_workloads::history::Micros;
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value as Json;
-use splitbrain::suite::units::Time;
+use splitbrain::config::units::Time;
 
 fn schema() -> Json {
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain")).arg("schema").output().unwrap();

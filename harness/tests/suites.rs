@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
+use splitbrain::config::units::Time;
+use splitbrain::store::description::Description;
+use splitbrain::store::kinds_of;
+use splitbrain::suite::plan;
 use splitbrain::suite::target::TargetKind;
-use splitbrain::suite::{plan, units::Time};
-use splitbrain::target::description::Description;
-use splitbrain::target::kinds_of;
 use splitbrain_workloads::seed::Seed;
 
 /// What suites may say of each target, as the program under test describes them.
@@ -35,7 +36,7 @@ pub(crate) fn files_in(folder: &Path) -> Vec<PathBuf> {
 #[test]
 fn every_registered_fault_has_a_suite_of_its_own_that_insists_on_its_effect() {
     let kinds = kinds();
-    for fault in splitbrain::nemesis::KINDS {
+    for fault in splitbrain::faults::KINDS {
         let file = format!("{}.yaml", fault.name);
         let text = fs::read_to_string(suites().join("faults").join(&file)).unwrap_or_else(|error| {
             panic!(

@@ -9,15 +9,10 @@
 //! [`json`] is what programs read, [`junit`] what CI systems do, [`markdown`]
 //! a table for their pages and for the docs; [`units`] is how a number becomes a word, one way each.
 
-pub mod github;
-pub mod json;
-pub mod junit;
-pub mod markdown;
+pub mod export;
 pub mod measure;
 pub mod record;
 #[cfg(test)]
 mod samples;
-pub mod svg;
 pub mod text;
 pub mod units;
-pub mod verdicts;

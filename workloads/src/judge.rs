@@ -7,14 +7,14 @@
 //! the program does.
 
 use crate::checker::consistency::{self, Standing};
-use crate::checker::frontier::{Budget, Decision};
+use crate::checker::search::{Budget, Decision};
 use crate::checker::without_panic;
-use crate::consistency::{Bound, Level, implies};
 use crate::history::{
     Ambiguity, Choice, EventOrder, Format, HistoryError, Opened, Reading, Remark, Sessions,
 };
 use crate::operation::ClientId;
 use crate::recording::{Explanation, ModelName, Recording};
+use crate::verdict::level::{Bound, Level, implies};
 use crate::verdict::{Judgement, Verdict};
 use crate::workload;
 

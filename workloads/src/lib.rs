@@ -11,7 +11,7 @@
 //!
 //! ```
 //! use splitbrain_workloads::checker::{consistency, linearizable};
-//! use splitbrain_workloads::consistency::Level;
+//! use splitbrain_workloads::verdict::level::Level;
 //! use splitbrain_workloads::history::{Reading, open};
 //! use splitbrain_workloads::recording::Recording;
 //! use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
@@ -36,13 +36,13 @@
 //!
 //! // A store that promises reads of the last five milliseconds has kept its word.
 //! let promised: Level = "bounded-staleness=5ms".parse()?;
-//! assert_eq!(consistency::judge(&history, promised).verdict, Verdict::Pass);
+//! assert_eq!(level::judge(&history, promised).verdict, Verdict::Pass);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
 pub mod checker;
-pub mod consistency;
 pub mod history;
+pub mod import;
 pub mod judge;
 #[cfg(test)]
 mod long_tests;

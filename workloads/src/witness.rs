@@ -20,8 +20,9 @@ use std::io::{self, Write};
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 
-use crate::checker::frontier::{self, Budget, Decision};
-use crate::checker::{linearizable, replay, rw_register};
+use crate::checker::recheck::replay;
+use crate::checker::search::{self, Budget, Decision};
+use crate::checker::{linearizable, rw_register};
 use crate::history::{History, OperationId};
 use crate::model::{CallOf, Model};
 use crate::operation::Outcome;
@@ -188,13 +189,13 @@ fn of_calls<M: Model>(
     calls: &[CallOf<M>],
     budget: Budget,
 ) -> Result<(usize, Vec<Placed>), NoWitness> {
-    let orders = frontier::witness(model, calls, budget).map_err(|decision| {
+    let orders = search::witness(model, calls, budget).map_err(|decision| {
         NoWitness::NoOrder(match *decision {
             Decision::Undecided(overrun) => overrun.why,
             _ => "no order of the operations explains every answer".to_string(),
         })
     })?;
-    let parts = frontier::parts(model, calls);
+    let parts = search::parts(model, calls);
     let mut placed = Vec::with_capacity(calls.len());
     for (part, order) in parts.iter().zip(&orders) {
         // The replayer takes the calls of one part, numbered from zero.

@@ -7,16 +7,16 @@ use splitbrain_workloads::seed::Seed;
 use super::{
     ClusterCommand, ClusterUpArgs, Ended, Failure, Output, clusters, plan, print, say, sources,
 };
-use crate::result::ExitCode;
 use crate::run::Surroundings;
+use crate::run::batch::Targets;
 use crate::run::interactive::{Endpoint, stand};
-use crate::run::journal::Listener;
-use crate::run::series::Targets;
+use crate::run::result::ExitCode;
+use crate::store;
+use crate::store::description::Description;
 use crate::suite::Suite;
 use crate::suite::plan::PlannedRun;
 use crate::suite::target::TargetKind;
-use crate::target;
-use crate::target::description::Description;
+use crate::testbed::events::Listener;
 
 pub(super) fn main(command: ClusterCommand) -> Ended {
     match command {
@@ -26,7 +26,7 @@ pub(super) fn main(command: ClusterCommand) -> Ended {
 
 fn up(args: &ClusterUpArgs) -> Ended {
     let prepare = || {
-        let kinds = target::kinds()?;
+        let kinds = store::kinds()?;
         let (suite, seed) = sources::one(args.suite.as_deref(), args.seed)?;
         let chosen = chosen(&suite, &kinds, seed, args.only.as_deref())?;
         let targets = Targets::open(std::slice::from_ref(&chosen), 1)?;

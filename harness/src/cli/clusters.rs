@@ -10,9 +10,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 use super::{Ended, Failure, say};
-use crate::cluster::census::Census;
-use crate::cluster::process::{Processes, Reaper};
-use crate::result::ExitCode;
+use crate::run::result::ExitCode;
+use crate::testbed::host::local::process::{Processes, Reaper};
+use crate::testbed::host::local::process_table::Census;
 
 /// Does some work with so many lanes, each with processes of its own, and cleans up after it.
 ///

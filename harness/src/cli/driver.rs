@@ -10,9 +10,9 @@ use splitbrain_workloads::operation::{
 };
 
 use super::{DriverCommand, Ended, Failure, clusters, print};
-use crate::result::ExitCode;
-use crate::target::driver::Driver;
-use crate::target::keys::file_named;
+use crate::run::result::ExitCode;
+use crate::store::driver::Driver;
+use crate::store::keys::file_named;
 
 /// How long an operation may take. The first ones wait until the program has started.
 const LIMIT: Duration = Duration::from_secs(5);

@@ -5,23 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use splitbrain_reports::text;
-use splitbrain_workloads::consistency::Level;
 use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WORKLOADS;
 
 use super::{Ended, ExplainArgs, Failure, list, print, terms};
-use crate::manual;
-use crate::nemesis::KINDS;
-use crate::result::ExitCode;
+use crate::config::embedded;
+use crate::faults::KINDS;
+use crate::run::result::ExitCode;
+use crate::store::catalog::{self, Bug, Profile, Switch, Told};
 use crate::suite;
 use crate::suite::gates::Metric;
-use crate::target;
-use crate::target::store::{self, Bug, Profile, Switch, Told};
-use crate::texts;
+use crate::suite::manual;
 
 pub(super) fn main(args: &ExplainArgs) -> Ended {
     let asked = args.name.join(" ");
-    let store = store::describe()?;
+    let store = catalog::describe()?;
     let topics = topics(&store)?;
     let told = |name: String| {
         let text = topics.iter().filter(|topic| topic.name == name).map(|topic| (topic.text)());
@@ -56,7 +55,7 @@ fn topic<'a>(name: impl ToString, text: impl Fn() -> String + 'a) -> Topic<'a> {
 
 /// Each word of the glossary with its explanation, without the links to other pages.
 fn glossary() -> impl Iterator<Item = (&'static str, String)> {
-    texts::file("docs", "glossary.md").1.lines().filter_map(|line| {
+    embedded::file("docs", "glossary.md").1.lines().filter_map(|line| {
         let (word, text) = line.strip_prefix("- **")?.split_once("**: ")?;
         let mut parts = text.split(" ([");
         let mut plain = parts.next().unwrap_or_default().to_string();
@@ -84,7 +83,7 @@ fn topics(store: &Told) -> Result<Vec<Topic<'_>>, Failure> {
     for (name, summary) in WORKLOADS {
         topics.push(topic(name, move || workload(name, summary)));
     }
-    for kind in target::kinds()? {
+    for kind in catalog::kinds()? {
         topics.push(topic(kind.name.clone(), move || {
             let name = &kind.name;
             let about = kind.description.about.as_deref().unwrap_or_default();
@@ -241,7 +240,7 @@ fn breaks(switch: &Switch) -> String {
     for value in switch.values.split(", ").filter(is_word) {
         let set = format!("{}={value}", switch.name);
         // Some values make no sense beside the rest of raft, so nothing is predicted of them.
-        for predicted in store::predicted("raft", &set).unwrap_or_default() {
+        for predicted in catalog::predicted("raft", &set).unwrap_or_default() {
             let why = format!("{}: {}", predicted.anomaly, predicted.why);
             text.push_str(&paragraph(&format!("  {set}  "), &why));
         }

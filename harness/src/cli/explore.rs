@@ -24,23 +24,23 @@ use tokio::task::JoinSet;
 use super::clusters::{self, Stop};
 use super::shrink::{self, written};
 use super::{Ended, ExploreArgs, Failure, Output, ShrinkArgs, cluster, report, sources, style};
-use crate::cluster::process::Processes;
-use crate::explore::diary::{self, Entry};
-use crate::explore::{Search, palette};
-use crate::nemesis::AnyFault;
-use crate::result::ExitCode;
-use crate::run::attempt::Origin;
-use crate::run::directory::SuiteDirectory;
-use crate::run::examine::read_events;
+use crate::config::units::Time;
+use crate::faults::AnyFault;
+use crate::results::directory::SuiteDirectory;
+use crate::run::batch::{Series, Targets, summary, write_summary};
+use crate::run::evaluate::read_events;
+use crate::run::job::Origin;
 use crate::run::recorder::micros;
-use crate::run::series::{Series, Targets, summary, write_summary};
+use crate::run::result::ExitCode;
+use crate::search::explore::checkpoint::{self, Entry};
+use crate::search::explore::{Search, palette};
 use crate::suite::gates::Gates;
 use crate::suite::limits;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop;
 use crate::suite::target::TargetKind;
-use crate::suite::units::Time;
-use crate::{suite, target};
+use crate::testbed::host::local::process::Processes;
+use crate::{store, suite};
 
 /// The shortest run worth exploring: lead-in, a fault, a recovery, tail.
 const DURATION_MIN: Time = Time::from_secs(4);
@@ -98,7 +98,7 @@ pub(super) fn main(args: &ExploreArgs) -> Ended {
                 exploring.recall()?;
             }
             if entries.is_empty() {
-                let (version, base, seed) = (diary::VERSION, written(&base), seed.to_string());
+                let (version, base, seed) = (checkpoint::VERSION, written(&base), seed.to_string());
                 exploring.note(&Entry::Explore { version, base, seed })?;
             }
             let work = exploring.work(lanes, stop);
@@ -133,7 +133,7 @@ struct Prepared {
 }
 
 fn prepare(args: &ExploreArgs) -> Result<Prepared, Failure> {
-    let kinds = target::kinds()?;
+    let kinds = store::kinds()?;
     let (suite, asked) = sources::one(args.suite.as_deref(), args.seed)?;
     let base = base(cluster::chosen(&suite, &kinds, asked, args.only.as_deref())?, args);
     let entries = match &args.resume {
@@ -197,9 +197,9 @@ fn refused(folder: &Path, problem: impl std::fmt::Display) -> Failure {
 
 /// The diary of an earlier search from the same run.
 fn resumed(folder: &Path, base: &PlannedRun) -> Result<Vec<Entry>, Failure> {
-    let entries = diary::open(&folder.join(DIARY)).map_err(|error| refused(folder, error))?;
+    let entries = checkpoint::open(&folder.join(DIARY)).map_err(|error| refused(folder, error))?;
     match entries.first() {
-        Some(Entry::Explore { version: diary::VERSION, base: before, .. })
+        Some(Entry::Explore { version: checkpoint::VERSION, base: before, .. })
             if without_seed(before) == without_seed(&written(base)) =>
         {
             Ok(entries)
@@ -450,7 +450,7 @@ impl Exploring<'_> {
     }
 
     fn note(&self, entry: &Entry) -> anyhow::Result<()> {
-        diary::note(&self.directory.path().join(DIARY), entry)
+        checkpoint::note(&self.directory.path().join(DIARY), entry)
     }
 }
 

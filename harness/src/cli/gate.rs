@@ -9,8 +9,8 @@ use splitbrain_reports::record::{RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, Gated};
 
 use super::{Ended, Failure, GateArgs, print, report, style};
-use crate::result::ExitCode;
-use crate::run::directory::SuiteDirectory;
+use crate::results::directory::SuiteDirectory;
+use crate::run::result::ExitCode;
 
 pub(super) fn main(args: &GateArgs) -> Ended {
     let read = |path: &Path| -> Result<SuiteRecord, Failure> {

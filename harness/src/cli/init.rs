@@ -11,16 +11,16 @@ use splitbrain_workloads::seed::Seed;
 use tokio::sync::{oneshot, watch};
 
 use super::{Ended, Failure, InitArgs, clusters, plan, print, say};
-use crate::result::ExitCode;
+use crate::results::directory::SuiteDirectory;
 use crate::run::Surroundings;
-use crate::run::directory::SuiteDirectory;
+use crate::run::batch::Targets;
 use crate::run::interactive::{Endpoint, stand};
-use crate::run::series::Targets;
+use crate::run::result::ExitCode;
+use crate::store::description::Description;
+use crate::store::request::{Answered, Request, send};
+use crate::store::{self, http, template};
 use crate::suite;
 use crate::suite::plan::PlannedRun;
-use crate::target::description::Description;
-use crate::target::request::{Answered, Request, send};
-use crate::target::{self, http, template};
 
 /// What is written and looked for in answers; no store has it by chance.
 const PROBE: i64 = 774_411;
@@ -67,7 +67,7 @@ pub(super) fn main(args: InitArgs) -> Ended {
             at => target[at] = json!(pointer),
         }
     }
-    crate::nofollow::write(&args.file, text(&target))
+    crate::results::nofollow::write(&args.file, text(&target))
         .with_context(|| format!("cannot write {}", args.file.display()))?;
     let file = args.file.display();
     let lines = found.iter().map(|(at, pointer)| match pointer {
@@ -122,7 +122,7 @@ fn try_out(target: &Json) -> Result<Vec<(&'static str, Option<String>)>, Failure
     let found = Arc::new(Mutex::new(None));
     let result = found.clone();
     let prepare = || {
-        let suite = suite::parse("suite.yaml", &text, &target::kinds()?)
+        let suite = suite::parse("suite.yaml", &text, &store::kinds()?)
             .map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
         let plan = plan::expand(&suite, &[], Seed(1), None)?.swap_remove(0);
         let plan = PlannedRun { faults: Vec::new(), ..plan };

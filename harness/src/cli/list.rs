@@ -3,17 +3,16 @@
 
 use clap::ValueEnum as _;
 use splitbrain_reports::text;
-use splitbrain_workloads::consistency::Level;
 use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WORKLOADS;
 
 use super::{Ended, Failure, ListArgs, Listed, print};
-use crate::nemesis::KINDS;
-use crate::result::ExitCode;
+use crate::faults::KINDS;
+use crate::run::result::ExitCode;
+use crate::store::catalog;
 use crate::suite;
 use crate::suite::gates::Metric;
-use crate::target;
-use crate::target::store;
 
 pub(super) fn main(args: &ListArgs) -> Ended {
     let mut sections = Vec::new();
@@ -49,12 +48,12 @@ fn rows(what: Listed) -> Result<(&'static str, Rows), Failure> {
         Listed::Targets => ("targets", targets()?),
         Listed::Profiles => ("profiles of the target store", profiles()?),
         Listed::Switches => {
-            let switches = store::describe()?.switches.into_iter();
+            let switches = catalog::describe()?.switches.into_iter();
             ("switches of the target store", switches.map(|it| (it.name, it.meaning)).collect())
         }
         Listed::Bugs => {
-            let bugs = store::describe()?.bugs.into_iter();
-            let row = |it: store::Bug| (it.name, format!("{} ({})", it.meaning, it.anomaly));
+            let bugs = catalog::describe()?.bugs.into_iter();
+            let row = |it: catalog::Bug| (it.name, format!("{} ({})", it.meaning, it.anomaly));
             (
                 "bugs: seeded bugs of the target store, and the anomaly that each causes",
                 bugs.map(row).collect(),
@@ -91,7 +90,7 @@ pub(super) fn introduction(suite: &str) -> String {
 /// The targets, each with its settings, whose names are indented.
 pub(super) fn targets() -> Result<Rows, Failure> {
     let mut rows = Vec::new();
-    for kind in target::kinds()? {
+    for kind in catalog::kinds()? {
         rows.push((kind.name.clone(), kind.description.about.clone().unwrap_or_default()));
         for (name, setting) in &kind.settings {
             let values = match name.as_str() {
@@ -116,7 +115,7 @@ pub(super) fn targets() -> Result<Rows, Failure> {
 
 /// The named settings, each with what is predicted of it.
 fn profiles() -> Result<Rows, Failure> {
-    let row = |profile: store::Profile| {
+    let row = |profile: catalog::Profile| {
         let mut shows: Vec<String> = profile.may_show.into_iter().map(|it| it.anomaly).collect();
         shows.sort();
         shows.dedup();
@@ -126,5 +125,5 @@ fn profiles() -> Result<Rows, Failure> {
         };
         (profile.name, format!("{}; {shows}", profile.meaning))
     };
-    Ok(store::describe()?.profiles.into_iter().map(row).collect())
+    Ok(catalog::describe()?.profiles.into_iter().map(row).collect())
 }

@@ -11,11 +11,11 @@ use splitbrain_reports::record::{Part as Purpose, RunRecord, RunResult, ShardRec
 use splitbrain_reports::units;
 
 use super::{Ended, Failure, MergeArgs, Output, report};
-use crate::result::{self, ExitCode};
-use crate::run::directory::SuiteDirectory;
-use crate::run::series::write_summary;
-use crate::run::sparse::{Links, copy};
-use crate::run::stale::{self, Writer};
+use crate::results::abandoned::{self, Writer};
+use crate::results::directory::SuiteDirectory;
+use crate::results::sparse::{Links, copy};
+use crate::run::batch::write_summary;
+use crate::run::result::{self, ExitCode};
 
 /// The length of a SHA-256 in hexadecimal.
 const HASH: usize = 64;
@@ -58,7 +58,7 @@ struct Part {
 impl Part {
     fn open(path: &Path) -> Result<Part, Failure> {
         let directory = SuiteDirectory::open(path).ok_or_else(|| report::not_a_run(path))?;
-        if let Some(Writer { alive: true, .. }) = stale::writer(path) {
+        if let Some(Writer { alive: true, .. }) = abandoned::writer(path) {
             return Err(Failure::usage(format!(
                 "{} is still running\n  = help: merge the parts when all have ended",
                 path.display()
@@ -255,7 +255,7 @@ mod tests {
     use super::*;
     use crate::cli::gate;
     use crate::cli::selection::Shard;
-    use crate::run::examine::blank;
+    use crate::run::evaluate::blank;
     use crate::suite::tests::kinds;
     use crate::suite::{self, Suite, plan};
 

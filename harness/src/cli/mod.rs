@@ -40,12 +40,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{ArgAction, Args, ColorChoice, CommandFactory, Parser, Subcommand, ValueEnum};
 use splitbrain_reports::text;
-use splitbrain_workloads::consistency::Level;
 use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::verdict::level::Level;
 
-use crate::result::ExitCode;
+use crate::config::units::{Percent, Time};
+use crate::run::result::ExitCode;
 use crate::suite::settings::Assignment;
-use crate::suite::units::{Percent, Time};
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
 #[derive(Debug, Parser)]
@@ -666,8 +666,8 @@ impl From<anyhow::Error> for Failure {
     }
 }
 
-impl From<crate::target::Unusable> for Failure {
-    fn from(unusable: crate::target::Unusable) -> Failure {
+impl From<crate::store::Unusable> for Failure {
+    fn from(unusable: crate::store::Unusable) -> Failure {
         Failure::new(ExitCode::Environment, format!("error: {unusable}"))
     }
 }

@@ -6,15 +6,15 @@ use splitbrain_reports::text;
 use splitbrain_workloads::seed::Seed;
 
 use super::{Ended, Failure, PlanArgs, print, sources};
-use crate::result::ExitCode;
+use crate::run::result::ExitCode;
+use crate::store;
 use crate::suite::Suite;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::target::TargetKind;
-use crate::target;
 
 pub(super) fn main(args: &PlanArgs) -> Ended {
     let (suite, seed) = sources::one(args.suite.as_deref(), args.seed)?;
-    let kinds = target::kinds()?;
+    let kinds = store::kinds()?;
     let runs = expand(&suite, &kinds, seed, args.only.as_deref())?;
     let others: BTreeSet<String> = runs.iter().filter_map(|run| beside(run, &kinds)).collect();
     let others = others.into_iter().map(|line| format!("\n{line}\n")).collect::<String>();

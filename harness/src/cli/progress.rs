@@ -16,7 +16,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
 use super::{say, style};
-use crate::run::series::Progress;
+use crate::run::batch::Progress;
 use crate::suite::plan::PlannedRun;
 
 /// Whether stderr is a terminal that can move its cursor.

@@ -8,10 +8,10 @@ use splitbrain_reports::text::Kept;
 use splitbrain_reports::units;
 
 use super::{Ended, PruneArgs, print, runs};
-use crate::nofollow::Dir;
-use crate::result::ExitCode;
-use crate::run::directory::{SuiteDirectory, created_at};
-use crate::run::stale;
+use crate::results::abandoned;
+use crate::results::directory::{SuiteDirectory, created_at};
+use crate::results::nofollow::Dir;
+use crate::run::result::ExitCode;
 
 pub(super) fn main(args: &PruneArgs) -> Ended {
     let all = runs::all(&args.out)?;
@@ -21,7 +21,7 @@ pub(super) fn main(args: &PruneArgs) -> Ended {
     // A copy of results, or those of an older version, are recognized by a summary that we can read.
     old.retain(|kept| {
         Dir::open(&args.out.join(&kept.name)).is_ok_and(|dir| {
-            stale::is_ours(&dir) || kept.summary.is_some() && stale::is_owned(dir.as_file())
+            abandoned::is_ours(&dir) || kept.summary.is_some() && abandoned::is_owned(dir.as_file())
         })
     });
     let (verb, done) = match args.dry_run {

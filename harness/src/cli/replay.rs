@@ -5,13 +5,13 @@ use splitbrain_reports::record::RunRecord;
 use splitbrain_reports::text::{Replay, ReplayedFault, Style, replay as section};
 
 use super::{Ended, Failure, ReplayArgs, clusters, print, run, style};
-use crate::recorded::{self, Again, Recorded, Unopened};
-use crate::result::ExitCode;
-use crate::run::directory::SuiteDirectory;
-use crate::run::examine::read_events;
-use crate::run::series::{Series, Targets};
+use crate::results::directory::SuiteDirectory;
+use crate::run::batch::{Series, Targets};
+use crate::run::evaluate::read_events;
+use crate::run::result::ExitCode;
+use crate::search::replay::{self, Again, Recorded, Unopened};
+use crate::store;
 use crate::suite::plan::Start;
-use crate::target;
 
 pub(super) fn main(args: &ReplayArgs) -> Ended {
     clusters::with(
@@ -54,10 +54,10 @@ pub(super) fn main(args: &ReplayArgs) -> Ended {
 
 /// The recorded run, what is to be done again, and on what.
 fn prepare(args: &ReplayArgs) -> Result<(Recorded, Again, Targets), Failure> {
-    let recorded = recorded::open(&args.run, args.only.as_deref(), &target::kinds()?)?;
+    let recorded = replay::open(&args.run, args.only.as_deref(), &store::kinds()?)?;
     let again = match args.by_name {
-        true => recorded::by_name(&recorded.plan, &recorded.faults),
-        false => recorded::by_role(&recorded.plan, &recorded.faults),
+        true => replay::by_name(&recorded.plan, &recorded.faults),
+        false => replay::by_role(&recorded.plan, &recorded.faults),
     };
     if args.by_name && again.plan.faults.is_empty() && !recorded.plan.faults.is_empty() {
         return Err(Failure::usage(format!(

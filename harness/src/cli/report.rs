@@ -5,15 +5,16 @@ use std::io::BufReader;
 use std::path::Path;
 
 use anyhow::Context as _;
+use splitbrain_reports::export::{github, junit, markdown, svg};
+use splitbrain_reports::record::json;
 use splitbrain_reports::record::{RunRecord, SuiteRecord};
 use splitbrain_reports::text::{self, RunDetail, Style, Unfinished};
-use splitbrain_reports::{github, json, junit, markdown, svg};
 
 use super::{Ended, Failure, Format, ReportArgs, print, style};
-use crate::result::{self, ExitCode};
-use crate::run::directory::{RunDirectory, SuiteDirectory};
-use crate::run::examine::{read_events, read_history};
-use crate::run::stale::{self, Writer};
+use crate::results::abandoned::{self, Writer};
+use crate::results::directory::{RunDirectory, SuiteDirectory};
+use crate::run::evaluate::{read_events, read_history};
+use crate::run::result::{self, ExitCode};
 
 pub(super) fn main(args: &ReportArgs) -> Ended {
     let suite = SuiteDirectory::open(&args.run);
@@ -30,7 +31,7 @@ pub(super) fn main(args: &ReportArgs) -> Ended {
             let here = SuiteRecord { directory: here(&directory, &summary), ..summary };
             let style = style::stdout(args.drawing);
             // One run that is printed has ended, whatever became of its suite.
-            let writer = stale::writer(directory.path()).filter(|_| is_whole);
+            let writer = abandoned::writer(directory.path()).filter(|_| is_whole);
             print(&match writer {
                 Some(Writer { process, alive }) => {
                     let detail = |run: &RunRecord| detail(&directory, run);

@@ -10,18 +10,18 @@ use splitbrain_reports::text::{self, Repro};
 use splitbrain_workloads::history::Micros;
 
 use super::{Ended, Failure, Output, ReproArgs, clusters, style};
-use crate::recorded;
-use crate::result::ExitCode;
-use crate::run::attempt::Origin;
-use crate::run::directory::SuiteDirectory;
-use crate::run::examine::read_history;
-use crate::run::series::{Progress, Series, Targets, numbered};
+use crate::results::directory::SuiteDirectory;
+use crate::run::batch::{Progress, Series, Targets, numbered};
+use crate::run::evaluate::read_history;
+use crate::run::job::Origin;
+use crate::run::result::ExitCode;
+use crate::search::replay;
+use crate::store;
 use crate::suite::stop::Stop;
-use crate::target;
 
 pub(super) fn main(args: &ReproArgs) -> Ended {
     let prepare = || {
-        let recorded = recorded::open(&args.run, args.only.as_deref(), &target::kinds()?)?;
+        let recorded = replay::open(&args.run, args.only.as_deref(), &store::kinds()?)?;
         let symptom = recorded.record.as_ref().map_or(Symptom::Anything, Symptom::of);
         let mut plan = recorded.plan.clone();
         if let Symptom::Anomaly(kind) = symptom {

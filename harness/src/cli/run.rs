@@ -14,18 +14,18 @@ use super::{
     Ended, Failure, Output, RunArgs, clusters, plan, print, progress, report, say, selection,
     sources, style,
 };
-use crate::cluster::process::Processes;
-use crate::result::{self, ExitCode};
-use crate::run::attempt::Origin;
-use crate::run::directory::{self, SuiteDirectory};
-use crate::run::series::{Progress, Series, Targets};
-use crate::run::sparse::on_disk;
-use crate::run::stale;
+use crate::results::abandoned;
+use crate::results::directory::{self, SuiteDirectory};
+use crate::results::sparse::on_disk;
+use crate::run::batch::{Progress, Series, Targets};
+use crate::run::job::Origin;
+use crate::run::result::{self, ExitCode};
+use crate::store;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop;
 use crate::suite::target::TargetKind;
 use crate::suite::{Suite, settings};
-use crate::target;
+use crate::testbed::host::local::process::Processes;
 
 /// Runs suites. `is_whole` asks for the whole report instead of one screen.
 pub(super) fn main(args: RunArgs, is_whole: bool) -> Ended {
@@ -58,7 +58,7 @@ const LARGE: u64 = 1 << 30;
 
 /// Refuses everything that can be refused before anything starts.
 fn prepare(args: &RunArgs) -> Result<Vec<Prepared>, Failure> {
-    let kinds = target::kinds()?;
+    let kinds = store::kinds()?;
     let mut prepared = Vec::new();
     for (suite, sha256) in sources::suites(&args.suite)? {
         let seed = plan::seed(args.seed, &suite);
@@ -264,7 +264,7 @@ fn sweep(out: &Path) {
     if !out.is_dir() {
         return;
     }
-    match stale::sweep(out) {
+    match abandoned::sweep(out) {
         Ok(swept) => {
             for folder in swept {
                 say(&format!(

@@ -4,14 +4,14 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context as _;
+use splitbrain_reports::export::verdicts;
 use splitbrain_reports::text::{self, Kept};
-use splitbrain_reports::verdicts;
 
 use super::{Ended, Failure, RunsArgs, print, report};
-use crate::result::ExitCode;
-use crate::run::directory::{SuiteDirectory, created_at};
-use crate::run::sparse::on_disk;
-use crate::run::stale;
+use crate::results::abandoned;
+use crate::results::directory::{SuiteDirectory, created_at};
+use crate::results::sparse::on_disk;
+use crate::run::result::ExitCode;
 
 pub(super) fn main(args: &RunsArgs) -> Ended {
     let all = all(&args.out)?;
@@ -47,7 +47,7 @@ pub(super) fn all(out: &Path) -> Result<Vec<Kept>, Failure> {
         all.push(Kept {
             name,
             summary: suite.and_then(|suite| report::read(&suite).ok()),
-            running: stale::writer(&path).is_some_and(|writer| writer.alive),
+            running: abandoned::writer(&path).is_some_and(|writer| writer.alive),
             bytes: on_disk(&path),
         });
     }

@@ -1,11 +1,11 @@
 //! `splitbrain schema`: the JSON Schema of a suite, for editors.
 
 use super::{Ended, print};
-use crate::result::ExitCode;
+use crate::run::result::ExitCode;
+use crate::store;
 use crate::suite::schema::schema;
-use crate::target;
 
 pub(super) fn main() -> Ended {
-    print(&format!("{:#}\n", schema(&target::kinds()?)));
+    print(&format!("{:#}\n", schema(&store::kinds()?)));
     Ok(ExitCode::Pass)
 }

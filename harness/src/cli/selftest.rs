@@ -11,14 +11,14 @@ use splitbrain_workloads::seed::Seed;
 
 use super::clusters::Stop;
 use super::{Ended, Failure, SelftestArgs, clusters, print};
-use crate::result::ExitCode;
-use crate::run::attempt::Origin;
-use crate::run::directory::RunDirectory;
-use crate::run::examine::read_history;
-use crate::run::series::{Targets, summary, write_summary};
+use crate::results::directory::RunDirectory;
+use crate::run::batch::{Targets, summary, write_summary};
+use crate::run::evaluate::read_history;
+use crate::run::job::Origin;
+use crate::run::result::ExitCode;
 use crate::run::trials::Bench;
 use crate::suite::plan::{self, PlannedRun};
-use crate::{suite, target};
+use crate::{store, suite};
 
 /// A canary and its control.
 #[derive(Clone)]
@@ -103,7 +103,7 @@ fn at_least(args: &SelftestArgs) -> u64 {
 
 /// The canaries of the shipped suites that match, planned.
 fn pairs(seed: Seed, only: Option<&str>) -> Result<Vec<Pair>, Failure> {
-    let kinds = target::kinds()?;
+    let kinds = store::kinds()?;
     let mut pairs = Vec::new();
     for (name, text) in suite::canaries() {
         let suite = suite::parse(name, text, &kinds)

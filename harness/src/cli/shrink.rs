@@ -12,22 +12,22 @@ use splitbrain_reports::text::{self, Shrunk, Tried};
 
 use super::clusters::{self, Stop};
 use super::{Ended, Failure, ShrinkArgs, print, style};
-use crate::recorded::{self, Recorded};
-use crate::result::ExitCode;
-use crate::run::directory::{self, RunDirectory, SuiteDirectory};
-use crate::run::examine::read_history;
+use crate::results::directory::{self, RunDirectory, SuiteDirectory};
+use crate::run::batch::Targets;
+use crate::run::evaluate::read_history;
 use crate::run::recorder::micros;
-use crate::run::series::Targets;
+use crate::run::result::ExitCode;
 use crate::run::trials::Bench;
-use crate::shrink::diary::{self, Entry};
-use crate::shrink::hints::hints;
-use crate::shrink::{Candidate, Search, Trial, smaller};
+use crate::search::replay::{self, Recorded};
+use crate::search::shrink::checkpoint::{self, Entry};
+use crate::search::shrink::hints::hints;
+use crate::search::shrink::{Candidate, Search, Trial, smaller};
+use crate::store;
 use crate::suite;
 use crate::suite::gates::Gates;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop as RunStop;
 use crate::suite::target::TargetKind;
-use crate::target;
 
 /// The diary of the search in its folder.
 const DIARY: &str = "shrink.jsonl";
@@ -94,8 +94,8 @@ struct Prepared {
 }
 
 fn prepare(args: &ShrinkArgs) -> Result<Prepared, Failure> {
-    let kinds = target::kinds()?;
-    let recorded = recorded::open(&args.run, args.only.as_deref(), &kinds)?;
+    let kinds = store::kinds()?;
+    let recorded = replay::open(&args.run, args.only.as_deref(), &kinds)?;
     let symptom = symptom(&recorded)?;
     let plan = stripped(&recorded.plan, &symptom);
     let targets = Targets::open(std::slice::from_ref(&plan), args.jobs)?;
@@ -136,7 +136,7 @@ fn stripped(plan: &PlannedRun, symptom: &Symptom) -> PlannedRun {
 fn resumed(path: &Path, plan: &PlannedRun) -> Result<Vec<Entry>, Failure> {
     let path = path.join(DIARY);
     let refused = |error| Failure::usage(format!("{}: {error}", path.display()));
-    let entries = diary::open(&path).map_err(refused)?;
+    let entries = checkpoint::open(&path).map_err(refused)?;
     match entries.first() == Some(&first_entry(plan)) {
         true => Ok(entries),
         false => Err(refused(of_another(1, "its first plan is not the plan of this run"))),
@@ -152,7 +152,7 @@ fn of_another(line: u64, problem: &str) -> String {
 }
 
 fn first_entry(plan: &PlannedRun) -> Entry {
-    Entry::Shrink { version: diary::VERSION, plan: written(plan) }
+    Entry::Shrink { version: checkpoint::VERSION, plan: written(plan) }
 }
 
 pub(super) fn written(plan: &PlannedRun) -> String {
@@ -454,7 +454,7 @@ impl Shrinking<'_> {
     }
 
     fn note(&self, entry: &Entry) -> anyhow::Result<()> {
-        diary::note(&self.directory.path().join(DIARY), entry)
+        checkpoint::note(&self.directory.path().join(DIARY), entry)
     }
 }
 

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest, Sha256};
 use splitbrain_workloads::seed::Seed;
 
-use crate::result::ExitCode;
-use crate::run::series::hexadecimal;
+use crate::run::batch::hexadecimal;
+use crate::run::result::ExitCode;
+use crate::store;
 use crate::suite::{self, Suite};
-use crate::target;
 
 use super::{Failure, plan, style};
 
@@ -33,7 +33,7 @@ pub(super) fn one(path: Option<&Path>, seed: Option<Seed>) -> Result<(Suite, See
 
 /// The suites that make sense, and the errors of the others.
 pub(super) fn sorted(paths: &[PathBuf]) -> Result<(Vec<Hashed>, Option<Failure>), Failure> {
-    let kinds = target::kinds()?;
+    let kinds = store::kinds()?;
     let mut texts = Vec::new();
     let mut errors = Vec::new();
     if paths.is_empty() {

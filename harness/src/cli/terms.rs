@@ -2,9 +2,9 @@
 //! gates that every run has, checkers, requirements of the evidence. `explain` tells them beside what
 //! `list` has.
 
-use crate::manual;
-use crate::nemesis::KINDS;
+use crate::faults::KINDS;
 use crate::suite::gates::Metric;
+use crate::suite::manual;
 
 /// These words with their texts: the sections of the manual that are on no fault and no gate of a
 /// suite.

@@ -4,12 +4,12 @@ use splitbrain_reports::units;
 use splitbrain_workloads::seed::Seed;
 
 use super::{Ended, ValidateArgs, plan, print, sources};
-use crate::result::ExitCode;
 use crate::run::machine;
-use crate::target;
+use crate::run::result::ExitCode;
+use crate::store;
 
 pub(super) fn main(args: &ValidateArgs) -> Ended {
-    let kinds = target::kinds()?;
+    let kinds = store::kinds()?;
     let (suites, failure) = sources::sorted(&args.suite)?;
     let mut text = String::new();
     for (suite, _) in suites {

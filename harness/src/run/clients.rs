@@ -23,8 +23,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::recorder::{Clock, Recorder, micros};
-use crate::network::{Bypass, Lane};
-use crate::target::{Client, Target, Wiring};
+use crate::store::{Client, Target, Wiring};
+use crate::testbed::network::{Bypass, Lane};
 
 /// What all clients of a run share.
 pub struct Callers {

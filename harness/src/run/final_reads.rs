@@ -13,7 +13,8 @@ use splitbrain_reports::record::{Event, Settling};
 use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 use tokio::time::Instant;
 
-use super::{Run, SETTLE_BOUND, roles};
+use super::{Run, SETTLE_BOUND};
+use crate::testbed::status;
 
 /// How long a client waits after every node has refused a question. A store may refuse at once for as long
 /// as it elects.
@@ -46,7 +47,7 @@ impl Run<'_> {
         let nodes = NodeId::first(self.target.nodes());
         let mut nodes: Vec<NodeId> = nodes.filter(|node| !self.cluster.has_ended(*node)).collect();
         // A primary that was replaced and still runs answers too, but the data of its successor counts.
-        let leader = roles::leader(&self.sampler.picture().borrow());
+        let leader = status::leader(&self.sampler.picture().borrow());
         nodes.sort_by_key(|node| Some(*node) != leader);
 
         if !nodes.is_empty() {

@@ -10,10 +10,11 @@ use std::time::Duration;
 use splitbrain_reports::record::{Event, Phase};
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Value};
 
-use super::{Clock, Run, Surroundings, begin, roles};
+use super::{Clock, Run, Surroundings, begin};
+use crate::store::description::Description;
+use crate::store::{Endpoints, Wiring};
 use crate::suite::plan::PlannedRun;
-use crate::target::description::Description;
-use crate::target::{Endpoints, Wiring};
+use crate::testbed::status;
 
 /// The address of a node for clients, which is that of its proxy; or that of a process beside the nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,7 +60,7 @@ impl Run<'_> {
             _ = interrupt.wait_for(|stop| *stop) => return Ok(()),
         }
         self.cluster.open_to_strangers();
-        let leader = roles::agreed(&self.sampler.picture().borrow());
+        let leader = status::agreed(&self.sampler.picture().borrow());
         let mut lanes = Vec::new();
         let mut endpoints = Vec::new();
         for node in NodeId::first(self.target.nodes()) {
@@ -100,7 +101,8 @@ impl Run<'_> {
         let through = Wiring { nodes, password: wiring.password.clone(), ..Wiring::default() };
         let line = |line: &Option<String>| {
             let words = self.target.words(line.as_ref()?, node, &through).ok()?;
-            let words: Vec<String> = words.iter().map(|word| crate::secret::masked(word)).collect();
+            let words: Vec<String> =
+                words.iter().map(|word| crate::results::secret::masked(word)).collect();
             shlex::try_join(words.iter().map(String::as_str)).ok()
         };
         let Description { console, driver, .. } = self.target.description();

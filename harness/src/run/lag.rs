@@ -10,14 +10,14 @@ use splitbrain_reports::record::Event;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
-use super::roles::{Picture, leaders};
+use crate::testbed::status::{Picture, leaders};
 
 /// Changes of less than this are no event; roles are sampled half as often.
 const STEP: u64 = 100_000;
 
 /// What has been seen so far.
 #[derive(Default)]
-pub(super) struct Lags {
+pub(crate) struct Lags {
     /// When the leader was first seen at each position. Both grow.
     committed: Vec<(Micros, u64)>,
     /// Until when each node is known to have had everything.
@@ -31,7 +31,7 @@ pub(super) struct Lags {
 impl Lags {
     /// Takes a new picture, in which one node has answered what it was asked at `asked`. The event tells
     /// how far it is behind, if that has changed.
-    pub(super) fn look(
+    pub(crate) fn look(
         &mut self,
         picture: &Picture,
         node: NodeId,
@@ -79,7 +79,7 @@ mod tests {
     use splitbrain_reports::record::Role;
 
     use super::*;
-    use crate::target::{NodeStatus, Position};
+    use crate::store::{NodeStatus, Position};
 
     fn status(role: Role, epoch: u64, applied: u64) -> Option<NodeStatus> {
         Some(NodeStatus {

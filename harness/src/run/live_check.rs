@@ -28,9 +28,9 @@ use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 use splitbrain_workloads::workload::WorkloadSpec;
 use tokio::sync::watch;
 
-use super::examine::read_history;
-use super::journal::Journal;
+use super::evaluate::read_history;
 use crate::suite::stop::{Wanted, shows_early};
+use crate::testbed::events::Journal;
 
 /// The shortest rest between two checks. The recorder writes to the file about as often.
 const REST_MIN: Duration = Duration::from_millis(250);

@@ -4,10 +4,10 @@
 
 use std::sync::OnceLock;
 
-use crate::cluster::namespace::{self, Namespace};
+use crate::store::description::{Description, Links};
+use crate::store::{Unusable, disk};
 use crate::suite::plan::PlannedRun;
-use crate::target::description::{Description, Links};
-use crate::target::{Unusable, disk};
+use crate::testbed::host::local::namespace::{self, Namespace};
 
 /// What the machine does not allow a run on such a target; `None` if it allows everything.
 pub fn forbids(run: &PlannedRun, description: &Description) -> Option<Unusable> {

@@ -8,38 +8,32 @@
 //! [`conduct`] goes through the phases and leaves files; it judges nothing. What comes of the
 //! files is `examine`'s work, so a run that was cut short is judged by what it left.
 
-pub mod attempt;
 pub(crate) mod backup;
+pub mod batch;
 pub mod clients;
-pub mod cluster;
-pub mod compressed;
-pub mod diary;
-pub mod directory;
-pub mod examine;
+pub mod evaluate;
+pub mod evidence;
 mod final_reads;
 mod final_write;
+pub mod gate;
 pub mod interactive;
-pub mod journal;
-mod lag;
-pub mod last_words;
+pub mod job;
+pub(crate) mod lag;
 mod live_check;
+pub mod liveness;
 pub mod machine;
 mod preflight;
 pub mod recorder;
-pub mod roles;
-pub mod series;
+pub mod result;
 mod settle;
 mod silent_nodes;
-mod space;
-pub mod sparse;
-pub mod stale;
 mod starvation;
 pub mod states;
-mod tolerance;
 pub mod trials;
 pub mod unproxied;
-mod write_behind;
 
+use crate::results::space;
+use crate::testbed::status;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -58,17 +52,17 @@ use splitbrain_workloads::workload::Generator;
 use tokio::sync::watch;
 
 use self::clients::{Caller, Callers, Load};
-use self::cluster::{Cluster, Frozen};
-use self::directory::RunDirectory;
-use self::journal::{Journal, Listener};
 use self::live_check::LiveCheck;
 use self::recorder::{Clock, Recorder};
-use self::roles::Sampler;
-use crate::cluster::process::{Cause, Exit, Processes};
-use crate::cluster::processor_time::ProcessorTime;
-use crate::nemesis::{Injection, Injector, Replacement};
+use crate::faults::{Injection, Injector, Replacement};
+use crate::results::directory::RunDirectory;
+use crate::store::Target;
 use crate::suite::plan::PlannedRun;
-use crate::target::Target;
+use crate::testbed::cluster::{Cluster, Frozen};
+use crate::testbed::events::{Journal, Listener};
+use crate::testbed::host::local::cpu_time::ProcessorTime;
+use crate::testbed::host::local::process::{Cause, Exit, Processes};
+use crate::testbed::status::Sampler;
 
 /// How long a cluster may take from the first process to one leader whom all follow. The slowest
 /// target takes two seconds on an idle machine.
@@ -179,7 +173,7 @@ pub async fn conduct(plan: &PlannedRun, surroundings: Surroundings) -> Traces {
     let is_external = !surroundings.target.description().addresses.is_empty();
     let mut traces = Traces { promises_progress, incomparable, is_external, ..Traces::default() };
     if let Err(error) = phases(plan, surroundings, &mut traces).await {
-        traces.trouble = Some(crate::secret::masked(&format!("{error:#}")));
+        traces.trouble = Some(crate::results::secret::masked(&format!("{error:#}")));
     }
     traces
 }
@@ -406,7 +400,7 @@ impl Run<'_> {
     async fn ready(&self) -> anyhow::Result<()> {
         let bound = self.target.description().start_bound(READY_BOUND);
         let held = tokio::select! {
-            held = self.hold(bound, roles::ready) => held,
+            held = self.hold(bound, status::ready) => held,
             ended = self.cluster.unasked_end() => anyhow::bail!(ended),
         };
         if held.is_none() {
@@ -537,7 +531,7 @@ impl Run<'_> {
     async fn hold(
         &self,
         bound: Duration,
-        wanted: impl Fn(&roles::Picture) -> bool,
+        wanted: impl Fn(&status::Picture) -> bool,
     ) -> Option<Micros> {
         let mut picture = self.sampler.picture();
         let deadline = tokio::time::Instant::now() + bound;

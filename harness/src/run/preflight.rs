@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::{
 use tokio::time::Instant;
 
 use super::Run;
-use crate::target::request::Request;
+use crate::store::request::Request;
 
 /// How long it is tried, at one node after the other: a cluster that tells no leader may still elect.
 const BOUND: Duration = Duration::from_secs(10);

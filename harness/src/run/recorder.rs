@@ -14,7 +14,7 @@ use splitbrain_workloads::history::jsonl::Writer;
 use splitbrain_workloads::history::{Header, Micros, Stamp};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome};
 
-use super::write_behind::WriteBehind;
+use crate::results::write_behind::WriteBehind;
 
 /// The clock of a run. Its zero is the run's beginning; it is monotonic and orders nothing.
 #[derive(Clone, Copy, Debug)]

@@ -6,9 +6,9 @@ use splitbrain_reports::record::{Role, Settling};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
-use super::roles::{self, Picture};
 use super::{Run, SETTLE_BOUND};
-use crate::target::{NodeStatus, Position};
+use crate::store::{NodeStatus, Position};
+use crate::testbed::status::{self, Picture};
 
 impl Run<'_> {
     /// Waits until the nodes agree on a leader and have applied what is committed at that time, for
@@ -22,21 +22,21 @@ impl Run<'_> {
         let (began, now) = (self.clock.now(), Instant::now());
         let after = |at: Micros| Settling::After(Micros(at.0.saturating_sub(began.0)));
         let is_ready = |picture: &Picture| {
-            roles::ready(picture) && picture.values().flatten().all(|status| status.asked >= now)
+            status::ready(picture) && picture.values().flatten().all(|status| status.asked >= now)
         };
         let mut picture = self.sampler.picture();
         let Some(since) = self.hold(SETTLE_BOUND, is_ready).await else {
             let picture = picture.borrow();
-            return never(behind(&picture, roles::committed(&picture)));
+            return never(behind(&picture, status::committed(&picture)));
         };
-        if !roles::has_positions(&picture.borrow()) {
+        if !status::has_positions(&picture.borrow()) {
             return Settling::NoPositions;
         }
-        let goal = roles::committed(&picture.borrow());
-        if roles::applied(&picture.borrow(), goal) {
+        let goal = status::committed(&picture.borrow());
+        if status::applied(&picture.borrow(), goal) {
             return after(since);
         }
-        let caught_up = picture.wait_for(|picture| roles::applied(picture, goal));
+        let caught_up = picture.wait_for(|picture| status::applied(picture, goal));
         let caught_up = tokio::time::timeout_at((now + SETTLE_BOUND).into(), caught_up);
         match caught_up.await.is_ok_and(|picture| picture.is_ok()) {
             true => after(self.clock.now()),
@@ -57,7 +57,7 @@ fn never(nodes: Vec<(NodeId, String)>) -> Settling {
 /// The nodes that have not caught up, each with the reason. A leader is never behind: of two leaders,
 /// each has data of its own.
 fn behind(picture: &Picture, goal: Option<u64>) -> Vec<(NodeId, String)> {
-    let leader = roles::leader(picture);
+    let leader = status::leader(picture);
     let why = |status: &Option<NodeStatus>| {
         let Some(status) = status else { return Some("does not answer".to_string()) };
         match (status.role, status.position, goal) {
@@ -72,7 +72,7 @@ fn behind(picture: &Picture, goal: Option<u64>) -> Vec<(NodeId, String)> {
                 Some(format!("has applied {applied} of {goal}"))
             }
             (_, Position::Lag(lag @ 1..), _) => Some(format!("has a lag of {lag}")),
-            (_, Position::Unknown, _) if roles::has_positions(picture) => {
+            (_, Position::Unknown, _) if status::has_positions(picture) => {
                 Some("reports no position".to_string())
             }
             _ => None,

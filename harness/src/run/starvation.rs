@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use splitbrain_reports::record::Event;
 
-use super::journal::Journal;
 use super::recorder::micros;
+use crate::testbed::events::Journal;
 
 const TICK: Duration = Duration::from_millis(20);
 

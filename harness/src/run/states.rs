@@ -4,16 +4,16 @@
 //! whoever looks for corners: names, absolute epochs and positions. Of each node are left its role,
 //! how far its epoch is behind the highest, how far its applied position is behind the highest
 //! committed one, and whether something was cut from its log since the look before; of the cluster
-//! the number of elections that the run has seen. Kept by [`roles`](super::roles), which reports
-//! every state once; [`explore`](crate::explore) prefers plans that lead to new ones.
+//! the number of elections that the run has seen. Kept by [`roles`](crate::testbed::status), which reports
+//! every state once; [`explore`](crate::search::explore) prefers plans that lead to new ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_reports::record::Role;
 use splitbrain_workloads::operation::NodeId;
 
-use super::roles::{self, Picture};
-use crate::target::NodeStatus;
+use crate::store::NodeStatus;
+use crate::testbed::status::{self, Picture};
 
 /// Elections beyond this are told apart no more, or a run that only elects would seem to go places.
 const ELECTIONS: u64 = 4;
@@ -33,7 +33,7 @@ impl States {
     pub fn look(&mut self, picture: &Picture) -> Option<String> {
         let statuses = || picture.values().flatten();
         let epoch = statuses().filter_map(|status| status.epoch).max();
-        let committed = roles::committed(picture);
+        let committed = status::committed(picture);
         if self.first_epoch.is_none() && statuses().any(|status| status.role == Role::Leader) {
             self.first_epoch = epoch;
         }
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     fn says(role: Role, epoch: u64, applied: u64, committed: u64) -> Option<NodeStatus> {
-        let position = crate::target::Position::Log { applied, committed };
+        let position = crate::store::Position::Log { applied, committed };
         Some(NodeStatus { epoch: Some(epoch), position, ..NodeStatus::new(role) })
     }
 

@@ -10,11 +10,11 @@ use splitbrain_reports::record::RunRecord;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::attempt::Origin;
-use super::directory::{RunDirectory, SuiteDirectory};
-use super::series::Targets;
-use crate::cluster::process::Processes;
+use super::batch::Targets;
+use super::job::Origin;
+use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::suite::plan::PlannedRun;
+use crate::testbed::host::local::process::Processes;
 
 /// Where trials are held.
 pub struct Bench<'a> {

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use splitbrain_reports::record::{Effect, FaultRecord, RunResult};
 use splitbrain_workloads::operation::NodeId;
 
-use crate::network::link::{Link, Party};
-use crate::network::{Bypass, DroppedUdp};
-use crate::result::Decision;
+use crate::run::result::Decision;
 use crate::suite::plan::PlannedRun;
+use crate::testbed::network::link::{Link, Party};
+use crate::testbed::network::{Bypass, DroppedUdp};
 
 /// How many findings are named. They usually have one cause.
 const NAMED: usize = 2;

@@ -7,18 +7,18 @@ use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::fault::FaultSpec;
 use super::gates::Metric;
-use super::problem::nearest;
 use super::schedule::Schedule;
-use super::tree::{ITEM, Node, Value};
-use super::units::Time;
 use super::validate::Step;
 use super::{Suite, limits, workload};
-use crate::nemesis::KINDS;
-use crate::target::description::Description;
+use crate::config::problem::nearest;
+use crate::config::tree::{ITEM, Node, Value};
+use crate::config::units::Time;
+use crate::faults::KINDS;
+use crate::store::description::Description;
 
 /// The words for a mistake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Advice {
+pub(crate) struct Advice {
     /// What is wrong.
     pub message: String,
     /// What was expected; empty when the message says it.
@@ -71,7 +71,7 @@ const SYNONYMS: [(&str, &str); 37] = [
 ];
 
 /// What to say about an error of a type at a place of a document.
-pub(super) fn on(error: &str, path: &[Step], root: &Node) -> Advice {
+pub(crate) fn on(error: &str, path: &[Step], root: &Node) -> Advice {
     let key = path.iter().rev().find_map(|step| match step {
         Step::Key(key) | Step::Name(key) => Some(key.as_str()),
         Step::Index(_) => None,
@@ -177,7 +177,7 @@ fn value_instead(
     if expected.ends_with(A_MAP) {
         let is_operation = serde_json::from_value::<OpKind>(key.into()).is_ok();
         let is_of_target = is_operation || Description::has_key(key);
-        if is_of_target && crate::manual::section(key).is_none() {
+        if is_of_target && crate::suite::manual::section(key).is_none() {
             return (None, format!("docs/targets.md explains `{key}`"));
         }
         return (None, format!("`splitbrain explain {key}` shows its keys"));
@@ -395,7 +395,7 @@ fn keys_of(fault: &str) -> Vec<String> {
     own.map(str::to_string).collect()
 }
 
-pub(super) fn is_fault(name: &str) -> bool {
+pub(crate) fn is_fault(name: &str) -> bool {
     KINDS.iter().any(|kind| kind.name == name)
 }
 
@@ -456,6 +456,6 @@ fn plain(message: &str, expected: &str) -> String {
 const A_MAP: &str = "a map of its keys";
 
 /// The names in backticks.
-pub(super) fn quoted(text: &str) -> Vec<&str> {
+pub(crate) fn quoted(text: &str) -> Vec<&str> {
     text.split('`').skip(1).step_by(2).collect()
 }

@@ -11,10 +11,10 @@ use serde::de::{DeserializeSeed, Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, forward_to_deserialize_any};
 use serde_json::{Value as Json, json};
 
-use super::form::from_json;
 use super::schedule::{Condition, Schedule};
-use super::tagged::{self, text};
-use crate::nemesis::{AnyFault, KINDS};
+use crate::config::form::from_json;
+use crate::config::tagged::{self, text};
+use crate::faults::{AnyFault, KINDS};
 
 /// A fault as a suite writes it.
 #[derive(Clone, Debug, PartialEq, Eq)]

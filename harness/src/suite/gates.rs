@@ -8,9 +8,9 @@ use std::str::FromStr;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::tagged::text;
-use super::units::{Percent, Time};
-use crate::scalar::as_text;
+use crate::config::scalar::as_text;
+use crate::config::tagged::text;
+use crate::config::units::{Percent, Time};
 
 /// The gates of a run, at most one for each metric.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use serde::de::{DeserializeOwned, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use splitbrain_workloads::verdict::AnomalyKind;
 
-use crate::scalar::as_text;
+use crate::config::scalar::as_text;
 
 /// A known bug.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

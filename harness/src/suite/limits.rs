@@ -1,7 +1,7 @@
 //! Every default and every limit of a suite, with its reason. The reference of suites
 //! (docs/suite-reference.md) repeats them, and a test compares.
 
-use super::units::{Rate, Time};
+use crate::config::units::{Rate, Time};
 
 /// Clients of a run that names none: three or four for each of three nodes.
 pub const CLIENTS: u16 = 10;

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::fault::FaultSpec;
-use super::units::Time;
+use crate::config::units::Time;
 
 /// The weight of a fault that names none.
 const WEIGHT: u32 = 1;

@@ -11,44 +11,43 @@
 //! descriptions that a suite names. The form is described key by key in docs/suite-reference.md. A planned run can
 //! be written as a suite of its own, which is how a run is replayed: replay is run.
 
-mod advice;
+pub(crate) mod advice;
 pub mod fault;
-mod form;
 pub mod gates;
 pub mod known;
-mod like;
 pub mod limits;
+pub(crate) mod manual;
 pub mod mix;
 pub mod plan;
-mod problem;
 pub mod regions;
 pub mod require;
 pub mod schedule;
 pub mod schema;
 pub mod settings;
 pub mod stop;
-mod syntax;
-mod tagged;
 pub mod target;
 #[cfg(test)]
 pub(crate) mod tests;
-mod tree;
-pub mod units;
-mod validate;
-mod yaml;
+pub(crate) mod validate;
 
+use crate::config::form;
+use crate::config::tagged;
+use crate::config::yaml;
+use crate::store::like;
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use splitbrain_reports::record::Expectation;
-use splitbrain_workloads::consistency::Level;
 use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WorkloadSpec;
 
+use crate::config::form::Mistake;
+use crate::config::tree::Node;
+use crate::config::units::{Rate, Time};
 use fault::FaultSpec;
-use form::Mistake;
 use gates::Gates;
 use known::Known;
 use mix::Mix;
@@ -56,18 +55,16 @@ use regions::Regions;
 use require::Requirement;
 use stop::Stop;
 use target::{TargetKind, TargetSpec};
-use tree::Node;
-use units::{Rate, Time};
 use validate::Step;
 
-pub use form::from_json;
-pub(crate) use problem::nearest;
-pub use problem::{Problem, SuiteError};
-pub use yaml::write;
+pub use crate::config::form::from_json;
+pub(crate) use crate::config::problem::nearest;
+pub use crate::config::problem::{Problem, SuiteError};
+pub use crate::config::yaml::write;
 
-use crate::scalar::read_some;
-use crate::target::description::Description;
-use crate::texts;
+use crate::config::embedded;
+use crate::config::scalar::read_some;
+use crate::store::description::Description;
 
 /// The version of the suite format that this build reads and writes.
 pub const FORMAT_VERSION: u32 = 1;
@@ -245,7 +242,7 @@ fn is_pass(expectation: &Expectation) -> bool {
 }
 
 /// What a suite is, where there is none.
-const A_SUITE: &str = "a suite: `suite`, `target`, `runs`";
+pub(crate) const A_SUITE: &str = "a suite: `suite`, `target`, `runs`";
 
 /// Reads a suite and makes sure that it makes sense for these kinds of target. `file` names the
 /// text in messages.
@@ -276,7 +273,7 @@ pub fn parse(file: &str, text: &str, kinds: &[TargetKind]) -> Result<Suite, Suit
 }
 
 /// Reads as much of a value as can be read.
-fn read<T: DeserializeOwned>(
+pub(crate) fn read<T: DeserializeOwned>(
     file: &str,
     text: &str,
 ) -> Result<(Option<T>, Node, Vec<Mistake>), SuiteError> {
@@ -287,7 +284,7 @@ fn read<T: DeserializeOwned>(
     Ok((value, tree, mistakes))
 }
 
-fn error_of(file: &str, text: &str, mistakes: Vec<Mistake>) -> SuiteError {
+pub(crate) fn error_of(file: &str, text: &str, mistakes: Vec<Mistake>) -> SuiteError {
     let problems = mistakes.into_iter().map(|mistake| Problem::new(text, mistake));
     SuiteError::new(file, text, problems.collect())
 }
@@ -356,7 +353,7 @@ fn complete_targets(
 
 /// The suites of stores that are broken on purpose: their file names and texts.
 pub fn canaries() -> [(&'static str, &'static str); 2] {
-    ["seeded-bugs.yaml", "protections.yaml"].map(|file| texts::file(FOLDER, file))
+    ["seeded-bugs.yaml", "protections.yaml"].map(|file| embedded::file(FOLDER, file))
 }
 
 /// A suite that comes with the program, by the name of its file without `.yaml`: the name of that file,
@@ -367,12 +364,12 @@ pub fn named(name: &str) -> Option<(&'static str, &'static str)> {
 
 /// The suites that can be run by name: their file names and texts.
 pub fn shipped() -> impl Iterator<Item = (&'static str, &'static str)> {
-    texts::files(FOLDER).filter(|suite| !canaries().contains(suite))
+    embedded::files(FOLDER).filter(|suite| !canaries().contains(suite))
 }
 
 /// The built-in release gate: its file name and its text.
 pub fn builtin() -> (&'static str, &'static str) {
-    texts::file(FOLDER, "release.yaml")
+    embedded::file(FOLDER, "release.yaml")
 }
 
 /// Where the suites are in the repository.

@@ -14,10 +14,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
-use super::units::Time;
-use crate::nemesis::{BytesPerSecond, Problem};
-use crate::network::Shape;
-use crate::network::link::{Link, Party};
+use crate::config::units::Time;
+use crate::faults::{BytesPerSecond, Problem};
+use crate::testbed::network::Shape;
+use crate::testbed::network::link::{Link, Party};
 
 /// The longest way there and back. No two places on Earth are half as far from each other.
 const ROUND_TRIP_MAX: Time = Time::from_secs(2);

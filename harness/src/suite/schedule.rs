@@ -7,8 +7,8 @@ use serde::de::MapAccess;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
-use super::units::Time;
-use crate::scalar::{self, read_some};
+use crate::config::scalar::{self, read_some};
+use crate::config::units::Time;
 
 /// The schedule of a fault as a suite writes it. `validate` makes sure that it has a beginning and
 /// an end; the plan turns it into a [`Start`](super::plan::Start) and an

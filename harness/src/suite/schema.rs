@@ -10,13 +10,14 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value as Json, json};
 use splitbrain_workloads::workload::WORKLOADS;
 
+use super::Suite;
 use super::advice::quoted;
 use super::gates::Metric;
 use super::target::TargetKind;
-use super::tree::{Entry, Node, Scalar, Value};
 use super::validate::Step;
-use super::{Suite, form};
-use crate::nemesis::KINDS;
+use crate::config::form;
+use crate::config::tree::{Entry, Node, Scalar, Value};
+use crate::faults::KINDS;
 
 /// No name of anything in a suite.
 const NOTHING: &str = "?";

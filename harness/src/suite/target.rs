@@ -17,8 +17,9 @@ use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_workloads::operation::Capability;
 
-use super::{limits, tagged};
-use crate::target::description::{Description, Setting, to_json};
+use super::limits;
+use crate::config::tagged;
+use crate::store::description::{Description, Setting, to_json};
 
 /// A target and its settings.
 #[derive(Clone, Debug, PartialEq, Eq)]

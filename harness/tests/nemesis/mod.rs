@@ -17,7 +17,7 @@ fn every_kind_of_fault_is_turned_into_a_no_op_by_a_test() {
         include_str!("processes.rs"),
         include_str!("../disk_and_clock.rs"),
     ];
-    for kind in splitbrain::nemesis::KINDS {
+    for kind in splitbrain::faults::KINDS {
         let begins = format!("\"{}: {{", kind.name);
         assert!(tests.iter().any(|test| test.contains(&begins)), "{} is in no test", kind.name);
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splitbrain::nemesis::Testbed;
+use splitbrain::faults::Testbed;
 use splitbrain::suite::plan::PlannedRun;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;

@@ -14,9 +14,9 @@ use std::time::Duration;
 use nix::sys::socket::{
     ControlMessage, MsgFlags, Shutdown, SockaddrIn, getsockname, sendmsg, shutdown,
 };
-use splitbrain::cluster::census::Root;
-use splitbrain::network::link::Link;
-use splitbrain::network::{Dials, Shape};
+use splitbrain::testbed::host::local::process_table::Root;
+use splitbrain::testbed::network::link::Link;
+use splitbrain::testbed::network::{Dials, Shape};
 
 use rig::*;
 use splitbrain_workloads::operation::NodeId;

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain::cluster::RunAddress;
-use splitbrain::cluster::census::Root;
-use splitbrain::network::link::Link;
-use splitbrain::network::{LinkEvidence, Network, Stranger};
+use splitbrain::testbed::host::local::RunAddress;
+use splitbrain::testbed::host::local::process_table::Root;
+use splitbrain::testbed::network::link::Link;
+use splitbrain::testbed::network::{LinkEvidence, Network, Stranger};
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

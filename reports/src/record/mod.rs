@@ -5,6 +5,7 @@
 
 mod coverage;
 mod event;
+pub mod json;
 mod run;
 
 pub use coverage::{ClusterState, CoverageCell, CoverageRecord, VictimRole};

@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::checker::{brute_force, consistency, list, transactions};
+use splitbrain_workloads::checker::recheck::brute_force;
+use splitbrain_workloads::checker::{consistency, list, transactions};
 use splitbrain_workloads::history::{History, Micros, jsonl};
 use splitbrain_workloads::operation::{
     Consistency, Key, NodeId, Op, Outcome, Reply, Step, StepReply, Transaction, Value,

@@ -95,7 +95,7 @@ fn failed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>)
             lines.extend([String::new(), theme::rule(&run.name)]);
         }
         let detail = detail(run);
-        lines.extend(run::counterexample(run, detail.as_ref()));
+        lines.extend(run::shown_counterexample(run, detail.as_ref()));
         // Where the machine ended a run, gates and evidence say nothing.
         if run.result != RunResult::Environment {
             lines.extend(gates::not_held(run));

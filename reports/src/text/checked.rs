@@ -8,8 +8,8 @@ use splitbrain_workloads::history::History;
 use splitbrain_workloads::operation::{ClientId, NodeId, Op};
 use splitbrain_workloads::verdict::{Judgement, Verdict};
 
-use super::lanes::Surroundings;
-use super::{Style, gates, lanes, next, table, theme, words};
+use super::counterexample::Surroundings;
+use super::{Style, counterexample, gates, next, table, theme, words};
 use crate::measure::{operations, shown};
 use crate::record::Recheck;
 use crate::units;
@@ -49,7 +49,7 @@ pub fn checked(checked: &Checked<'_>, style: &Style) -> String {
         recheck: checked.recheck,
     };
     let total = words::found(checked.judgements).values().sum();
-    lines.extend(lanes::section(&listed, total, around));
+    lines.extend(counterexample::section(&listed, total, around));
     lines.extend(next::exit(checked.exit_code, checked.exit_reason));
     theme::finish(&lines, style)
 }

@@ -233,7 +233,7 @@ mod tests {
     fn what_nobody_asked_for_is_not_known_and_faults_stand_in_order_of_their_beginning() {
         let (run, detail) = used_up();
         let lines = section(&run, Some(&detail));
-        assert!(lines.iter().all(|line| line.chars().count() <= super::super::WIDTH));
+        assert!(lines.iter().all(|line| line.chars().count() <= crate::text::WIDTH));
         insta::assert_snapshot!(lines.join("\n"), @"
 
         FAULTS  2 of 2 took effect

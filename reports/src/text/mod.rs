@@ -11,14 +11,13 @@
 
 mod brief;
 mod checked;
+mod counterexample;
 mod coverage;
 mod explore;
 mod faults;
 mod findings;
 mod gates;
-mod kept;
 mod lag;
-mod lanes;
 mod modelled;
 mod next;
 mod operations;
@@ -31,6 +30,7 @@ mod repro;
 mod run;
 mod selftest;
 mod shrink;
+mod stored_runs;
 mod summary;
 mod table;
 mod theme;
@@ -46,7 +46,6 @@ use crate::record::{EventRecord, Part, RunRecord, RunResult, SuiteRecord};
 
 pub use checked::{Checked, checked};
 pub use explore::{Explored, Ventured, explored, ventured};
-pub use kept::{Kept, kept};
 pub use modelled::{Modelled, modelled};
 pub use page::{fitted, of_width};
 pub use regression::{Gated, gated};
@@ -54,6 +53,7 @@ pub use replay::{Replay, ReplayedFault, replay};
 pub use repro::{Repro, repeated, repro};
 pub use selftest::{Broken, Power, Selftest, selftest};
 pub use shrink::{Shrunk, Tried, shrunk, tried};
+pub use stored_runs::{Kept, kept};
 pub use table::wrapped;
 pub use theme::{Charset, Style};
 pub(crate) use timeline::window as load_and_heal;
@@ -163,7 +163,7 @@ fn proofs_covered(suite: &SuiteRecord) -> Vec<String> {
 
 /// The counterexample of a run alone, for a file of its own; `None` without an anomaly.
 pub fn counterexample(run: &RunRecord, detail: &RunDetail, style: &Style) -> Option<String> {
-    let lines = run::counterexample(run, Some(detail));
+    let lines = run::shown_counterexample(run, Some(detail));
     (!lines.is_empty()).then(|| theme::finish(&lines, style))
 }
 

@@ -4,10 +4,10 @@
 //! run of a suite. A proof that held shows what was tried on it; a canary that was caught shows
 //! its counterexample; what supports a canary needs two lines.
 
-use super::lanes::Surroundings;
+use super::counterexample::Surroundings;
 use super::{
-    RunDetail, coverage, faults, gates, lag, lanes, next, operations, regions, table, theme,
-    timeline, watch, words,
+    RunDetail, counterexample, coverage, faults, gates, lag, next, operations, regions, table,
+    theme, timeline, watch, words,
 };
 use crate::measure::cluster::Cluster;
 use crate::measure::loss;
@@ -59,7 +59,7 @@ pub(super) fn block(
         lines.extend(lag::section(run, detail));
         lines.extend(regions::section(run, detail));
     }
-    lines.extend(counterexample(run, detail.as_ref()));
+    lines.extend(shown_counterexample(run, detail.as_ref()));
     if depth != Depth::Test {
         lines.extend(next::run(suite, run));
     }
@@ -174,7 +174,7 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
 }
 
 /// The anomalies of a run, and the one that stands for all drawn.
-pub(super) fn counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
+pub(super) fn shown_counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let listed = shown::listed(&run.judgements, run.expectation.anomaly());
     let Some(first) = listed.first() else { return Vec::new() };
     let Some(detail) = detail else {
@@ -190,5 +190,5 @@ pub(super) fn counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec
         recheck: run.recheck.as_ref(),
     };
     let total = words::found(&run.judgements).values().sum();
-    lanes::section(&listed, total, around)
+    counterexample::section(&listed, total, around)
 }

@@ -134,8 +134,8 @@ fn layout(cells: &[Vec<String>], right: &[usize]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::WIDTH;
     use super::*;
+    use crate::text::WIDTH;
 
     #[test]
     fn columns_are_two_blanks_apart_and_numbers_are_right_aligned() {

@@ -17,7 +17,7 @@ use clap::Parser;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::{TimeVal, TimeValLike};
 use serde::Deserialize;
-use splitbrain_workloads::checker::frontier::Budget;
+use splitbrain_workloads::checker::search::Budget;
 use splitbrain_workloads::checker::linearizable::{self, Screen};
 use splitbrain_workloads::history::{self, Micros, Reading, jsonl};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Reason, Reply};

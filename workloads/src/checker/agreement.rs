@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::explanation;
-use super::findings::{Candidate, Findings, Rank};
+use super::support::explanation;
+use super::support::findings::{Candidate, Findings, Rank};
 use super::unjudged;
 use crate::counted;
 use crate::history::{History, Operation, OperationId};

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use super::explanation;
-use super::findings::{Candidate, Findings, Rank};
+use super::support::explanation;
+use super::support::findings::{Candidate, Findings, Rank};
 use crate::history::{History, Operation};
 use crate::operation::{InvalidAnswer, OpKind};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};

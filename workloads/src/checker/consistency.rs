@@ -1,4 +1,4 @@
-//! Holds a history against the levels of consistency of [`crate::consistency`]: one that somebody asks
+//! Holds a history against the levels of consistency of [`crate::verdict::level`]: one that somebody asks
 //! for, or all of them, to say which promise a store keeps that does not keep the strongest one.
 //!
 //! `splitbrain check --consistency` and suites ask for one with [`judge`]; reports say with [`standing`]
@@ -6,21 +6,23 @@
 
 use std::fmt;
 
+use super::recheck::minimal;
+use super::support::{elements, truncated};
 use super::transactions::{self, Kept, Read, STRICT, forbidden_by, forbids, misses_rows};
 use super::{
-    bank, counter, cut_off, elements, guarded, linearizable, list, minimal, queue, rw_register,
-    sessions, stale_reads, staleness,
+    bank, bounded_staleness, counter, guarded, linearizable, list, queue, rw_register, sessions,
+    staleness,
 };
-use crate::consistency::{Bound, Level, Of, ROWS, Row, Rule, implies};
 use crate::history::History;
 use crate::operation::{Key, Op};
+use crate::verdict::level::{Bound, Level, Of, ROWS, Row, Rule, implies};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 use crate::workload;
 
 /// Judges a history by a level alone. An empty or cut-off history gives `unknown`, as does one that the
 /// level says nothing about.
 pub fn judge(history: &History, level: Level) -> Judgement {
-    let beginning = cut_off::as_whole(history);
+    let beginning = truncated::as_whole(history);
     let name = level.name();
     let judge = |history: &History| match (level.row.rule, level.bound) {
         _ if history.header.lacks_real_time && level.row.needs_real_time() => {
@@ -32,8 +34,8 @@ pub fn judge(history: &History, level: Level) -> Judgement {
             judgement => judgement,
         },
         (Rule::Atomicity, Some(Bound::Versions(versions))) => staleness::check(history, versions),
-        (Rule::Stale, Some(Bound::Age(age))) => stale_reads::check(name, history, Some(age)),
-        (Rule::Stale, _) => stale_reads::check(name, history, None),
+        (Rule::Stale, Some(Bound::Age(age))) => bounded_staleness::check(name, history, Some(age)),
+        (Rule::Stale, _) => bounded_staleness::check(name, history, None),
         (Rule::Linearizable, _) if !has_transactions(history) => {
             Judgement { checker: name.to_string(), ..each_object(history) }
         }

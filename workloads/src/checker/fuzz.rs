@@ -8,20 +8,20 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::panic::catch_unwind;
 
-use super::bugs::{Bug, seed_bug};
-use super::cut_off::tests::stays_proven;
-use super::frontier::tests::{
+use super::linearizable::{check_registers, check_set, witness_registers, witness_set};
+use super::lock::tests::lock_case;
+use super::recheck::replay;
+use super::search::tests::{
     fifo_case, key_value_case, multi_register_case, mutex_case, removes_case, repeats_case,
     residue_case, sums_case, unordered_case,
 };
-use super::linearizable::{check_registers, check_set, witness_registers, witness_set};
-use super::lock::tests::lock_case;
-use super::replay;
+use super::support::bugs::{Bug, seed_bug};
+use super::support::truncated::tests::stays_proven;
 use super::testing::{Model, file, is_possible, random};
 use super::tests_models::{counter_case, list_case, queue_case, retry_case, transactions_case};
 use super::tests_plain::{bank_case, ids_case, old_reads_case, sessions_case};
-use crate::checker::frontier::Budget;
-use crate::history::fuzz::parser_case;
+use crate::checker::search::Budget;
+use crate::import::fuzz::parser_case;
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
 

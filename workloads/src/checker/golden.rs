@@ -1,7 +1,7 @@
 //! Golden texts: one history written by hand for each way in which an anomaly shows, and what is
 //! said of it. Every one is confirmed by the brute force on its minimal history.
 
-use super::brute_force;
+use super::recheck::brute_force;
 use super::testing::{file, history};
 use crate::verdict::Verdict;
 use crate::workload::{self, judge};

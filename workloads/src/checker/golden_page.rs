@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::consistency::Level;
 use crate::verdict::AnomalyKind;
+use crate::verdict::level::Level;
 
 /// The files with golden texts.
 const GOLDENS: [&str; 12] = [
@@ -14,12 +14,12 @@ const GOLDENS: [&str; 12] = [
     include_str!("golden_queue.rs"),
     include_str!("golden_searched.rs"),
     include_str!("lock/tests.rs"),
-    include_str!("stale_reads/tests.rs"),
+    include_str!("bounded_staleness/tests.rs"),
     include_str!("golden_levels.rs"),
     include_str!("jobs/tests.rs"),
     include_str!("log/tests.rs"),
     include_str!("watches/tests.rs"),
-    include_str!("../history/tests_foreign.rs"),
+    include_str!("../import/tests_foreign.rs"),
 ];
 
 /// The checkers, each with the files that name anomalies and the models that those are about.
@@ -29,8 +29,8 @@ const CHECKERS: [(&str, &[&str], &[&str]); 16] = [
         &[
             include_str!("linearizable/blocks.rs"),
             include_str!("linearizable/mod.rs"),
-            include_str!("linearizable/residue.rs"),
-            include_str!("linearizable/tell.rs"),
+            include_str!("linearizable/fallback.rs"),
+            include_str!("linearizable/explain.rs"),
             include_str!("linearizable/zones.rs"),
         ],
         &["register"],
@@ -41,25 +41,29 @@ const CHECKERS: [(&str, &[&str], &[&str]); 16] = [
     ("list", &[include_str!("list.rs")], &["append"]),
     (
         "transactions",
-        &[include_str!("transactions/mod.rs"), include_str!("transactions/objects.rs")],
+        &[include_str!("transactions/mod.rs"), include_str!("transactions/objects/mod.rs")],
         &["append"],
     ),
-    ("counter", &[include_str!("counter.rs")], &["counter"]),
+    ("counter", &[include_str!("counter/mod.rs")], &["counter"]),
     ("unique-ids", &[include_str!("unique_ids.rs")], &["unique-ids"]),
     ("bank", &[include_str!("bank.rs")], &["bank"]),
-    ("queue", &[include_str!("queue.rs"), include_str!("searched.rs")], &["queue"]),
+    (
+        "queue",
+        &[include_str!("queue/mod.rs"), include_str!("support/search_adapter.rs")],
+        &["queue"],
+    ),
     (
         "lock",
         &[
             include_str!("lock/tenure.rs"),
             include_str!("lock/succession.rs"),
             include_str!("lock/fencing.rs"),
-            include_str!("searched.rs"),
+            include_str!("support/search_adapter.rs"),
         ],
         &["lock"],
     ),
     ("sessions", &[include_str!("sessions.rs")], &["sessions"]),
-    ("jobs", &[include_str!("jobs.rs")], &["jobs"]),
+    ("jobs", &[include_str!("jobs/mod.rs")], &["jobs"]),
     (
         "log",
         &[
@@ -70,7 +74,7 @@ const CHECKERS: [(&str, &[&str], &[&str]); 16] = [
         ],
         &["log"],
     ),
-    ("watch", &[include_str!("watches.rs")], &["watch"]),
+    ("watch", &[include_str!("watches/mod.rs")], &["watch"]),
     ("stale-reads", &[include_str!("staleness.rs")], &["k-atomicity"]),
 ];
 

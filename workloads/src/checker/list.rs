@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::explanation;
-use super::findings::{Candidate, Findings, Rank};
+use super::support::explanation;
+use super::support::findings::{Candidate, Findings, Rank};
+use super::support::versions::{NEVER, Place, begin, end};
 use super::unjudged;
-use super::versions::{NEVER, Place, begin, end};
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Value};

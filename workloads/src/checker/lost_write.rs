@@ -19,10 +19,10 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::explanation::{self, Shown};
-use super::findings::{Candidate, Findings, Rank};
 use super::linearizable::{Touch, close};
-use super::versions::{
+use super::support::explanation::{self, Shown};
+use super::support::findings::{Candidate, Findings, Rank};
+use super::support::versions::{
     NEVER, Parent, Place, VersionId, Versions, begin, beyond_registers, by_key, end,
 };
 use super::{list, unjudged};
@@ -438,7 +438,7 @@ fn is_acknowledged(operation: &Operation) -> bool {
     matches!(operation.reply(), Some(Reply::Written | Reply::Compared { swapped: true, .. }))
 }
 
-fn is_indeterminate(versions: &Versions<'_>, version: &super::versions::Version) -> bool {
+fn is_indeterminate(versions: &Versions<'_>, version: &super::support::versions::Version) -> bool {
     version.writer.is_some_and(|id| matches!(versions.operation(id).outcome, Outcome::Info(_)))
 }
 
@@ -470,7 +470,7 @@ fn tell_register(
             "which came by compare-and-sets from {}, which was there before {written} was sent",
             explanation::value(versions.versions[touch.version].value)
         ),
-        None if loss.remains == super::versions::ABSENT => {
+        None if loss.remains == super::support::versions::ABSENT => {
             "although nothing was deleted".to_string()
         }
         None => format!("which did not come from {written}"),

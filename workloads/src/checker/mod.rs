@@ -30,15 +30,9 @@
 pub mod agreement;
 pub mod answers;
 pub mod bank;
-pub mod brute_force;
-pub(crate) mod bugs;
+pub mod bounded_staleness;
 pub mod consistency;
 pub mod counter;
-pub(crate) mod cut_off;
-mod elements;
-mod explanation;
-mod findings;
-pub mod frontier;
 pub mod insertion_order;
 pub mod jobs;
 pub mod linearizable;
@@ -46,22 +40,19 @@ pub mod list;
 pub mod lock;
 pub mod log;
 pub mod lost_write;
-pub mod minimal;
 pub mod observation;
 pub mod queue;
-mod queue_search;
-pub mod replay;
-mod rows;
+pub mod recheck;
 pub mod rw_register;
-mod searched;
+pub mod search;
 pub mod sessions;
-pub mod stale_reads;
 pub mod staleness;
+pub mod support;
 pub mod transactions;
 pub mod unique_ids;
-mod versions;
 pub mod watches;
 
+use crate::checker::support::truncated;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::counted;
@@ -80,7 +71,7 @@ pub struct Checker {
 /// Judges a history with several checkers, in their order. An empty history and a checker that panics
 /// give `unknown`; so does a cut-off history, but for what [`cut_off`] says of it.
 pub fn run_all(checkers: &[Checker], history: &History) -> Vec<Judgement> {
-    let beginning = cut_off::as_whole(history);
+    let beginning = truncated::as_whole(history);
     let beginning = beginning.as_ref();
     let promised = history.header.consistency.map(|level| consistency::judge(history, level));
     let asked = checkers
@@ -115,7 +106,7 @@ fn unjudged(name: &str, history: &History) -> Option<Judgement> {
 }
 
 /// Judges what can be judged at all, and survives a checker that does not. `beginning` is what
-/// [`cut_off::as_whole`] made of the history.
+/// [`truncated::as_whole`] made of the history.
 fn guarded(
     name: &str,
     history: &History,
@@ -126,7 +117,7 @@ fn guarded(
         without_panic(|| check(history)).unwrap_or_else(|why| Judgement::unknown(name, why))
     };
     match history.complete {
-        false => cut_off::judge(name, history, beginning, check),
+        false => truncated::judge(name, history, beginning, check),
         true => unjudged(name, history).unwrap_or_else(|| check(history)),
     }
 }

@@ -67,7 +67,7 @@ pub(super) mod testing {
 
     /// The events of operations. `0 send [[:send x a]] => ok [[:send x [0 a]]]` is one that ended
     /// before the next line; any other line is an event.
-    pub(in super::super) fn events(text: &str) -> String {
+    pub(in crate::checker) fn events(text: &str) -> String {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let event = |line: &str| match line.split_once(" => ") {
             None => format!("{line}\n"),
@@ -85,7 +85,7 @@ pub(super) mod testing {
 
     /// The events of operations that overlap by chance. Each has a process, and those of one process
     /// follow each other.
-    pub(in super::super) fn overlapping(
+    pub(in crate::checker) fn overlapping(
         operations: &[(usize, String)],
         stream: &mut Stream,
     ) -> String {
@@ -111,11 +111,11 @@ pub(super) mod testing {
     }
 
     /// A write that may have been done: its value, its beginning, and its end if it was acknowledged.
-    pub(in super::super) type Written = (Value, u64, Option<u64>);
+    pub(in crate::checker) type Written = (Value, u64, Option<u64>);
 
     /// Whether the writes have an order that keeps to real time and begins with the values that each
     /// reader saw until it ended. Tries all of them.
-    pub(in super::super) fn has_order(
+    pub(in crate::checker) fn has_order(
         writes: &[Written],
         seen: &[(Vec<Value>, u64)],
         order: &mut Vec<Written>,
@@ -139,7 +139,7 @@ pub(super) mod testing {
 
     /// Counts the impossible of many random histories, of which a case says whether it is one, and
     /// that there are enough of both.
-    pub(in super::super) fn try_all(name: &str, mut case: impl FnMut(&mut Stream) -> bool) {
+    pub(in crate::checker) fn try_all(name: &str, mut case: impl FnMut(&mut Stream) -> bool) {
         let mut stream = Seed(11).stream(name);
         let cases = long_tests::cases(20_000);
         let impossible = (0..cases).filter(|_| case(&mut stream)).count();
@@ -150,7 +150,7 @@ pub(super) mod testing {
     }
 
     /// Reads and judges such a history of a model.
-    pub(in super::super) fn judge(text: &str, model: ModelName) -> (Recording, Judgement) {
+    pub(in crate::checker) fn judge(text: &str, model: ModelName) -> (Recording, Judgement) {
         let events = events(text);
         let (recording, _) = open(&mut events.as_bytes(), &Reading::default())
             .unwrap_or_else(|error| panic!("{error}\n{events}"));
@@ -160,7 +160,7 @@ pub(super) mod testing {
     }
 
     /// The verdict, and the operations and the sentence of each anomaly.
-    pub(in super::super) fn told(text: &str, model: ModelName) -> String {
+    pub(in crate::checker) fn told(text: &str, model: ModelName) -> String {
         let (recording, judgement) = judge(text, model);
         let Judgement { verdict, summary, .. } = &judgement;
         // As `golden_page` looks for it.

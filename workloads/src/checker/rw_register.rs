@@ -4,8 +4,8 @@
 //! orders of whole transactions, which takes long where many overlap. Called through `workload`, and by
 //! `witness`.
 
-use super::explanation;
-use super::frontier::{self, Budget, Decision};
+use super::search::{self, Budget, Decision};
+use super::support::explanation;
 use super::transactions::Read;
 use super::{Checker, transactions};
 use crate::counted;
@@ -48,7 +48,7 @@ fn search(history: &History) -> Judgement {
     }
     let (ids, calls): (Vec<OperationId>, Vec<CallOf<MultiRegister>>) = calls.into_iter().unzip();
     let model = model();
-    let refusal = match frontier::decide(&model, &calls, Budget::default()) {
+    let refusal = match search::decide(&model, &calls, Budget::default()) {
         Decision::Possible => {
             if let Some(doubt) = &history.header.doubt {
                 return Judgement::unknown(transactions::NAME, doubt);
@@ -61,7 +61,7 @@ fn search(history: &History) -> Judgement {
         Decision::Undecided(overrun) => return Judgement::unknown(transactions::NAME, overrun.why),
         Decision::Impossible(refusal) => refusal,
     };
-    let core = frontier::core(&model, &calls, &refusal);
+    let core = search::core(&model, &calls, &refusal);
     let mut operations: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
     operations.sort_unstable();
     let culprit = ids[core.refusal.refused];

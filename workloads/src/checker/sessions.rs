@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use super::explanation;
-use super::findings::{Candidate, Findings, Rank};
+use super::support::explanation;
+use super::support::findings::{Candidate, Findings, Rank};
 use super::unjudged;
 use crate::counted;
 use crate::history::{History, Operation, OperationId, SEQ_MAX};

@@ -21,9 +21,9 @@
 
 use std::collections::BTreeMap;
 
-use super::explanation;
-use super::findings::{Candidate, Findings, Rank};
-use super::versions::{
+use super::support::explanation;
+use super::support::findings::{Candidate, Findings, Rank};
+use super::support::versions::{
     ABSENT, NEVER, Oddity, Place, VersionId, Versions, begin, beyond_registers, by_key, end,
 };
 use crate::history::{History, Micros, OperationId};

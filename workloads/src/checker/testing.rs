@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use rand::RngExt;
 
-use super::brute_force::{self, Recorded};
+use super::recheck::brute_force::{self, Recorded};
 use crate::history::{
     Header, History, MISMATCH, Micros, Operation, OperationId, Operations, Stamp, jsonl,
 };

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use super::frontier::{Budget, Decision};
 use super::linearizable::decide_registers;
 use super::lost_write::lost_writes;
+use super::recheck::{brute_force, minimal};
+use super::search::{Budget, Decision};
 use super::testing::{self, Model, file, random};
-use super::{Checker, brute_force, minimal, run};
+use super::{Checker, run};
 use crate::history::{History, MISMATCH, Micros, Operation, OperationId, Operations, Stamp, jsonl};
 use crate::long_tests::cases;
 use crate::operation::{Outcome, Reason};
@@ -370,10 +371,9 @@ fn a_refusal_that_does_not_say_what_it_saw_still_counts() {
 #[test]
 fn the_brute_force_imports_nothing_but_the_operation() {
     // Its module for levels may import its parent.
-    let levels = include_str!("brute_force/levels.rs").lines();
-    let levels =
-        levels.filter(|line| !line.starts_with("use super::{") || line.contains("super::super"));
-    let lines = include_str!("brute_force.rs").lines().chain(levels);
+    let levels = include_str!("recheck/brute_force/levels.rs").lines();
+    let levels = levels.filter(|line| !line.starts_with("use super::{") || line.contains("crate"));
+    let lines = include_str!("recheck/brute_force/mod.rs").lines().chain(levels);
     for line in lines.map(str::trim).filter(|line| !line.starts_with("//")) {
         let mut rest = line;
         while let Some(at) = rest.find("crate::") {

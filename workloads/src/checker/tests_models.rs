@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use rand::RngExt;
 
-use super::cut_off::tests::stays_proven;
 use super::fuzz::agree;
+use super::support::truncated::tests::stays_proven;
 use super::testing::{self, file, header, is_possible};
 use crate::checker;
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};

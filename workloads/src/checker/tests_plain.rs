@@ -6,12 +6,12 @@ use std::sync::LazyLock;
 use rand::RngExt;
 
 use super::consistency;
-use super::cut_off::tests::stays_proven;
 use super::fuzz::agree;
+use super::recheck::brute_force;
+use super::support::truncated::tests::stays_proven;
 use super::testing::{self, file, header, key};
 use super::tests_models::move_end;
-use super::{bank, brute_force, sessions, unique_ids};
-use crate::consistency::Level;
+use super::{bank, sessions, unique_ids};
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{
@@ -20,6 +20,7 @@ use crate::operation::{
 };
 use crate::seed::Stream;
 use crate::verdict::Verdict;
+use crate::verdict::level::Level;
 
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(5000));
 

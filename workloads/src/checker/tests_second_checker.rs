@@ -7,15 +7,15 @@ use std::panic::catch_unwind;
 
 use rand::RngExt;
 
-use super::brute_force::levels::judge_file;
-use super::bugs::{Bug, seed_bug};
 use super::consistency::judge;
+use super::recheck::brute_force::levels::judge_file;
+use super::support::bugs::{Bug, seed_bug};
 use super::testing::{self, file};
 use super::tests_levels::random_history;
-use crate::consistency::{Level, ROWS, Row, Rule, implies};
 use crate::history::History;
 use crate::long_tests::cases;
 use crate::seed::{Seed, Stream};
+use crate::verdict::level::{Level, ROWS, Row, Rule, implies};
 use crate::verdict::{AnomalyKind, Verdict};
 use crate::workload;
 

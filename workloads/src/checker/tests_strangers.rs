@@ -1,8 +1,8 @@
 //! What somebody else's program may hand to the public entries of the checkers, and that none of it is
 //! passed. What can be held by no [`crate::history::Operations`] is tested there.
 
-use super::frontier::{self, Budget, Decision};
 use super::linearizable::{self, Screen, decide_registers, witness_registers, witness_set};
+use super::search::{self, Budget, Decision};
 use super::testing::history;
 use super::{
     agreement, bank, counter, list, lock, lost_write, queue, sessions, transactions, unique_ids,
@@ -99,14 +99,13 @@ fn the_search_decides_nothing_about_a_call_that_ends_before_it_began() {
         Call { client: ClientId(1), input, output, began, ended: Some(ended) }
     };
     let calls = [call(0, 1), call(9, 4)];
-    let Decision::Undecided(overrun) = frontier::decide(&Register, &calls, Budget::default())
-    else {
+    let Decision::Undecided(overrun) = search::decide(&Register, &calls, Budget::default()) else {
         panic!("undecided")
     };
     assert_eq!(overrun.why, "call 1, which ended at 4, before it began at 9");
-    frontier::witness(&Register, &calls, Budget::default()).unwrap_err();
+    search::witness(&Register, &calls, Budget::default()).unwrap_err();
     let together = [call(0, 1), call(4, 4)];
-    let decision = frontier::decide(&Register, &together, Budget::default());
+    let decision = search::decide(&Register, &together, Budget::default());
     assert_eq!(decision, Decision::Possible, "an instant is an interval");
 }
 

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use rand::RngExt;
 
 use super::consistency::judge;
-use super::frontier::observed;
 use super::golden_levels::told;
+use super::search::observed;
 use super::testing;
 use crate::history::History;
 use crate::seed::Seed;

@@ -6,8 +6,9 @@ use std::sync::LazyLock;
 use rand::RngExt;
 
 use super::linearizable::{check_registers, witness_registers};
+use super::recheck::replay;
+use super::search::Budget;
 use super::testing::{header, key};
-use super::{frontier::Budget, replay};
 use crate::history::{History, MISMATCH, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{ClientId, Consistency, NodeId, Op, Outcome, Reason, Reply, Value};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use super::explanation;
-use super::findings::{Candidate, Findings, Rank};
+use super::support::explanation;
+use super::support::findings::{Candidate, Findings, Rank};
 use super::unjudged;
 use crate::history::{History, OperationId};
 use crate::operation::{Key, Reply, Value};

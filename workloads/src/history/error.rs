@@ -62,7 +62,7 @@ pub enum HistoryError {
 }
 
 impl HistoryError {
-    pub(super) fn at_column(line: u64, column: usize, what: String) -> Self {
+    pub(crate) fn at_column(line: u64, column: usize, what: String) -> Self {
         HistoryError::Malformed { line, column: column as u64, what }
     }
 }

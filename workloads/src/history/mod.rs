@@ -18,39 +18,30 @@
 //!
 //! `waited` stands only where every client was busy when the operation was to be sent.
 
-mod answers;
-mod clients;
-mod edn;
-mod error;
-pub(crate) mod events;
-mod foreign;
-mod forms;
-mod indices;
-pub mod jepsen_edn;
-pub mod jepsen_log;
-mod json;
+pub(crate) mod error;
 pub mod jsonl;
 mod operations;
-mod overlaps;
-mod plume;
-mod reading;
-mod timeline;
 
+use crate::import::jepsen_log;
+use crate::import::models;
+use crate::import::plume;
 use std::io::BufRead;
 
 use serde::{Deserialize, Serialize};
 
-use edn::Notation;
+use crate::import::edn::Notation;
+pub use crate::import::jepsen_log::MISMATCH;
+pub(crate) use crate::import::reading::Choice;
+use crate::import::reading::Choices;
+pub use crate::import::reading::{
+    Ambiguity, EventOrder, NilRead, OkFalse, Pairs, Reading, Sessions, Written,
+};
 pub use error::HistoryError;
-pub use jepsen_log::MISMATCH;
 pub use operations::{Disorder, Operations, SEQ_MAX};
-pub(crate) use reading::Choice;
-use reading::Choices;
-pub use reading::{Ambiguity, EventOrder, NilRead, OkFalse, Pairs, Reading, Sessions, Written};
 
-use crate::consistency::Level;
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reply};
 use crate::recording::Recording;
+use crate::verdict::level::Level;
 
 /// The version of the file format that this build writes.
 pub const FORMAT_VERSION: u32 = 1;
@@ -363,10 +354,10 @@ fn by_format(
             remarks.extend([Remark::NoTimes, Remark::Order(order.to_string())]);
             Ok((as_told(plume::read(input, initial.as_deref())?)?, sniffed))
         }
-        Format::JepsenLog => foreign::read(input, Notation::Log, choices, remarks),
-        Format::JepsenJson => foreign::read(input, Notation::Json, choices, remarks),
+        Format::JepsenLog => models::read(input, Notation::Log, choices, remarks),
+        Format::JepsenJson => models::read(input, Notation::Json, choices, remarks),
         Format::JepsenEdn | Format::Knossos | Format::PorcupineKv => {
-            foreign::read(input, Notation::Edn, choices, remarks)
+            models::read(input, Notation::Edn, choices, remarks)
         }
     }
 }
@@ -454,22 +445,4 @@ fn sniff(start: &[u8]) -> Result<Format, HistoryError> {
 }
 
 #[cfg(test)]
-mod corpus;
-#[cfg(test)]
-mod flood;
-#[cfg(test)]
-pub(crate) mod fuzz;
-#[cfg(test)]
-mod tests;
-#[cfg(test)]
-mod tests_banks;
-#[cfg(test)]
-mod tests_foreign;
-#[cfg(test)]
-mod tests_levels;
-#[cfg(test)]
-mod tests_objects;
-#[cfg(test)]
-mod tests_overlaps;
-#[cfg(test)]
-mod tests_plume;
+pub(crate) mod tests;

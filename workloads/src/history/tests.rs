@@ -4,14 +4,14 @@ use proptest::prelude::*;
 
 use super::jsonl::Writer;
 use super::*;
-use crate::checker::frontier::{Budget, Decision};
+use crate::checker::search::{Budget, Decision};
 use crate::operation::{Consistency, Key, Reason, Value};
 use crate::recording::ModelName;
 use crate::verdict::Verdict;
 use crate::workload::judge;
 
 /// A file with every kind of operation and outcome.
-pub(super) const FILE: &str = r#"{"history":1,"workload":"register","nodes":3}
+pub(crate) const FILE: &str = r#"{"history":1,"workload":"register","nodes":3}
 {"seq":0,"us":1520,"client":3,"node":"n1","invoke":{"write":{"key":"r3","value":7}}}
 {"seq":1,"us":1900,"client":3,"ok":"written"}
 {"seq":2,"us":2000,"client":4,"node":"n2","waited":300,"invoke":{"read":{"key":"r3"}}}
@@ -275,7 +275,7 @@ fn a_write_that_failed_did_not_happen_in_a_log_either() {
     assert_eq!(history.operations[0].outcome, Outcome::Fail(Reason::new("fail")));
 }
 
-pub(super) const LOG: &str = "INFO  jepsen.util - 0\t:invoke\t:read\tnil\n\
+pub(crate) const LOG: &str = "INFO  jepsen.util - 0\t:invoke\t:read\tnil\n\
      INFO  jepsen.util - 1\t:invoke\t:write\t3\n\
      INFO  jepsen.util - 1\t:ok\t:write\t3\n\
      INFO  jepsen.util - 0\t:ok\t:read\t3\n\
@@ -283,7 +283,7 @@ pub(super) const LOG: &str = "INFO  jepsen.util - 0\t:invoke\t:read\tnil\n\
      INFO  jepsen.util - 4\t:fail\t:cas\t[3 0]\n";
 
 /// Small files of other tools, of every model.
-pub(super) const FOREIGN: [&str; 5] = [
+pub(crate) const FOREIGN: [&str; 5] = [
     "; a register\n[{:process 0, :type :invoke, :f :write, :value 1}\n \
      {:process -1, :type :invoke, :f :cas, :value [1 2], :time 1000}\n \
      {:process :nemesis, :type :info, :f :start}\n \

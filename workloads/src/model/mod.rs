@@ -1,11 +1,11 @@
 //! Models: what a thing answers when it does one operation after the other.
 //!
 //! A model knows nothing of time, of clients or of concurrency; it is one function from a state, an
-//! input and an output to the next state. [`crate::checker::frontier`] asks whether some order of
+//! input and an output to the next state. [`crate::checker::search`] asks whether some order of
 //! overlapping calls is one that the model allows. A model of your own is one [`Model::step`]:
 //!
 //! ```
-//! use splitbrain_workloads::checker::frontier::{self, Budget, Decision};
+//! use splitbrain_workloads::checker::search::{self, Budget, Decision};
 //! use splitbrain_workloads::model::{Call, Model};
 //! use splitbrain_workloads::operation::ClientId;
 //!

@@ -101,8 +101,8 @@ fn place(results: &[StepReply]) -> Option<u32> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::Consistency;
     use super::*;
+    use crate::operation::Consistency;
 
     /// A map that carries out what [`encoded`] asks.
     #[derive(Default)]

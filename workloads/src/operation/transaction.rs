@@ -141,8 +141,8 @@ impl fmt::Display for Transaction {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Op, Reply, RequestKey};
     use super::*;
+    use crate::operation::{Op, Reply, RequestKey};
 
     fn key(text: &str) -> Key {
         Key::new(text)

@@ -20,7 +20,7 @@ pub(super) const SUMMARY: &str = "writes of registers, and reads that may be sta
 
 /// What must hold of a history of bounded reads.
 pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "bounded-staleness", check: checker::stale_reads::check_bounds },
+    Checker { name: "bounded-staleness", check: checker::bounded_staleness::check_bounds },
     Checker { name: "agreement", check: checker::agreement::check },
 ];
 

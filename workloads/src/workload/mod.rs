@@ -37,11 +37,11 @@ pub use set::SetSpec;
 pub use unique_ids::UniqueIdsSpec;
 
 use crate::checker::{self, Checker, insertion_order, rw_register};
-use crate::consistency::Level;
 use crate::history::History;
 use crate::operation::{Capability, ClientId, Op, OpKind, Outcome};
 use crate::recording::SOLVENT_BANK;
 use crate::seed::Seed;
+use crate::verdict::level::Level;
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 /// A workload and its parameters, as a suite writes them: `set`, or `register: { keys: 8 }`.
@@ -342,7 +342,7 @@ pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
     }
 }
 
-/// The minimal history of an anomaly that a judgement holds: what [`checker::minimal`] makes with
+/// The minimal history of an anomaly that a judgement holds: what [`checker::recheck::minimal`] makes with
 /// the checker that found it.
 ///
 /// # Errors
@@ -392,7 +392,7 @@ pub fn minimal(
         if is_set(history) {
             return Err("the second checker does not know the weaker levels of sets");
         }
-        let mut part = checker::minimal::of_level(history, anomaly);
+        let mut part = checker::recheck::minimal::of_level(history, anomaly);
         part.header.consistency = Some(level);
         return match checker::consistency::judge(&part, level).verdict {
             Verdict::Fail => Ok(part),
@@ -403,7 +403,7 @@ pub fn minimal(
     let Some(checker) = checkers.iter().find(|checker| checker.name == judgement.checker) else {
         return Err("the level of consistency needs no single order of all operations");
     };
-    Ok(checker::minimal::minimal(history, anomaly, checker))
+    Ok(checker::recheck::minimal::minimal(history, anomaly, checker))
 }
 
 #[cfg(test)]

@@ -7,12 +7,12 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use splitbrain_reports::units;
-use splitbrain_workloads::checker::frontier::Budget;
-use splitbrain_workloads::history::jepsen_edn::{self, Exported};
+use splitbrain_workloads::checker::search::Budget;
+use splitbrain_workloads::import::jepsen_edn::{self, Exported};
 use splitbrain_workloads::recording::Recording;
 use splitbrain_workloads::witness::{NoWitness, Witness};
 
-use super::super::{CheckArgs, Failure};
+use crate::cli::{CheckArgs, Failure};
 
 /// The one format that histories are written in for others.
 const JEPSEN_EDN: &str = "jepsen-edn";

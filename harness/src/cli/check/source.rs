@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_workloads::history::{self, HistoryError, Opened, Reading};
 
-use super::super::Failure;
-use crate::result::ExitCode;
-use crate::run::compressed;
-use crate::run::directory::RunDirectory;
+use crate::cli::Failure;
+use crate::results::compressed;
+use crate::results::directory::RunDirectory;
+use crate::run::result::ExitCode;
 
 const HELP: &str = "give a history file, or the directory of a run, of a suite or of a Jepsen test";
 

@@ -4,9 +4,9 @@
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use splitbrain_workloads::checker::frontier::{Progress, observed};
+use splitbrain_workloads::checker::search::{Progress, observed};
 
-use crate::suite::units::Time;
+use crate::config::units::Time;
 
 /// Nobody wonders about a shorter silence, and nobody reads faster.
 const EVERY: Duration = Duration::from_secs(1);

@@ -4,10 +4,10 @@ use rand::RngExt;
 use splitbrain_workloads::seed::Stream;
 
 use super::{PlannedFault, Start, longest};
+use crate::config::units::Time;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
 use crate::suite::mix::{Mix, Quiet, weight};
-use crate::suite::units::Time;
 
 /// The faults of a mix in the order of their times. The pause before each is drawn evenly from
 /// nothing to twice the mean. The first that does not fit before the tail ends the mix.

@@ -13,24 +13,24 @@ use std::collections::BTreeSet;
 
 use rand::RngExt;
 use splitbrain_reports::record::{Expectation, FaultId, Part};
-use splitbrain_workloads::consistency::Level;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::{Seed, Stream};
+use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WorkloadSpec;
 use thiserror::Error;
 
 use super::fault::FaultSpec;
 use super::gates::Gates;
 use super::known::Known;
-use super::problem::nearest;
 use super::regions::Regions;
 use super::require::Requirement;
 use super::schedule::{Condition, Follow, Keep, Schedule};
 use super::stop::Stop;
 use super::target::{TargetKind, TargetSpec};
-use super::units::{Rate, Time};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
-use crate::nemesis::{AnyFault, Instrument};
+use crate::config::problem::nearest;
+use crate::config::units::{Rate, Time};
+use crate::faults::{AnyFault, Instrument};
 
 pub use text::render;
 

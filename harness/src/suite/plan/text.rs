@@ -6,8 +6,8 @@ use splitbrain_reports::record::{Expectation, Part};
 use splitbrain_reports::text;
 
 use super::{End, PlannedRun, Start};
+use crate::config::units::{Rate, Time};
 use crate::suite::stop::Wanted;
-use crate::suite::units::{Rate, Time};
 
 /// The planned runs of a suite for people: what will be done and when, without doing it.
 pub fn render(suite: &str, runs: &[PlannedRun]) -> String {

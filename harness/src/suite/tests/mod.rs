@@ -93,7 +93,7 @@ fn the_reference_names_every_key_default_and_limit() {
     use super::{limits, schedule::Schedule};
     let mut words: Vec<String> = Suite::KEYS.iter().map(|key| format!("`{key}`")).collect();
     words.extend(Schedule::KEYS.iter().map(|key| format!("`{key}`")));
-    words.extend(crate::nemesis::KINDS.iter().map(|kind| format!("### `{}`", kind.name)));
+    words.extend(crate::faults::KINDS.iter().map(|kind| format!("### `{}`", kind.name)));
     words.extend(super::gates::Metric::ALL.iter().map(|metric| format!("`{metric}`")));
     let anomalies = splitbrain_workloads::verdict::AnomalyKind::ALL;
     words.extend(anomalies.iter().map(|kind| format!("`{kind}`")));
@@ -137,7 +137,7 @@ fn the_reference_names_every_key_default_and_limit() {
         format!("| `hot` | of 100 | {} |", register.hot),
         format!("| `lists` | number | {} |", set.lists),
         format!("| `elements` | number | {} |", set.elements),
-        format!("waits {} s at most", crate::nemesis::WAIT_AT_MOST.as_secs()),
+        format!("waits {} s at most", crate::faults::WAIT_AT_MOST.as_secs()),
     ]);
     let missing: Vec<&String> = words.iter().filter(|word| !reference.contains(*word)).collect();
     assert!(missing.is_empty(), "docs/suite-reference.md lacks {missing:#?}");

@@ -4,9 +4,9 @@ use splitbrain_reports::record::Part;
 use splitbrain_workloads::seed::Seed;
 
 use super::{kinds, parsed};
-use crate::nemesis::AnyFault;
+use crate::config::units::Time;
+use crate::faults::AnyFault;
 use crate::suite::plan::{End, PlannedRun, Start, expand, render};
-use crate::suite::units::Time;
 use crate::suite::{Suite, builtin, limits, parse, write};
 
 const SEEDS: u64 = 200;

@@ -5,26 +5,26 @@ use std::ops::RangeInclusive;
 
 /// Something that makes no sense, by its path in the document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::suite) struct Finding {
+pub(crate) struct Finding {
     /// The way to it from the root.
-    pub(in crate::suite) path: Vec<Step>,
+    pub(crate) path: Vec<Step>,
     /// What is wrong.
-    pub(in crate::suite) message: String,
+    pub(crate) message: String,
     /// What was expected; empty when the message says it.
-    pub(in crate::suite) label: String,
+    pub(crate) label: String,
     /// What to do about it.
-    pub(in crate::suite) help: Option<String>,
+    pub(crate) help: Option<String>,
 }
 
 impl Finding {
     /// Says what was expected.
-    pub(super) fn label(&mut self, label: impl Into<String>) -> &mut Finding {
+    pub(crate) fn label(&mut self, label: impl Into<String>) -> &mut Finding {
         self.label = label.into();
         self
     }
 
     /// Says what to do about it.
-    pub(super) fn help(&mut self, help: impl Into<String>) -> &mut Finding {
+    pub(crate) fn help(&mut self, help: impl Into<String>) -> &mut Finding {
         self.help = Some(help.into());
         self
     }
@@ -32,7 +32,7 @@ impl Finding {
 
 /// A step into a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::suite) enum Step {
+pub(crate) enum Step {
     /// Into the value of a key.
     Key(String),
     /// Into an element of a list.
@@ -44,22 +44,22 @@ pub(in crate::suite) enum Step {
 /// A way into a document. Where the document ends before it does, the last place reached counts,
 /// so a path may lead to a key that is not there.
 #[derive(Clone, Debug)]
-pub(super) struct Path(Vec<Step>);
+pub(crate) struct Path(Vec<Step>);
 
 impl Path {
-    pub(super) fn root() -> Path {
+    pub(crate) fn root() -> Path {
         Path(Vec::new())
     }
 
-    pub(super) fn key(&self, key: &str) -> Path {
+    pub(crate) fn key(&self, key: &str) -> Path {
         self.step(Step::Key(key.to_string()))
     }
 
-    pub(super) fn index(&self, index: usize) -> Path {
+    pub(crate) fn index(&self, index: usize) -> Path {
         self.step(Step::Index(index))
     }
 
-    pub(super) fn name(&self, key: &str) -> Path {
+    pub(crate) fn name(&self, key: &str) -> Path {
         self.step(Step::Name(key.to_string()))
     }
 
@@ -72,18 +72,18 @@ impl Path {
 
 /// The findings so far.
 #[derive(Default)]
-pub(super) struct Findings(Vec<Finding>);
+pub(crate) struct Findings(Vec<Finding>);
 
 impl Findings {
     /// Adds one, to be completed with [`Finding::label`] and [`Finding::help`].
-    pub(super) fn add(&mut self, path: Path, message: impl Into<String>) -> &mut Finding {
+    pub(crate) fn add(&mut self, path: Path, message: impl Into<String>) -> &mut Finding {
         let message = message.into();
         self.0.push(Finding { path: path.0, message, label: String::new(), help: None });
         self.0.last_mut().expect("one was just pushed")
     }
 
     /// Adds that a value is out of range, if it is.
-    pub(super) fn range<T: PartialOrd + Display>(
+    pub(crate) fn range<T: PartialOrd + Display>(
         &mut self,
         path: Path,
         message: impl Into<String>,
@@ -95,11 +95,11 @@ impl Findings {
         (!range.contains(&got)).then(|| self.add(path, message).label(expected).help(help))
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
 
-    pub(super) fn into_list(self) -> Vec<Finding> {
+    pub(crate) fn into_list(self) -> Vec<Finding> {
         self.0
     }
 }

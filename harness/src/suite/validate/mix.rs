@@ -3,8 +3,8 @@
 
 use super::finding::{Findings, Path};
 use super::schedule;
+use crate::config::units::Time;
 use crate::suite::mix::{Mix, weight};
-use crate::suite::units::Time;
 use crate::suite::{Run, limits, plan};
 
 pub(super) fn check(

@@ -11,21 +11,21 @@ mod target;
 use std::collections::BTreeSet;
 
 use splitbrain_reports::record::Expectation;
-use splitbrain_workloads::consistency::Level;
 use splitbrain_workloads::operation::Capability;
 use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WorkloadSpec;
 
-pub(super) use finding::{Finding, Step};
+pub(crate) use finding::{Finding, Step};
 use finding::{Findings, Path};
 
 use super::gates::{Bound, Gate, Metric};
 use super::stop::{Stop, shows_early};
 use super::target::{TargetKind, TargetSpec};
-use super::units::{Rate, Time};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
+use crate::config::units::{Rate, Time};
 use crate::run::backup;
-use crate::target::problems::Known;
+use crate::store::problems::Known;
 
 /// Everything that makes no sense in a suite for these kinds of target; empty when all is well.
 pub(super) fn validate(suite: &Suite, kinds: &[TargetKind]) -> Vec<Finding> {

@@ -2,10 +2,10 @@
 
 use super::finding::{Findings, Path};
 use super::target::placed;
-use crate::nemesis::Selector;
+use crate::faults::Selector;
+use crate::store::description::Description;
 use crate::suite::target::TargetSpec;
 use crate::suite::{Run, Suite};
-use crate::target::description::Description;
 
 pub(super) fn check(
     findings: &mut Findings,

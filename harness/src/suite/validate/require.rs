@@ -7,11 +7,11 @@ use splitbrain_reports::record::{ClusterState, Expectation, VictimRole};
 use splitbrain_reports::units;
 
 use super::finding::{Findings, Path};
-use crate::nemesis::{AnyFault, Selector};
+use crate::config::problem::similar;
+use crate::config::units::Time;
+use crate::faults::{AnyFault, Selector};
 use crate::suite::fault::FaultSpec;
-use crate::suite::problem::similar;
 use crate::suite::require::Requirement;
-use crate::suite::units::Time;
 use crate::suite::{Run, limits, plan};
 
 pub(super) fn check(findings: &mut Findings, run_path: &Path, run: &Run, duration: Time) {

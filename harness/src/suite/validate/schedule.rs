@@ -5,13 +5,13 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 
 use super::finding::{Findings, Path};
-use crate::nemesis::{Selector, View};
+use crate::config::units::Time;
+use crate::faults::{Selector, View};
+use crate::store::description::Description;
 use crate::suite::fault::FaultSpec;
 use crate::suite::schedule::{Condition, Keep};
 use crate::suite::target::TargetSpec;
-use crate::suite::units::Time;
 use crate::suite::{Run, limits, plan};
-use crate::target::description::Description;
 
 /// Faults that need nothing of a node but that it is a process.
 const ON_PROCESSES: [&str; 5] = ["kill", "stop", "pause", "slow", "command"];

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::{Findings, Path};
-use crate::nemesis::KINDS;
+use crate::config::problem::similar;
+use crate::faults::KINDS;
+use crate::store::described;
+use crate::store::description::{Counted, Description, Setting};
+use crate::store::keys::{self, Scope};
+use crate::store::problems::{Known, problems};
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
-use crate::suite::problem::similar;
 use crate::suite::target::{SPARES, TargetKind, TargetSpec};
-use crate::target::described;
-use crate::target::description::{Counted, Description, Setting};
-use crate::target::keys::{self, Scope};
-use crate::target::problems::{Known, problems};
 
 pub(super) fn check(findings: &mut Findings, path: &Path, spec: &TargetSpec, kinds: &[TargetKind]) {
     let Some(kind) = spec.kind_in(kinds) else {

@@ -2,7 +2,7 @@
 
 use rand::RngExt;
 
-use super::super::observation::testing;
+use crate::checker::observation::testing;
 use crate::operation::{Op, Outcome, Reply};
 use crate::recording::{ModelName, Recording};
 use crate::verdict::Verdict;

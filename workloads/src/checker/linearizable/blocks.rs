@@ -13,8 +13,8 @@
 
 use super::Sink;
 use super::proof::{Proof, Touch, rank};
-use crate::checker::bugs::{Bug, is_seeded};
-use crate::checker::versions::{ABSENT, NEVER, Parent, Place, VersionId, Versions};
+use crate::checker::support::bugs::{Bug, is_seeded};
+use crate::checker::support::versions::{ABSENT, NEVER, Parent, Place, VersionId, Versions};
 use crate::verdict::AnomalyKind;
 
 /// A chain of versions that is in order by itself.

@@ -8,34 +8,34 @@
 //! "Testing shared memories" (SIAM Journal on Computing 26, 1997), with chains of compare-and-sets
 //! in the place of single values.
 //!
-//! What that leaves over is handed to the general search ([`super::frontier`]): a key with deletes or
+//! What that leaves over is handed to the general search ([`super::search`]): a key with deletes or
 //! with a value written twice, and a compare-and-set that was refused without saying what it saw.
 //! What is not decided even so is said: a key beyond the budget of the search, and a list over
 //! registers.
 
 mod blocks;
+mod explain;
+mod fallback;
+mod fast_path;
 mod proof;
-mod residue;
-mod screen;
 mod set;
-mod tell;
 mod witness;
 mod zones;
 
 use rustc_hash::FxHashSet;
 
-use crate::checker::findings::{Candidate, Findings, Rank, with_searched};
-use crate::checker::frontier::{Budget, Decision, Overrun, Refusal};
-use crate::checker::searched::Searched;
+use crate::checker::search::{Budget, Decision, Overrun, Refusal};
+use crate::checker::support::findings::{Candidate, Findings, Rank, with_searched};
+use crate::checker::support::search_adapter::Searched;
+use crate::checker::support::versions::{Oddity, Versions, beyond_registers, by_key};
 use crate::checker::unjudged;
-use crate::checker::versions::{Oddity, Versions, beyond_registers, by_key};
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{Key, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
+pub use fast_path::{Screen, Shown};
 pub(super) use proof::{Touch, close};
-pub use screen::{Screen, Shown};
 pub use set::{check_set, witness_set};
 
 use blocks::Blocks;
@@ -77,7 +77,7 @@ pub fn check_registers(history: &History) -> Judgement {
             }
         }
         open_questions.searched_keys += 1;
-        match residue::search(history, &key, &operations) {
+        match fallback::search(history, &key, &operations) {
             Searched::Explained => {}
             Searched::Impossible(anomaly) => searched.push(anomaly),
             Searched::Undecided(why) => open_questions.add_key(&key, why, operations.len()),
@@ -87,7 +87,7 @@ pub fn check_registers(history: &History) -> Judgement {
     let (verdict, summary) =
         open_questions.without_anomaly(screened.doubt, screened.asked, screened.final_reads);
     let judgement = findings.judge(NAME, verdict, summary, |candidate| {
-        tell::tell(&keys[candidate.proof.key], candidate)
+        explain::tell(&keys[candidate.proof.key], candidate)
     });
     let mut judgement = with_searched(judgement, searched);
     judgement.counts = open_questions.counts(history);
@@ -117,7 +117,7 @@ pub fn decide_registers(history: &History, budget: Budget) -> Decision {
                 continue;
             }
         }
-        match residue::decide(history, &operations, budget) {
+        match fallback::decide(history, &operations, budget) {
             Decision::Possible => {}
             Decision::Undecided(overrun) => {
                 undecided.get_or_insert(overrun);
@@ -164,7 +164,7 @@ pub fn witness_registers(
                 false => Ok((key, witness::order(&versions, &blocks))),
             };
         }
-        let order = residue::witness(history, &operations, budget);
+        let order = fallback::witness(history, &operations, budget);
         Ok((key.clone(), order.map_err(|why| format!("of {key}, {why}"))?))
     })
     .collect()

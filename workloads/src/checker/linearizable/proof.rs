@@ -7,8 +7,8 @@
 
 use rustc_hash::FxHashSet;
 
-use crate::checker::findings::Rank;
-use crate::checker::versions::{NEVER, Oddity, Parent, VersionId, Versions, begin, end};
+use crate::checker::support::findings::Rank;
+use crate::checker::support::versions::{NEVER, Oddity, Parent, VersionId, Versions, begin, end};
 use crate::history::OperationId;
 use crate::operation::{Op, Reply};
 

@@ -16,12 +16,12 @@ use std::collections::BTreeMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::NAME;
-use crate::checker::bugs::{Bug, is_seeded};
-use crate::checker::elements::Prefixes;
-use crate::checker::explanation::{self, Shown};
-use crate::checker::findings::{Candidate, Findings, Rank};
+use crate::checker::support::bugs::{Bug, is_seeded};
+use crate::checker::support::elements::Prefixes;
+use crate::checker::support::explanation::{self, Shown};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::support::versions::{NEVER, Place, begin, end};
 use crate::checker::unjudged;
-use crate::checker::versions::{NEVER, Place, begin, end};
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{Key, Op, Outcome, Reply, Value};

@@ -5,7 +5,7 @@
 use super::blocks::Blocks;
 use super::proof::sees;
 use super::zones::is_forward;
-use crate::checker::versions::{Parent, Place, VersionId, Versions, begin};
+use crate::checker::support::versions::{Parent, Place, VersionId, Versions, begin};
 use crate::history::OperationId;
 
 /// A place in the order: in real time, then just at it or just behind it.

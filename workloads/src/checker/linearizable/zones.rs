@@ -17,9 +17,9 @@
 use super::Sink;
 use super::blocks::{Block, Blocks};
 use super::proof::{Proof, Touch, rank, sees};
-use crate::checker::bugs::{Bug, is_seeded};
-use crate::checker::rows::Rows;
-use crate::checker::versions::{NEVER, Place, Versions, begin, end};
+use crate::checker::support::bugs::{Bug, is_seeded};
+use crate::checker::support::rows::Rows;
+use crate::checker::support::versions::{NEVER, Place, Versions, begin, end};
 use crate::history::OperationId;
 use crate::verdict::AnomalyKind;
 

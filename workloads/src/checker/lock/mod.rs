@@ -24,9 +24,10 @@ use std::collections::BTreeMap;
 
 use succession::{Wait, Why};
 
-use super::findings::{Candidate, Findings, Rank, with_searched};
-use super::versions::Place;
-use super::{explanation, linearizable, lost_write, unjudged};
+use super::support::explanation;
+use super::support::findings::{Candidate, Findings, Rank, with_searched};
+use super::support::versions::Place;
+use super::{linearizable, lost_write, unjudged};
 use crate::counted;
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Token};
@@ -151,7 +152,7 @@ impl Clock {
     /// none.
     fn place(&self, at: u64) -> Place {
         let index = self.events.partition_point(|event| event.1 < at);
-        self.events.get(index).map_or(super::versions::NEVER, |event| event.0)
+        self.events.get(index).map_or(super::support::versions::NEVER, |event| event.0)
     }
 }
 

@@ -36,9 +36,9 @@
 use rustc_hash::FxHashMap;
 
 use super::{Clock, Proof};
-use crate::checker::bugs::{Bug, is_seeded};
-use crate::checker::frontier::is_time_over;
-use crate::checker::versions::Place;
+use crate::checker::search::is_time_over;
+use crate::checker::support::bugs::{Bug, is_seeded};
+use crate::checker::support::versions::Place;
 use crate::history::OperationId;
 use crate::operation::{ClientId, Token};
 use crate::verdict::AnomalyKind;

@@ -30,9 +30,9 @@ use rustc_hash::FxHashMap;
 
 use super::succession::{Asked, Request, Succession, Turn, walk};
 use super::{Clock, Hold, Proof, push};
-use crate::checker::bugs::{Bug, is_seeded};
-use crate::checker::findings::Findings;
-use crate::checker::versions::{Place, begin, end};
+use crate::checker::support::bugs::{Bug, is_seeded};
+use crate::checker::support::findings::Findings;
+use crate::checker::support::versions::{Place, begin, end};
 use crate::history::{Operation, OperationId};
 use crate::operation::{ClientId, Op, Outcome, Reply, Token};
 use crate::verdict::AnomalyKind;

@@ -1,10 +1,10 @@
 //! Only committed messages come to consumers. So whoever sent a message was committed before the
 //! transaction that got it was, and not before it had begun itself.
 
-use super::super::findings::Findings;
-use super::super::observation::numbered;
 use super::stored::Stored;
 use super::{History, Message, Proof, push};
+use crate::checker::observation::numbered;
+use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
 use crate::verdict::AnomalyKind;
 

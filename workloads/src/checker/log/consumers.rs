@@ -3,10 +3,10 @@
 
 use rustc_hash::FxHashMap;
 
-use super::super::findings::Findings;
-use super::super::observation::numbered;
 use super::stored::Stored;
 use super::{Action, Before, History, How, LogId, Message, Operation, Passed, Proof, Step, push};
+use crate::checker::observation::numbered;
+use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
 use crate::operation::ClientId;
 use crate::verdict::AnomalyKind;

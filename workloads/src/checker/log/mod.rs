@@ -26,12 +26,12 @@
 
 mod commits;
 mod consumers;
+mod explain;
 mod producers;
 mod stored;
-mod tell;
 
-use super::findings::{Candidate, Findings, Rank};
 use super::observation::Observation;
+use super::support::findings::{Candidate, Findings, Rank};
 use crate::counted;
 use crate::history::OperationId;
 use crate::operation::{Key, Value};
@@ -170,7 +170,8 @@ pub fn check(history: &History) -> Judgement {
         let what = counted(polled, "message");
         (Verdict::Pass, format!("{what} in {logs}: none lost, none twice, all in their order"))
     };
-    findings.judge(NAME, verdict, summary, |candidate| tell::anomaly(history, &cycles, candidate))
+    findings
+        .judge(NAME, verdict, summary, |candidate| explain::anomaly(history, &cycles, candidate))
 }
 
 /// What proves an anomaly, beside the culprit.
@@ -218,7 +219,7 @@ enum Before {
 }
 
 fn push(findings: &mut Findings<Proof>, kind: AnomalyKind, culprit: OperationId, proof: Proof) {
-    let operations = tell::operations(proof, culprit);
+    let operations = explain::operations(proof, culprit);
     let span = operations.iter().map(|it| u64::from(it.0.abs_diff(culprit.0))).max();
     let rank = Rank { operations: operations.len() as u64, span: span.unwrap_or(0) };
     findings.push(Candidate { kind, culprit, rank, proof });

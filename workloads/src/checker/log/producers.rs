@@ -1,9 +1,9 @@
 //! The order of sends: a message whose send ended before another one's began has the smaller offset.
 
-use super::super::findings::Findings;
-use super::super::observation::numbered;
 use super::stored::Stored;
 use super::{History, LogId, Message, Proof, push};
+use crate::checker::observation::numbered;
+use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
 use crate::verdict::AnomalyKind;
 

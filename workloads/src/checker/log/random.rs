@@ -3,8 +3,8 @@
 
 use rand::RngExt;
 
-use super::super::observation::testing;
 use super::*;
+use crate::checker::observation::testing;
 use crate::recording::{ModelName, Observed, Recording};
 use crate::seed::Stream;
 
@@ -280,7 +280,7 @@ fn is_consumed_wrongly(
 }
 
 /// One random history: whether it is impossible, or how the judges disagree.
-pub(in super::super) fn log_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(in crate::checker) fn log_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let bug = if case.is_multiple_of(3) { 0 } else { stream.random_range(1..BUGS) };
     let mut broker = Broker { logs: Default::default(), bug, sent: 0, events: String::new() };
     let mut clients: Vec<Client> = (0..3)

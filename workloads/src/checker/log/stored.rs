@@ -2,9 +2,9 @@
 
 use rustc_hash::FxHashMap;
 
-use super::super::findings::Findings;
-use super::super::observation::numbered;
 use super::{History, LogId, Message, Proof, push};
+use crate::checker::observation::numbered;
+use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
 use crate::operation::Value;
 use crate::verdict::AnomalyKind;

@@ -1,7 +1,7 @@
 //! Tests of the checker of logs with offsets.
 
-use super::super::observation::testing;
 use super::random::log_case;
+use crate::checker::observation::testing;
 use crate::recording::ModelName;
 
 fn told(text: &str) -> String {

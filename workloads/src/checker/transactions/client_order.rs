@@ -19,9 +19,9 @@ use super::graph::{Dependency, Step};
 use super::objects::{Node, Transactions, Version};
 use super::paths::{Paths, Sessions};
 use super::{Cycle, Kept};
-use crate::checker::bugs::{Bug, is_seeded};
-use crate::checker::frontier::is_time_over;
-use crate::checker::rows::Rows;
+use crate::checker::search::is_time_over;
+use crate::checker::support::bugs::{Bug, is_seeded};
+use crate::checker::support::rows::Rows;
 use crate::history::OperationId;
 
 /// Sessions times transactions, if a report only lists the levels: about a second.

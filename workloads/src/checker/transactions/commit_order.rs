@@ -21,10 +21,10 @@ use super::graph::{Dependency, Step};
 use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use super::paths::{Paths, Sessions};
 use super::{Cycle, Kept};
-use crate::checker::bugs::{Bug, is_seeded};
-use crate::checker::frontier::is_time_over;
-use crate::checker::rows::Rows;
-use crate::consistency::Visible;
+use crate::checker::search::is_time_over;
+use crate::checker::support::bugs::{Bug, is_seeded};
+use crate::checker::support::rows::Rows;
+use crate::verdict::level::Visible;
 
 /// Entries of vector clocks that are held at once: 64 MB. More sessions are taken in several passes.
 const CLOCKS_MAX: usize = 1 << 24;

@@ -1,7 +1,7 @@
 //! Strongly connected components (R. Tarjan, "Depth-first search and linear graph algorithms", SIAM
 //! Journal on Computing 1, 1972): where a graph has cycles, in linear time.
 
-use crate::checker::rows::Rows;
+use crate::checker::support::rows::Rows;
 
 /// The components of more than one node.
 pub(super) fn strongly_connected(edges: &Rows<u32>) -> Vec<Vec<u32>> {

@@ -20,12 +20,12 @@ use rustc_hash::FxHashMap;
 
 use super::components::strongly_connected;
 use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
-use crate::checker::bugs::{Bug, is_seeded};
-use crate::checker::frontier::is_time_over;
-use crate::checker::rows::Rows;
-use crate::checker::versions::{NEVER, Place};
-use crate::consistency::{Cycles, Missed, Order};
+use crate::checker::search::is_time_over;
+use crate::checker::support::bugs::{Bug, is_seeded};
+use crate::checker::support::rows::Rows;
+use crate::checker::support::versions::{NEVER, Place};
 use crate::operation::ClientId;
+use crate::verdict::level::{Cycles, Missed, Order};
 
 /// How one transaction is known to come before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

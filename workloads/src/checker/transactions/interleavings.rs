@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Cycle, Kept};
-use crate::checker::frontier::is_time_over;
+use crate::checker::search::is_time_over;
 use crate::history::{History, MISMATCH, Operation, OperationId};
 use crate::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply, Value};
 use crate::verdict::AnomalyKind;

@@ -1,15 +1,15 @@
-//! Decides a level of [`crate::consistency`] by its own rule and by the other levels: if a weaker level
+//! Decides a level of [`crate::verdict::level`] by its own rule and by the other levels: if a weaker level
 //! is refuted, so is every stronger one, and if a stronger level is proven, so is every weaker one.
 
 use super::graph::Dependency;
 use super::objects::Proof;
 use super::{Cycle, Kept, Read, STRICT, client_order, commit_order, interleavings};
-use crate::checker::findings::Candidate;
-use crate::checker::frontier::is_time_over;
+use crate::checker::search::is_time_over;
 use crate::checker::sessions;
-use crate::consistency::{Cycles, Level, Missed, Order, ROWS, Row, Rule, implies};
+use crate::checker::support::findings::Candidate;
 use crate::counted;
 use crate::history::{History, OperationId};
+use crate::verdict::level::{Cycles, Level, Missed, Order, ROWS, Row, Rule, implies};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
 const CONVERGENCE: &str = "causal-convergence";

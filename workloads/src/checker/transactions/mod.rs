@@ -18,6 +18,7 @@
 mod client_order;
 mod commit_order;
 mod components;
+mod explain;
 mod graph;
 mod interleavings;
 mod levels;
@@ -25,27 +26,26 @@ mod links;
 mod objects;
 mod orders;
 mod paths;
-mod promises;
 mod schedule;
-mod tell;
+mod session_guarantees;
 
 use std::collections::BTreeMap;
 
-use super::findings::{Candidate, Findings, Rank};
-use super::frontier::is_time_over;
-use super::versions::{NEVER, Place};
+use super::search::is_time_over;
+use super::support::findings::{Candidate, Findings, Rank};
+use super::support::versions::{NEVER, Place};
 use super::{list, unjudged};
-use crate::consistency::{Cycles, Level, Missed, Order};
 use crate::counted;
 use crate::history::{History, OperationId};
+use crate::verdict::level::{Cycles, Level, Missed, Order};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
+pub(super) use explain::Cycle;
 use graph::{Dependency, Found, Graph, Step};
 pub(super) use levels::{forbidden_by, forbids, misses_rows};
 use objects::{NO_TRANSACTION, Object, Proof, Transactions, Version, Written};
 use orders::{Decided, NODES_OF_REPORT, decide};
-use promises::Promise;
-pub(super) use tell::Cycle;
+use session_guarantees::Promise;
 
 /// The name of the checker.
 pub(super) const NAME: &str = "transactions";
@@ -348,7 +348,7 @@ impl<'h> Read<'h> {
 
     /// Whether the sessions keep a promise, which has the name of what breaks it.
     fn keeps_promise(&self, promise: AnomalyKind) -> Kept {
-        match promises::check(&self.transactions, promise) {
+        match session_guarantees::check(&self.transactions, promise) {
             Promise::Kept => Kept::Yes,
             Promise::Broken(steps) => {
                 let witnesses = self.transactions.readers_of_lists(&steps);

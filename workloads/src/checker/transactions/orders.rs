@@ -14,12 +14,12 @@ use rustc_hash::FxHashSet;
 
 use super::graph::{Dependency, Found, Graph, Step};
 use super::objects::{NO_TRANSACTION, Node, Object, Transactions, Version};
-use crate::checker::bugs::{Bug, is_seeded};
-use crate::checker::frontier::is_time_over;
-use crate::checker::versions::Place;
-use crate::consistency::{Cycles, Missed, Order};
+use crate::checker::search::is_time_over;
+use crate::checker::support::bugs::{Bug, is_seeded};
+use crate::checker::support::versions::Place;
 use crate::history::OperationId;
 use crate::operation::Op;
+use crate::verdict::level::{Cycles, Missed, Order};
 
 /// What the search may cost, counted in transactions of all graphs that it makes: about a second.
 const NODES_MAX: usize = 5_000_000;

@@ -7,8 +7,8 @@ use rustc_hash::FxHashMap;
 
 use super::graph::{Dependency, Step};
 use super::objects::{NO_TRANSACTION, Node, Object, Transactions, Version};
-use crate::checker::frontier::is_time_over;
-use crate::checker::rows::Rows;
+use crate::checker::search::is_time_over;
+use crate::checker::support::rows::Rows;
 use crate::history::OperationId;
 use crate::operation::ClientId;
 

@@ -16,8 +16,8 @@ use rustc_hash::FxHashSet;
 
 use super::links::Links;
 use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
-use crate::checker::frontier::is_time_over;
-use crate::checker::versions::{NEVER, Place};
+use crate::checker::search::is_time_over;
+use crate::checker::support::versions::{NEVER, Place};
 
 /// What is undone to try another choice: more than are open at once in most histories.
 const BACK_MAX: usize = 256;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 
-use super::super::observation::testing;
 use super::*;
+use crate::checker::observation::testing;
 use crate::recording::{ModelName, Observed, Recording};
 
 fn all(texts: &[&str]) -> String {

@@ -6,9 +6,9 @@ use std::sync::LazyLock;
 use rand::RngExt;
 
 use super::{Decision, decide, explain};
-use crate::checker::frontier::Budget;
-use crate::checker::frontier::tests::{any_order, edit, random_calls};
 use crate::checker::fuzz::agree;
+use crate::checker::search::Budget;
+use crate::checker::search::tests::{any_order, edit, random_calls};
 use crate::checker::testing::key;
 use crate::long_tests::cases;
 use crate::model::CallOf;

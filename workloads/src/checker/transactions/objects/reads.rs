@@ -1,7 +1,7 @@
 //! What a single read shows, whatever the order of the transactions, and which version it saw.
 
 use super::{Node, Object, OwnSteps, Proof, Reader, Step, Version, Writer, Written};
-use crate::checker::findings::{Candidate, Findings, Rank};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::history::{Operation, OperationId};
 use crate::operation::{Op, Value};
 use crate::verdict::AnomalyKind;

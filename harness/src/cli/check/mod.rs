@@ -1,0 +1,392 @@
+//! `splitbrain check`: judges recorded histories again, with no process and no clock.
+//!
+//! A history file gets a report of its own, ours or another tool's; several get one line each. The
+//! folder of a run, or of a suite, has each of its histories judged, and the new verdict is held
+//! against the recorded one.
+
+mod beside;
+mod meanings;
+mod source;
+mod waiting;
+
+use std::mem::ManuallyDrop;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use clap::builder::PossibleValuesParser;
+use splitbrain_reports::measure::shown::{Shown, shown};
+use splitbrain_reports::record::Opinion;
+use splitbrain_reports::text::{self, Checked, Modelled};
+use splitbrain_workloads::checker::consistency::Standing;
+use splitbrain_workloads::checker::recheck::brute_force;
+use splitbrain_workloads::history::{Format, History, Opened, Reading, Remark};
+use splitbrain_workloads::judge::{self, Finding, Judged};
+use splitbrain_workloads::recording::{ModelName, Recording};
+use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_workloads::workload;
+
+use beside::Written;
+pub(super) use meanings::Meanings;
+use source::Source;
+
+use super::{CheckArgs, Ended, Failure, print, report, say, style};
+use crate::config::units::Time;
+use crate::results::directory::SuiteDirectory;
+use crate::run::evaluate::second_opinion;
+use crate::run::result::ExitCode;
+
+/// What no format and no model is called: to find out.
+const AUTO: &str = "auto";
+
+/// The values of `--format`.
+pub(super) fn formats() -> PossibleValuesParser {
+    PossibleValuesParser::new([AUTO].into_iter().chain(Format::ALL.map(Format::name)))
+}
+
+/// The values of `--model`: ours, and the names that other tools have for them.
+pub(super) fn models() -> PossibleValuesParser {
+    let ours = ModelName::ALL.map(ModelName::name);
+    let theirs = ModelName::ALIASES.map(|(name, _)| name);
+    PossibleValuesParser::new([AUTO].into_iter().chain(ours).chain(theirs))
+}
+
+pub(super) fn main(args: &CheckArgs) -> Ended {
+    let [path] = args.paths.as_slice() else {
+        of_one_alone(args)?;
+        return several(args);
+    };
+    if let Some(suite) = SuiteDirectory::open(path) {
+        of_one_alone(args)?;
+        if args.consistency.is_some() {
+            return Err(Failure::usage(format!(
+                "--consistency does not apply to the directory of a suite, whose runs are judged as they \
+                 were run\n  = help: give the directories of its runs: {}/*/",
+                path.display()
+            )));
+        }
+        return suite_folder(&suite, args);
+    }
+    one(&Source::open(path)?, args)
+}
+
+/// What is about one history is no switch for several.
+fn of_one_alone(args: &CheckArgs) -> Result<(), Failure> {
+    let switches = [("--witness", args.witness.is_some()), ("--export", args.export.is_some())];
+    match switches.into_iter().find(|(_, is_given)| *is_given) {
+        None => Ok(()),
+        Some((switch, _)) => {
+            Err(Failure::usage(format!("{switch} needs exactly one history or run, got several")))
+        }
+    }
+}
+
+fn one(source: &Source, args: &CheckArgs) -> Ended {
+    let mut took = Took::new(args);
+    // The program is about to end, which frees millions of operations at once.
+    let judged = ManuallyDrop::new(judged(source, args, &mut took)?);
+    let Judged { opened: Opened { recording, format, remarks, .. }, finding } = &*judged;
+    let mut written = took.judging(|| beside::write(recording, args))?;
+    took.tell(args, recording.operations());
+    written.lines.splice(0..0, remarks.iter().filter_map(labelled));
+    let path = source.path();
+    match (finding, recording) {
+        (Finding::Checkers { judgements, levels }, Recording::Operations(history)) => {
+            let foreign = (*format != Format::Jsonl).then(|| format.name());
+            told(path, args, history, judgements, levels.as_ref(), foreign, &written)
+        }
+        (Finding::Checkers { .. }, _) => unreachable!("checkers judge only our own operations"),
+        (Finding::Summary { verdict, sentence, explanation }, _) => {
+            let code = if written.is_refused { ExitCode::HarnessBug } else { code(*verdict) };
+            let report = Modelled {
+                file: &path.display().to_string(),
+                format: format.name(),
+                model: recording.model().name(),
+                operations: recording.operations(),
+                verdict: *verdict,
+                sentence,
+                explanation: explanation.as_ref(),
+                written: &written.lines,
+                exit_code: code as u8,
+                exit_reason: reason(code),
+            };
+            print(&text::modelled(&report, &style::stdout(args.drawing)));
+            Ok(code)
+        }
+    }
+}
+
+/// A remark as a row of the report.
+fn labelled(remark: &Remark) -> Option<(&'static str, String)> {
+    Some(match remark.clone() {
+        // The verdict says them where they matter.
+        Remark::NoPass(_) | Remark::NoProof(_) => return None,
+        Remark::Reading(reading) => ("reading", reading),
+        Remark::Order(order) => ("order", order),
+        Remark::Clients(clients) => ("clients", clients),
+        Remark::Initial(initial) => ("initial", initial),
+        Remark::CutOff(place) => ("cut off", place),
+        Remark::Unchecked(what) => ("unchecked", what),
+        Remark::NoTimes => ("times", "none in the file; line 12 is shown at 0.012 s".to_string()),
+    })
+}
+
+/// Reads and judges a file as the arguments say.
+fn judged(source: &Source, args: &CheckArgs, took: &mut Took) -> Result<Judged, Failure> {
+    let reading = reading(args);
+    let opened = took.reading(|| source.read(&reading))?;
+    let again = |reading: &Reading| source.read_again(reading);
+    let judged = took.judging(|| judge::file(opened, &reading, args.consistency, again));
+    judged.map_err(|error| source.refused(&error))
+}
+
+fn reading(args: &CheckArgs) -> Reading {
+    Reading {
+        format: Format::ALL.into_iter().find(|format| format.name() == args.format),
+        model: args.model.parse().ok(),
+        initial: args.initial.clone(),
+        nil_read: args.meanings.nil_read,
+        order: args.meanings.order,
+        sessions: args.meanings.sessions,
+        ok_false: args.meanings.ok_false,
+        written: args.meanings.written,
+        pairs: args.meanings.pairs,
+    }
+}
+
+/// Prints what the checkers of a workload say.
+fn told(
+    path: &Path,
+    args: &CheckArgs,
+    history: &History,
+    judgements: &[Judgement],
+    levels: Option<&Standing>,
+    foreign: Option<&str>,
+    written: &Written,
+) -> Ended {
+    let code = code(overall(judgements));
+    let shown = shown(judgements, None);
+    let recheck = shown.filter(is_small).map(|shown| second_opinion(history, shown, None));
+    let disagrees = written.is_refused
+        || recheck.as_ref().is_some_and(|recheck| recheck.opinion == Opinion::Contradicted);
+    let code = if disagrees { ExitCode::HarnessBug } else { code };
+    let exit_reason = match shown {
+        Some(shown) if code == ExitCode::Fail => {
+            format!("{}; see `splitbrain explain {}`", reason(code), shown.anomaly.kind)
+        }
+        _ => reason(code).to_string(),
+    };
+    let is_phantom = judgements.iter().any(|it| it.found.contains_key(&AnomalyKind::Phantom));
+    let mut lines = written.lines.clone();
+    let says_initial = args.initial.is_some() || lines.iter().any(|(what, _)| *what == "initial");
+    if foreign.is_some() && is_phantom && !says_initial {
+        let help =
+            "none was given; help: if something was there at first, say so with --initial VALUE";
+        lines.push(("initial", help.to_string()));
+    }
+    let text = text::checked(
+        &Checked {
+            file: &path.display().to_string(),
+            foreign,
+            history,
+            judgements,
+            levels,
+            recheck: recheck.as_ref(),
+            written: &lines,
+            exit_code: code as u8,
+            exit_reason: &exit_reason,
+        },
+        &style::stdout(args.drawing),
+    );
+    print(&text);
+    Ok(code)
+}
+
+/// Whether the counterexample is small enough for the brute force. One from a history whose values
+/// repeat need not be.
+fn is_small(shown: &Shown<'_>) -> bool {
+    let operations = shown.anomaly.operations.len() + shown.anomaly.swaps.len();
+    operations <= brute_force::OPERATIONS_MAX
+}
+
+/// One line for each history, and the worst code of all.
+fn several(args: &CheckArgs) -> Ended {
+    let mut took = Took::new(args);
+    let (mut text, mut operations, mut codes) = (String::new(), 0, Vec::new());
+    for path in &args.paths {
+        match Source::open(path).and_then(|source| judged(&source, args, &mut took)) {
+            Ok(judged) => {
+                let verdict = judged.finding.verdict();
+                text.push_str(&format!("{verdict:8} {}  {}\n", path.display(), note(&judged)));
+                operations += judged.opened.recording.operations();
+                codes.push(code(verdict));
+            }
+            Err(failure) => {
+                text.push_str(&format!("{:8} {}\n", "-", failure.text));
+                codes.push(failure.code);
+            }
+        }
+    }
+    took.tell(args, operations);
+    Ok(end_with_worst(&text, &codes))
+}
+
+/// What stands behind the verdict of one of several histories.
+fn note(Judged { opened, finding }: &Judged) -> String {
+    let (why, levels) = match finding {
+        Finding::Checkers { judgements, levels } => {
+            (decisive(judgements).unwrap_or_default(), levels.as_ref())
+        }
+        Finding::Summary { sentence, .. } => (sentence.clone(), None),
+    };
+    let kind = format!("{}, {}", opened.format.name(), opened.recording.model().name());
+    let mut note = match (finding.verdict(), opened.format) {
+        (Verdict::Fail, Format::Jsonl) => why + &kept(levels),
+        (Verdict::Fail, _) => format!("{why} ({kind}){}", kept(levels)),
+        (Verdict::Unknown, _) | (Verdict::Pass, Format::Jsonl) => why,
+        (Verdict::Pass, _) => kind,
+    };
+    for remark in &opened.remarks {
+        if let Remark::Order(order) = remark {
+            note.push_str(&format!("; order of events: {order}"));
+        }
+    }
+    note
+}
+
+/// The strongest levels that a history keeps although it failed.
+fn kept(levels: Option<&Standing>) -> String {
+    let proven = levels.map(|levels| levels.proven.join(" and ")).unwrap_or_default();
+    if proven.is_empty() { proven } else { format!("; still {proven}") }
+}
+
+/// The checker that decided, and what it says: `linearizable: 1 lost write`.
+fn decisive(judgements: &[Judgement]) -> Option<String> {
+    let first = judgements.iter().find(|it| it.verdict == overall(judgements))?;
+    let found = first.found.iter().map(|(kind, number)| text::anomalies(*number, *kind));
+    let found = found.collect::<Vec<_>>().join(", ");
+    let what = if found.is_empty() { &first.summary } else { &found };
+    Some(format!("{}: {what}", first.checker))
+}
+
+/// Judges every history of a suite again and compares with what was recorded. The code is the worst
+/// that the folder of a run alone would end with.
+fn suite_folder(suite: &SuiteDirectory, args: &CheckArgs) -> Ended {
+    let summary = report::read(suite)?;
+    let mut text = String::new();
+    let mut codes = Vec::new();
+    for run in &summary.runs {
+        let path = suite.run(&run.directory).history();
+        if !path.is_file() {
+            text.push_str(&format!("{:8} {}  has no history\n", "-", run.name));
+            codes.push(ExitCode::Undecided);
+            continue;
+        }
+        // Without a clock, as in the run: the verdicts are compared.
+        let mut took = Took { budget: None, ..Took::new(args) };
+        let source = Source::open(&path)?;
+        let Opened { recording, .. } = took.reading(|| source.read(&reading(args)))?;
+        let Recording::Operations(history) = &recording else {
+            return Err(Failure::usage(format!("{} is not the history of a run", path.display())));
+        };
+        let judgements = took.judging(|| workload::judge(history));
+        took.tell(args, recording.operations());
+        let verdict = overall(&judgements);
+        codes.push(code(verdict));
+        let note = match (verdict, run.verdict) {
+            (Verdict::Fail, Verdict::Fail) if run.expectation.anomaly().is_some() => {
+                "same verdict as in the run, as predicted for a canary".to_string()
+            }
+            (now, then) if now == then => "same verdict as in the run".to_string(),
+            // A file that was cut off since contradicts nothing.
+            (Verdict::Unknown, then) => {
+                let why = judgements.iter().find(|it| it.verdict == Verdict::Unknown);
+                let why = why.map(|judgement| judgement.summary.as_str()).unwrap_or_default();
+                format!("was {then} in the run, but cannot be decided now: {why}")
+            }
+            (_, then) => {
+                codes.push(ExitCode::HarnessBug);
+                format!("WAS {then} IN THE RUN")
+            }
+        };
+        text.push_str(&format!("{verdict:8} {}  {note}\n", run.name));
+    }
+    Ok(end_with_worst(&text, &codes))
+}
+
+/// Prints the lines of several histories, and ends with the worst code of all: a proven violation is
+/// never masked, and what could not be read is not judged.
+fn end_with_worst(text: &str, codes: &[ExitCode]) -> ExitCode {
+    let order = [
+        ExitCode::Fail,
+        ExitCode::HarnessBug,
+        ExitCode::Usage,
+        ExitCode::Environment,
+        ExitCode::Undecided,
+    ];
+    let worst = order.into_iter().find(|code| codes.contains(code)).unwrap_or(ExitCode::Pass);
+    print(&format!("{text}\nexit {}: {}\n", worst as u8, reason(worst)));
+    worst
+}
+
+/// How long the parts of the work took.
+struct Took {
+    /// How long each search may take; `None` if only its steps are counted.
+    budget: Option<Time>,
+    read: Duration,
+    judged: Duration,
+}
+
+impl Took {
+    fn new(args: &CheckArgs) -> Took {
+        let (read, judged) = (Duration::ZERO, Duration::ZERO);
+        Took { budget: Some(args.budget), read, judged }
+    }
+
+    fn judging<T>(&mut self, judge: impl FnOnce() -> T) -> T {
+        let began = Instant::now();
+        let judged = match self.budget {
+            Some(budget) => waiting::judging(budget, judge),
+            None => judge(),
+        };
+        self.judged += began.elapsed();
+        judged
+    }
+
+    fn reading<T>(&mut self, read: impl FnOnce() -> T) -> T {
+        let began = Instant::now();
+        let opened = read();
+        self.read += began.elapsed();
+        opened
+    }
+
+    fn tell(&self, args: &CheckArgs, operations: usize) {
+        if !args.timing {
+            return;
+        }
+        let Took { read, judged, .. } = self;
+        say(&format!("read {operations} operations in {read:.2?}, checked in {judged:.2?}"));
+    }
+}
+
+fn overall(judgements: &[Judgement]) -> Verdict {
+    let verdicts = judgements.iter().map(|judgement| judgement.verdict);
+    verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown)
+}
+
+fn code(verdict: Verdict) -> ExitCode {
+    match verdict {
+        Verdict::Pass => ExitCode::Pass,
+        Verdict::Fail => ExitCode::Fail,
+        Verdict::Unknown => ExitCode::Undecided,
+    }
+}
+
+/// The meaning of a code for histories about which nobody expected anything.
+fn reason(code: ExitCode) -> &'static str {
+    match code {
+        ExitCode::Pass => "every checker passed",
+        ExitCode::Fail => "a violation was proven",
+        ExitCode::Usage | ExitCode::Environment => "a history could not be read",
+        other => other.meaning(),
+    }
+}

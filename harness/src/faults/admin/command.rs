@@ -1,0 +1,143 @@
+//! The `command` fault: a command that breaks something, and one that heals it.
+//!
+//! The commands are the user's, so a failure of one is never a finding about the store.
+
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Stream;
+
+use crate::faults::{Action, Evidence, Fault, Resolved, Selector, Site, Skip, View};
+
+/// How long the proof may still succeed after the command `heal` has ended.
+const HEALED_WITHIN: Duration = Duration::from_secs(5);
+
+/// Time between two runs of the proof meanwhile.
+const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The exit codes of a shell for a command that it cannot execute or find (POSIX, "Exit Status for
+/// Commands").
+const NOT_EXECUTED: [u16; 2] = [126, 127];
+
+/// Parameters of a `command`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Command {
+    /// Whom it hits.
+    pub node: Selector,
+    /// What breaks something, for each node.
+    pub inject: String,
+    /// What heals it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heal: Option<String>,
+    /// What succeeds only while the fault is in force.
+    pub proof: String,
+}
+
+impl Fault for Command {
+    fn shape(&self) -> String {
+        format!("{} by `{}`", self.node, self.inject)
+    }
+
+    fn command_lines(&self) -> Vec<(&'static str, &str)> {
+        let heal = self.heal.as_deref().map(|heal| ("heal", heal));
+        [("inject", &*self.inject), ("proof", &*self.proof)].into_iter().chain(heal).collect()
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        let commanded = Commanded { command: self.clone(), injected: Vec::new(), doubt: None };
+        Ok(Resolved::new(self.node.pick(view, rng)?, commanded))
+    }
+}
+
+struct Commanded {
+    command: Command,
+    /// The victims for which `inject` was started.
+    injected: Vec<NodeId>,
+    /// The first result of the proof that contradicts an effect.
+    doubt: Option<String>,
+}
+
+async fn run(site: &Site<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Result<()> {
+    let (status, text) = site.run(node, line).await?;
+    ensure!(status == 0, "`{key}: {line}` failed for {node} with exit code {status}: {text}");
+    Ok(())
+}
+
+impl Commanded {
+    /// Requires the proof to succeed on every victim.
+    async fn prove(&mut self, site: &Site<'_>, when: &str) -> anyhow::Result<()> {
+        let proof = &self.command.proof;
+        for node in site.victims {
+            let status = site.probe(*node, proof).await?;
+            let failed = || format!("`{proof}` failed on {node} with exit code {status} {when}");
+            ensure!(!NOT_EXECUTED.contains(&status), "the proof cannot be executed: {}", failed());
+            if status != 0 {
+                self.doubt.get_or_insert_with(failed);
+            }
+        }
+        Ok(())
+    }
+
+    /// Heals one victim, and waits until the proof fails again.
+    async fn heal(&self, site: &Site<'_>, node: NodeId, heal: &str) -> anyhow::Result<()> {
+        run(site, node, "heal", heal).await?;
+        let (proof, deadline) = (&self.command.proof, tokio::time::Instant::now() + HEALED_WITHIN);
+        // A proof that did not show the fault cannot show its end either.
+        while self.doubt.is_none() && site.probe(node, proof).await? == 0 {
+            if tokio::time::Instant::now() > deadline {
+                bail!("`heal: {heal}` did not heal {node}: the proof `{proof}` still succeeds");
+            }
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Action for Commanded {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        let proof = &self.command.proof;
+        for node in site.victims {
+            if site.probe(*node, proof).await? == 0 {
+                self.doubt.get_or_insert(format!(
+                    "`{proof}` already succeeded before the fault on {node}, so it proves nothing"
+                ));
+            }
+        }
+        for node in site.victims {
+            self.injected.push(*node);
+            run(site, *node, "inject", &self.command.inject).await?;
+        }
+        self.prove(site, "during the fault").await
+    }
+
+    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        let Some(heal) = self.command.heal.clone() else { return Ok(()) };
+        // No error keeps a victim from being healed.
+        let mut healed = self.prove(site, "before the heal").await;
+        for node in &self.injected {
+            healed = healed.and(self.heal(site, *node, &heal).await);
+        }
+        if let Err(error) = &healed {
+            self.doubt.get_or_insert(error.to_string());
+        }
+        healed
+    }
+
+    fn effect(&self, _site: &Site<'_>) -> Evidence {
+        let proof = &self.command.proof;
+        match (&self.doubt, &self.command.heal) {
+            (Some(doubt), _) => Err(doubt.clone()),
+            (None, None) => {
+                Ok(format!("`{proof}` failed before the fault and succeeded during it"))
+            }
+            (None, Some(_)) => Ok(format!(
+                "`{proof}` failed before the fault, succeeded during it and failed after the heal"
+            )),
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! The `membership` fault: an operator changes which nodes are the cluster, under load, through the
+//! target's own interface.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Stream;
+
+use crate::faults::disk::wipe::remove_data;
+use crate::faults::view::leading;
+use crate::faults::{
+    Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, TargetFailed, View,
+};
+use crate::store::MemberChange;
+
+/// Time between two looks at who the members are: a fraction of the time that a change takes.
+const LOOK_INTERVAL: Duration = Duration::from_millis(25);
+
+/// How long the members may take to be again who they were. It is less than all heals together
+/// may take; other faults are healed meanwhile.
+const BACK_BOUND: Duration = Duration::from_secs(12);
+
+/// Parameters of a `membership`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Membership {
+    /// What is changed.
+    pub change: Change,
+    /// Who is removed, or replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<Selector>,
+}
+
+/// What is changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Change {
+    /// A spare becomes a member.
+    Add,
+    /// A member is none any more.
+    Remove,
+    /// A spare becomes a member, and then a member is none any more.
+    Replace,
+    /// All members but one are removed, each without waiting for the one before, by asking the one
+    /// that stays.
+    Abandon,
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Change::Add => "add",
+            Change::Remove => "remove",
+            Change::Replace => "replace",
+            Change::Abandon => "abandon all but",
+        })
+    }
+}
+
+impl Fault for Membership {
+    fn shape(&self) -> String {
+        match &self.node {
+            Some(node) => format!("{} {node}", self.change),
+            None => self.change.to_string(),
+        }
+    }
+
+    fn form(&self) -> &'static str {
+        match self.change {
+            Change::Add => "add",
+            Change::Remove => "remove",
+            Change::Replace => "replace",
+            Change::Abandon => "abandon",
+        }
+    }
+
+    fn victim_serves(&self) -> bool {
+        matches!(self.change, Change::Add | Change::Abandon)
+    }
+
+    fn needs_spare(&self) -> bool {
+        matches!(self.change, Change::Add | Change::Replace)
+    }
+
+    fn problems(&self, nodes: u16) -> Vec<Problem> {
+        let (message, help) = match (self.change, &self.node) {
+            (Change::Add, None) => return Vec::new(),
+            (Change::Add, Some(_)) => {
+                ("`add` adds a spare node, so it selects no member".to_string(), "remove `node`")
+            }
+            (change, None) => (format!("`{change}` needs a `node`"), "for example `node: leader`"),
+            (change, Some(node)) if node.is_many() => (
+                node.several(&format!("`{change}` needs exactly one")),
+                "members are changed one at a time: name one node or a role",
+            ),
+            (Change::Remove | Change::Abandon, Some(_)) if nodes < 3 => (
+                format!("a cluster of {nodes} is too small to lose a member"),
+                "raise `nodes` of the target to 3 or more",
+            ),
+            (_, Some(node)) => return node.problems(nodes, &["node"]),
+        };
+        Problem::found(&[(true, &["node"], &message, help)])
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        let victim = self.node.as_ref().map(|node| node.pick_one(view, rng)).transpose()?;
+        let spare = match self.change {
+            Change::Add | Change::Replace => Some(view.free_spare()?),
+            Change::Remove | Change::Abandon => None,
+        };
+        // Whoever is added changes what a majority is, for all.
+        let victims = victim.map_or_else(|| view.nodes.clone(), |victim| vec![victim]);
+        let (before, change) = (BTreeSet::new(), self.change);
+        let changing =
+            Changing { change, victim, spare, before, seen: None, last: None, failed: None };
+        let reserves = victim.into_iter().chain(spare).collect();
+        Ok(Resolved { reserves, ..Resolved::new(victims, changing) })
+    }
+}
+
+struct Changing {
+    change: Change,
+    victim: Option<NodeId>,
+    spare: Option<NodeId>,
+    /// Who voted before.
+    before: BTreeSet<NodeId>,
+    /// What was seen when the change was done.
+    seen: Option<String>,
+    /// Who was last seen to vote.
+    last: Option<BTreeSet<NodeId>>,
+    /// Why the latest command failed, if it did. Commands are repeated, as a busy store refuses them.
+    failed: Option<anyhow::Error>,
+}
+
+impl Changing {
+    /// Who is to vote while the fault is in force.
+    fn wanted(&self) -> BTreeSet<NodeId> {
+        let mut wanted = self.before.clone();
+        wanted.extend(self.spare);
+        match (self.change, self.victim) {
+            (Change::Abandon, Some(victim)) => wanted.retain(|node| *node == victim),
+            (_, Some(victim)) => drop(wanted.remove(&victim)),
+            (_, None) => {}
+        }
+        wanted
+    }
+
+    /// Looks once at who votes, and asks for the next change that is needed. Whether none is.
+    async fn pursue(&mut self, site: &Site<'_>, wanted: &BTreeSet<NodeId>) -> bool {
+        let statuses = site.statuses().await;
+        let Some((leader, status)) = leading(&statuses) else { return false };
+        let voters: BTreeSet<NodeId> = status.voters.iter().copied().collect();
+        let learns = !status.learners.is_empty();
+        self.last = Some(voters.clone());
+        if voters == *wanted && !learns {
+            return true;
+        }
+        if let Some(node) = wanted.difference(&voters).find(|node| !status.learners.contains(node))
+        {
+            self.failed = site.change_members(leader, MemberChange::Add(*node)).await.err();
+        } else if wanted.is_subset(&voters)
+            && let Some(node) = voters.difference(wanted).next()
+        {
+            self.failed = site.change_members(leader, MemberChange::Remove(*node)).await.err();
+        }
+        false
+    }
+
+    fn evidence(&self, site: &Site<'_>) -> String {
+        let name = |nodes: &BTreeSet<NodeId>| {
+            nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
+        };
+        let now = self.last.clone().unwrap_or_default();
+        let mut text =
+            format!("the voters are {}, before they were {}", name(&now), name(&self.before));
+        if let Some(process) = self.spare.and_then(|spare| site.process(spare)) {
+            text += &format!(", {} is process {}", self.spare.unwrap_or(NodeId(0)), process.pid);
+        }
+        text
+    }
+}
+
+#[async_trait]
+impl Action for Changing {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        let statuses = site.statuses().await;
+        if let Some((_, status)) = leading(&statuses) {
+            self.before = status.voters.iter().copied().collect();
+        }
+        if let Some(spare) = self.spare {
+            site.restart(spare).await?;
+        }
+        if let (Change::Abandon, Some(stays)) = (self.change, self.victim) {
+            let others = self.before.iter().filter(|node| **node != stays);
+            let asked = others.map(|node| site.change_members(stays, MemberChange::Remove(*node)));
+            join_all(asked).await;
+        }
+        Ok(())
+    }
+
+    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+        if self.before.is_empty() {
+            // Nobody led, so it is not known what to go back to.
+            return Ok(());
+        }
+        let wanted = self.wanted();
+        loop {
+            let done = match (self.change, self.victim) {
+                // What was asked was asked; what came of it is looked at where it was asked, and
+                // one removal is as much as a careful store begins.
+                (Change::Abandon, Some(stays)) => {
+                    let statuses = site.statuses().await;
+                    let voters = statuses.get(&stays).map(|status| &status.voters);
+                    self.last = voters.map(|voters| voters.iter().copied().collect());
+                    self.last.as_ref().is_some_and(|last| *last != self.before)
+                }
+                _ => self.pursue(site, &wanted).await,
+            };
+            // Removing a node that is no voter is done at once, and changes nothing.
+            if done && self.last.as_ref() != Some(&self.before) {
+                self.seen = Some(self.evidence(site));
+                force.end().await;
+                return Ok(());
+            }
+            if !force.lasts(LOOK_INTERVAL).await {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        let before = self.before.clone();
+        let last = self.last.clone();
+        let back = async {
+            while !before.is_empty() && !self.pursue(site, &before).await {
+                tokio::time::sleep(LOOK_INTERVAL).await;
+            }
+        };
+        let back = tokio::time::timeout(BACK_BOUND, back).await;
+        self.last = last;
+        if let Some(failed) = self.failed.take().filter(|_| back.is_err()) {
+            return Err(failed.context("the original members could not be restored"));
+        }
+        back.map_err(|_| {
+            let before: Vec<String> = before.iter().map(NodeId::to_string).collect();
+            TargetFailed(format!(
+                "the original members {} were not restored within {} s",
+                before.join(" "),
+                BACK_BOUND.as_secs()
+            ))
+        })?;
+        if let Some(spare) = self.spare
+            && site.process(spare).is_some()
+        {
+            site.kill(spare).await?;
+            remove_data(site, spare).await?;
+        }
+        Ok(())
+    }
+
+    fn effect(&self, _site: &Site<'_>) -> Evidence {
+        match (&self.seen, &self.last) {
+            (Some(seen), _) => Ok(seen.clone()),
+            (None, Some(last)) => {
+                let last: Vec<String> = last.iter().map(NodeId::to_string).collect();
+                Err(format!("the voters did not change: {}", last.join(" ")))
+            }
+            (None, None) => Err("no node led, so no node could be asked".to_string()),
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! Actions of an operator.
+
+pub(crate) mod command;
+pub(crate) mod membership;
+pub(crate) mod promote;

@@ -1,0 +1,164 @@
+//! The `promote` fault: an operator tells a node to lead, through the target's own interface.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::Role;
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Stream;
+
+use crate::faults::{
+    Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View,
+};
+use crate::store::NodeStatus;
+
+/// Time between two looks at who leads: a fraction of an election.
+const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Parameters of a `promote`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Promote {
+    /// Who is told to lead.
+    pub node: Selector,
+}
+
+impl Fault for Promote {
+    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+        let help = "name one node or a role: `follower`, `random`";
+        let is_leader = self.node == Selector::Leader;
+        Problem::found(&[
+            (is_leader, &["node"], "`leader` is already the leader", help),
+            (self.node.is_many(), &["node"], &self.node.several("only one can lead"), help),
+        ])
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        Ok(Resolved::new(self.node.pick(view, rng)?, Promoting::default()))
+    }
+}
+
+type Statuses = BTreeMap<NodeId, NodeStatus>;
+
+#[derive(Default)]
+struct Promoting {
+    /// What the nodes said before the promotion.
+    before: Statuses,
+    /// The target's answer, if it did not accept the promotion.
+    refusal: Option<String>,
+    /// The node that was seen to lead in the latest epoch before the promotion.
+    led_already: Option<NodeId>,
+    /// The new leader and its epoch.
+    leads: Option<(NodeId, Option<u64>)>,
+}
+
+#[async_trait]
+impl Action for Promoting {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.before = site.statuses().await;
+        self.led_already = leader_of(&self.before, latest_epoch(&self.before));
+        for node in site.victims {
+            // An answer can be lost, so only the statuses decide whether a node was promoted.
+            self.refusal = site.promote(*node).await?;
+        }
+        Ok(())
+    }
+
+    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+        loop {
+            let now = site.statuses().await;
+            self.leads = new_leader(&self.before, &now);
+            self.led_already = leader_of(&now, latest_epoch(&self.before)).or(self.led_already);
+            if self.leads.is_some() {
+                force.end().await;
+                return Ok(());
+            }
+            if !force.lasts(LOOK_INTERVAL).await {
+                return Ok(());
+            }
+        }
+    }
+
+    fn effect(&self, site: &Site<'_>) -> Evidence {
+        let Some((leader, epoch)) = self.leads else {
+            let mut why = match (latest_epoch(&self.before), self.led_already) {
+                (None, _) => "no follower became the leader".to_string(),
+                (Some(epoch), None) => format!("no node led in a later epoch than {epoch}"),
+                (Some(epoch), Some(old)) => {
+                    format!("no node led in a later epoch than {epoch} ({old} led in it already)")
+                }
+            };
+            if let Some(refusal) = &self.refusal {
+                why.push_str(&format!("; `promote` ended with {}", refusal.trim()));
+            }
+            return Err(why);
+        };
+        if let Some(refusal) = self.refusal.as_ref().filter(|_| !site.victims.contains(&leader)) {
+            let refusal = refusal.trim();
+            return Err(format!("{leader} took over by itself; `promote` ended with {refusal}"));
+        }
+        let mut seen = format!("{leader} leads");
+        if let Some(epoch) = epoch {
+            seen.push_str(&format!(" epoch {epoch}"));
+        }
+        if !site.victims.contains(&leader) {
+            let told: Vec<String> = site.victims.iter().map(NodeId::to_string).collect();
+            seen.push_str(&format!(" instead of {}", told.join(", ")));
+        }
+        Ok(seen)
+    }
+}
+
+/// The node that has become the leader, and its epoch.
+fn new_leader(before: &Statuses, now: &Statuses) -> Option<(NodeId, Option<u64>)> {
+    let is_new = |node: &NodeId, status: &NodeStatus| match latest_epoch(before) {
+        // Some stores have no epochs, and standbys may know none without their primary. Then only a former
+        // follower counts, because an old primary that starts again was not promoted.
+        None => before.get(node).is_some_and(|then| then.role != Role::Leader),
+        epoch => status.epoch > epoch,
+    };
+    let leaders = now.iter().filter(|(node, it)| it.role == Role::Leader && is_new(node, it));
+    leaders.map(|(node, status)| (*node, status.epoch)).max_by_key(|(_, epoch)| *epoch)
+}
+
+/// The latest epoch of any node, if one reports any.
+fn latest_epoch(statuses: &Statuses) -> Option<u64> {
+    statuses.values().filter_map(|status| status.epoch).max()
+}
+
+/// Who leads in this very epoch.
+fn leader_of(statuses: &Statuses, epoch: Option<u64>) -> Option<NodeId> {
+    let leads = |status: &NodeStatus| status.role == Role::Leader && status.epoch == epoch;
+    statuses.iter().find(|(_, status)| leads(status)).map(|(node, _)| *node)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::record::Role::{Follower, Leader};
+
+    use super::*;
+
+    fn statuses(nodes: &[(u16, Role, Option<u64>)]) -> Statuses {
+        let status = |role, epoch| NodeStatus { epoch, ..NodeStatus::new(role) };
+        nodes.iter().map(|&(node, role, epoch)| (NodeId(node), status(role, epoch))).collect()
+    }
+
+    #[test]
+    fn without_epochs_a_follower_that_leads_was_promoted_even_if_the_old_leader_goes_on() {
+        let before = statuses(&[(1, Follower, None), (2, Leader, None)]);
+        assert_eq!(new_leader(&before, &before), None);
+        let now = statuses(&[(1, Leader, None), (2, Leader, None)]);
+        assert_eq!(new_leader(&before, &now), Some((NodeId(1), None)));
+    }
+
+    #[test]
+    fn an_old_leader_that_starts_again_was_not_promoted() {
+        let before = statuses(&[(2, Follower, None)]);
+        assert_eq!(
+            new_leader(&before, &statuses(&[(1, Leader, Some(1)), (2, Follower, Some(1))])),
+            None
+        );
+    }
+}

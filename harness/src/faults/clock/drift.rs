@@ -1,0 +1,143 @@
+//! The `clock-drift` fault: a node's clocks run too slow or too fast.
+
+use std::fmt;
+use std::str::FromStr;
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::seed::Stream;
+
+use crate::config::scalar::as_text;
+use crate::faults::{
+    Action, Evidence, Fault, Instrument, Problem, Resolved, Selector, Site, Skip, View,
+};
+use crate::store::clock::ClockReading;
+use crate::testbed::interface::at_all;
+
+/// Parameters of a `clock-drift`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ClockDrift {
+    /// Whose clocks.
+    pub node: Selector,
+    /// How fast they run.
+    pub rate: ClockRate,
+}
+
+/// How fast a clock runs, in percent of what is right, 1 to 10000, written `25%`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClockRate(u16);
+
+impl ClockRate {
+    const RIGHT: ClockRate = ClockRate(100);
+
+    /// The least difference from the right rate that can be told from the noise of two readings.
+    const LEAST: u16 = 5;
+
+    fn factor(self) -> f64 {
+        f64::from(self.0) / 100.0
+    }
+}
+
+impl fmt::Display for ClockRate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}%", self.0)
+    }
+}
+
+impl FromStr for ClockRate {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let percent = text.strip_suffix('%').and_then(|number| number.parse().ok());
+        match percent {
+            Some(percent @ 1..=10_000) => Ok(ClockRate(percent)),
+            _ => Err(format!("expected a rate from `1%` to `10000%`, got `{text}`")),
+        }
+    }
+}
+
+as_text!(ClockRate);
+
+impl Fault for ClockDrift {
+    fn shape(&self) -> String {
+        format!("{} at {}", self.node, self.rate)
+    }
+
+    fn form(&self) -> &'static str {
+        if self.rate.0 < ClockRate::RIGHT.0 { "slow" } else { "fast" }
+    }
+
+    fn instrument(&self) -> Option<Instrument> {
+        Some(Instrument::Clock)
+    }
+
+    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+        let (ClockRate(right), least) = (ClockRate::RIGHT, ClockRate::LEAST);
+        let what = format!("a clock with a rate of {} does not measurably drift", self.rate);
+        let help = format!("choose at most {}% or at least {}%", right - least, right + least);
+        Problem::found(&[(self.rate.0.abs_diff(right) < least, &["rate"], &what, &help)])
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        let drifting = Drifting { rate: self.rate, began: Vec::new(), ended: Vec::new() };
+        Ok(Resolved::new(self.node.pick(view, rng)?, drifting))
+    }
+}
+
+struct Drifting {
+    rate: ClockRate,
+    /// The clocks of the victims once they ran at the rate, and just before the heal.
+    began: Vec<Option<ClockReading>>,
+    ended: Vec<Option<ClockReading>>,
+}
+
+impl Drifting {
+    async fn run_at(&self, site: &Site<'_>, rate: f64) -> anyhow::Result<()> {
+        at_all(site.victims, |node| site.clock_rate(node, rate)).await
+    }
+
+    async fn read(&self, site: &Site<'_>) -> Vec<Option<ClockReading>> {
+        let mut readings = Vec::new();
+        for node in site.victims {
+            readings.push(site.clock(*node).await);
+        }
+        readings
+    }
+}
+
+#[async_trait]
+impl Action for Drifting {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.run_at(site, self.rate.factor()).await?;
+        self.began = self.read(site).await;
+        Ok(())
+    }
+
+    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.ended = self.read(site).await;
+        self.run_at(site, ClockRate::RIGHT.factor()).await
+    }
+
+    fn effect(&self, site: &Site<'_>) -> Evidence {
+        let mut seen = Vec::new();
+        let asked = self.rate.factor();
+        for (node, (began, ended)) in site.victims.iter().zip(self.began.iter().zip(&self.ended)) {
+            let (Some(began), Some(ended)) = (began, ended) else {
+                return Err(format!("{node} did not report its time"));
+            };
+            let Some(rate) = ended.rate_since(began) else {
+                return Err(format!(
+                    "{node} was restarted, or the fault was too short to measure its clock"
+                ));
+            };
+            let percent = 100.0 * rate;
+            // Half-way between right and asked is neither.
+            if (rate - asked).abs() > (1.0 - asked).abs() / 2.0 {
+                return Err(format!("the clock of {node} ran at {percent:.0} %"));
+            }
+            seen.push(format!("the clock of {node} ran at {percent:.0} %"));
+        }
+        Ok(seen.join(", "))
+    }
+}

@@ -1,0 +1,161 @@
+//! The `clock-jump` fault: a node's clock steps ahead or back.
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Stream;
+
+use crate::config::units::Time;
+use crate::faults::{
+    Action, Evidence, Fault, Instrument, Problem, Resolved, Selector, Site, Skip, View,
+};
+use crate::store::clock::ClockReading;
+use crate::testbed::interface::at_all;
+
+/// The shortest step that can be told from the noise of two readings on a busy machine.
+const STEP_MIN: Time = Time::from_millis(200);
+
+/// Parameters of a `clock-jump`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ClockJump {
+    /// Whose clock.
+    pub node: Selector,
+    /// How far.
+    pub by: Time,
+    /// Which way.
+    #[serde(default)]
+    pub to: Way,
+    /// Which clock.
+    #[serde(default)]
+    pub clock: Which,
+}
+
+/// Which way a clock steps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Way {
+    /// Into the future.
+    #[default]
+    Ahead,
+    /// Into the past.
+    Back,
+}
+
+/// Which clock of a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Which {
+    /// The time of day, which somebody may set.
+    #[default]
+    Wall,
+    /// The one that timers and leases run by.
+    Steady,
+}
+
+impl Fault for ClockJump {
+    fn shape(&self) -> String {
+        let way = match self.to {
+            Way::Ahead => "ahead",
+            Way::Back => "back",
+        };
+        match self.clock {
+            Which::Wall => format!("{}, {} {way}", self.node, self.by),
+            Which::Steady => format!("{}, steady clock {} {way}", self.node, self.by),
+        }
+    }
+
+    fn form(&self) -> &'static str {
+        match (self.clock, self.to) {
+            (Which::Wall, Way::Ahead) => "ahead",
+            (Which::Wall, Way::Back) => "back",
+            (Which::Steady, _) => "steady",
+        }
+    }
+
+    fn instrument(&self) -> Option<Instrument> {
+        Some(Instrument::Clock)
+    }
+
+    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+        let short = format!("a jump of {} is too short to be measured", self.by);
+        let least = format!("jump by at least {STEP_MIN}");
+        let back = (self.clock, self.to) == (Which::Steady, Way::Back);
+        Problem::found(&[
+            (self.by < STEP_MIN, &["by"], &short, &least),
+            (back, &["to"], "a steady clock cannot go back", "remove `to` or `clock`"),
+        ])
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        let jumping = Jumping { fault: self.clone(), readings: Vec::new() };
+        Ok(Resolved::new(self.node.pick(view, rng)?, jumping))
+    }
+}
+
+struct Jumping {
+    fault: ClockJump,
+    /// The clocks of each victim before and after.
+    readings: Vec<(NodeId, Option<ClockReading>, Option<ClockReading>)>,
+}
+
+impl Jumping {
+    /// How far the wall clock is to be ahead.
+    fn wall_offset_ms(&self) -> i64 {
+        let by = i64::from(self.fault.by.as_millis());
+        match self.fault.to {
+            Way::Ahead => by,
+            Way::Back => -by,
+        }
+    }
+
+    async fn jump(&self, site: &Site<'_>, node: NodeId) -> anyhow::Result<()> {
+        match self.fault.clock {
+            Which::Wall => site.wall_clock(node, self.wall_offset_ms()).await,
+            Which::Steady => site.steady_clock(node, self.fault.by.duration()).await,
+        }
+    }
+}
+
+#[async_trait]
+impl Action for Jumping {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        for &node in site.victims {
+            let before = site.clock(node).await;
+            self.jump(site, node).await?;
+            let after = site.clock(node).await;
+            self.readings.push((node, before, after));
+        }
+        Ok(())
+    }
+
+    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        if self.fault.clock == Which::Wall {
+            at_all(site.victims, |node| site.wall_clock(node, 0)).await?;
+        }
+        Ok(())
+    }
+
+    fn effect(&self, _site: &Site<'_>) -> Evidence {
+        let asked = self.wall_offset_ms() as f64 / 1000.0;
+        let mut seen = Vec::new();
+        for (node, before, after) in &self.readings {
+            let (Some(before), Some(after)) = (before, after) else {
+                return Err(format!("{node} did not report its time"));
+            };
+            let ahead = match self.fault.clock {
+                Which::Wall => Some(after.wall_ahead_since(before)),
+                Which::Steady => after.steady_ahead_since(before),
+            };
+            let Some(ahead) = ahead.map(|ahead| ahead as f64 / 1e6) else {
+                return Err(format!("{node} was restarted during the fault"));
+            };
+            let told = format!("a clock of {node} jumped by {ahead:+.3} s");
+            if (ahead - asked).abs() > asked.abs() / 2.0 {
+                return Err(told);
+            }
+            seen.push(told);
+        }
+        Ok(seen.join(", "))
+    }
+}

@@ -1,0 +1,4 @@
+//! Faults of clocks.
+
+pub(crate) mod drift;
+pub(crate) mod jump;

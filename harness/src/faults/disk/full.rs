@@ -1,0 +1,134 @@
+//! The `disk-full` fault: there is no space left for a node.
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_reports::units;
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Stream;
+
+use crate::faults::support::disk_counters::{DiskWatch, order_disks};
+use crate::faults::{Action, Evidence, Fault, Instrument, Resolved, Selector, Site, Skip, View};
+use crate::store::disk::{DiskOrders, Refuses};
+use crate::testbed::interface::at_all;
+
+/// Parameters of a `disk-full`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DiskFull {
+    /// Whose disk is full.
+    pub node: Selector,
+    /// What it then refuses.
+    #[serde(default)]
+    pub refuses: Refuses,
+}
+
+impl Fault for DiskFull {
+    fn shape(&self) -> String {
+        match self.refuses {
+            Refuses::Growth => self.node.to_string(),
+            Refuses::Writes => format!("{}, every write refused", self.node),
+        }
+    }
+
+    fn form(&self) -> &'static str {
+        match self.refuses {
+            Refuses::Growth => "growth",
+            Refuses::Writes => "writes",
+        }
+    }
+
+    fn instrument(&self) -> Option<Instrument> {
+        Some(Instrument::Disk)
+    }
+
+    fn victim_serves(&self) -> bool {
+        self.refuses == Refuses::Growth
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        let (refuses, watch) = (self.refuses, DiskWatch::default());
+        let filling = Filling { refuses, watch, layered: false, limited: Vec::new() };
+        Ok(Resolved::new(self.node.pick(view, rng)?, filling))
+    }
+}
+
+struct Filling {
+    refuses: Refuses,
+    watch: DiskWatch,
+    /// Whether the nodes have a file layer that can be told.
+    layered: bool,
+    /// Those of whom the kernel said that they may write to no file.
+    limited: Vec<NodeId>,
+}
+
+impl Filling {
+    async fn order(&self, site: &Site<'_>, full: Option<Refuses>) -> anyhow::Result<()> {
+        match self.layered {
+            true => order_disks(site, DiskOrders { full, ..DiskOrders::default() }).await,
+            false => at_all(site.victims, |node| site.limit_files(node, full.is_some())).await,
+        }
+    }
+}
+
+#[async_trait]
+impl Action for Filling {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.layered = site.victims.iter().all(|node| site.disk_report(*node).is_some());
+        self.watch = DiskWatch::look(site);
+        at_all(site.victims, |node| site.tolerate_end(node)).await?;
+        self.order(site, Some(self.refuses)).await?;
+        let limited = site.victims.iter().copied().filter(|node| site.may_write_no_file(*node));
+        self.limited = limited.collect();
+        Ok(())
+    }
+
+    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.order(site, None).await?;
+        self.watch.await_ends(site, &self.doomed(site)).await;
+        self.watch.note_ends(site);
+        at_all(site.victims, |node| site.revive(node)).await
+    }
+
+    fn effect(&self, site: &Site<'_>) -> Evidence {
+        if !self.layered {
+            return self.effect_of_limits(site);
+        }
+        let refused = self.watch.met_by_all(site, |now| now.refused);
+        let refused =
+            refused.map_err(|node| format!("{node} needed no disk space during the fault"))?;
+        let told = refused.into_iter().map(|(node, calls)| {
+            let calls = units::counted(calls, "call");
+            format!("{calls} failed for lack of space, and {}", self.watch.fate(node))
+        });
+        Ok(told.collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl Filling {
+    /// Those who may be about to end of what was refused to them. One whose disk merely cannot grow goes
+    /// on while it has room.
+    fn doomed(&self, site: &Site<'_>) -> Vec<NodeId> {
+        match (self.layered, self.refuses) {
+            (false, _) => self.limited.clone(),
+            (true, Refuses::Growth) => Vec::new(),
+            (true, Refuses::Writes) => self.watch.met(site, |now| now.refused),
+        }
+    }
+
+    fn effect_of_limits(&self, site: &Site<'_>) -> Evidence {
+        for node in site.victims {
+            if !self.limited.contains(node) {
+                return Err(format!("{node} was always allowed to write files"));
+            }
+            if !self.watch.ended(*node) {
+                return Err(format!(
+                    "{node} was not allowed to write files, but nothing proves that it tried"
+                ));
+            }
+        }
+        let told = site.victims.iter().map(|node| {
+            format!("{node} was not allowed to write files, and {}", self.watch.fate(*node))
+        });
+        Ok(told.collect::<Vec<_>>().join(", "))
+    }
+}

@@ -1,0 +1,37 @@
+//! The `disk-loss` fault: the power goes off, and with it everything that was not synced.
+
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::seed::Stream;
+
+use crate::config::units::Time;
+use crate::faults::support::power_cut::{self, Cutting};
+use crate::faults::{Fault, Instrument, Problem, Resolved, Selector, Skip, View};
+
+/// Parameters of a `disk-loss`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DiskLoss {
+    /// Whose power goes off.
+    pub node: Selector,
+    /// How long it stays down.
+    #[serde(default = "power_cut::down")]
+    pub down: Time,
+}
+
+impl Fault for DiskLoss {
+    fn shape(&self) -> String {
+        power_cut::shape(&self.node, self.down)
+    }
+
+    fn instrument(&self) -> Option<Instrument> {
+        Some(Instrument::Disk)
+    }
+
+    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+        power_cut::problems(self.down)
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        Ok(Resolved::new(self.node.pick(view, rng)?, Cutting::new(self.down, None)))
+    }
+}

@@ -1,0 +1,73 @@
+//! The `disk-slow` fault: every sync of a node takes longer.
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::seed::Stream;
+
+use crate::config::units::Time;
+use crate::faults::support::disk_counters::{DiskWatch, order_disks};
+use crate::faults::{
+    Action, Evidence, Fault, Instrument, Problem, Resolved, Selector, Site, Skip, View,
+};
+use crate::store::disk::DiskOrders;
+
+/// The longest delay that the layer takes.
+const DELAY_MAX: Time = Time::from_secs(10);
+
+/// Parameters of a `disk-slow`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DiskSlow {
+    /// Whose disk is slow.
+    pub node: Selector,
+    /// By how much every sync is late.
+    pub by: Time,
+}
+
+impl Fault for DiskSlow {
+    fn shape(&self) -> String {
+        format!("{}, syncs {} slower", self.node, self.by)
+    }
+
+    fn instrument(&self) -> Option<Instrument> {
+        Some(Instrument::Disk)
+    }
+
+    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+        let is_wrong = self.by.is_zero() || self.by > DELAY_MAX;
+        let what = format!("a delay of {} is out of range: 1ms to {DELAY_MAX}", self.by);
+        let help = "for a disk that never answers, use `disk-error`";
+        Problem::found(&[(is_wrong, &["by"], &what, help)])
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        let delaying = Delaying { by: self.by, watch: DiskWatch::default() };
+        Ok(Resolved::new(self.node.pick(view, rng)?, delaying))
+    }
+}
+
+struct Delaying {
+    by: Time,
+    watch: DiskWatch,
+}
+
+#[async_trait]
+impl Action for Delaying {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.watch = DiskWatch::look(site);
+        let sync_delay_ms = self.by.as_millis().into();
+        order_disks(site, DiskOrders { sync_delay_ms, ..DiskOrders::default() }).await
+    }
+
+    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        order_disks(site, DiskOrders::default()).await
+    }
+
+    fn effect(&self, site: &Site<'_>) -> Evidence {
+        let late = self.watch.met_by_all(site, |now| now.late_syncs);
+        let late = late.map_err(|node| format!("no sync of {node} was delayed"))?;
+        let by = self.watch.total(site, |now| now.late_ms);
+        let syncs: u64 = late.iter().map(|(_, syncs)| syncs).sum();
+        Ok(format!("{syncs} syncs were delayed, by {by} ms together"))
+    }
+}

@@ -1,0 +1,8 @@
+//! Faults of the links between nodes.
+
+pub(crate) mod bandwidth;
+pub(crate) mod delay;
+pub(crate) mod half_open;
+pub(crate) mod partition;
+pub(crate) mod reset;
+pub(crate) mod slow_close;

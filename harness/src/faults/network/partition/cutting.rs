@@ -1,0 +1,161 @@
+//! Cutting and healing the links of a partition, once or by turns, and the evidence of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use async_trait::async_trait;
+use splitbrain_reports::units;
+
+use super::Flap;
+use crate::faults::support::traffic::{Counters, each_part, has_carried};
+use crate::faults::{Action, Evidence, InForce, Site};
+use crate::testbed::network::link::Link;
+use crate::testbed::network::{Dials, LinkEvidence};
+
+/// Draws the links of the next cut anew.
+pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send>;
+
+/// A partition that was resolved.
+pub(super) struct Cutting {
+    /// Those of the cut that is or was in force last.
+    cut: Vec<Link>,
+    dials: Dials,
+    flap: Option<Flap>,
+    redraw: Option<Redraw>,
+    /// The counters once the cut was in force; `None` while the links are whole.
+    begun: Option<Counters>,
+    seen: Seen,
+}
+
+/// What was seen in all cuts together.
+#[derive(Debug, Default)]
+struct Seen {
+    cuts: u32,
+    offered: u64,
+    dials: u64,
+    turned_away: u64,
+    /// What passed while it should not have, by link.
+    passed: BTreeMap<Link, u64>,
+    /// Why what was seen is not known.
+    unknown: Option<String>,
+    /// Links that were cut, and those of them that were offered something.
+    cut: BTreeSet<Link>,
+    used: BTreeSet<Link>,
+}
+
+impl Cutting {
+    /// Cuts these links: once, or by turns, drawn anew for each cut where that is asked.
+    pub(super) fn new(
+        cut: Vec<Link>,
+        dials: Dials,
+        flap: Option<Flap>,
+        redraw: Option<Redraw>,
+    ) -> Cutting {
+        Cutting { cut, dials, flap, redraw, begun: None, seen: Seen::default() }
+    }
+
+    async fn cut(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        if let Some(redraw) = &mut self.redraw {
+            self.cut = redraw();
+        }
+        site.cut(&self.cut, self.dials).await?;
+        self.begun = Some(Counters::look(site, &self.cut));
+        Ok(())
+    }
+
+    /// Heals the links if they are cut, after a look at what the cut came to.
+    async fn heal(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        let Some(begun) = self.begun.take() else { return Ok(()) };
+        self.seen.cuts += 1;
+        match begun.since(site) {
+            Ok(links) => links.into_iter().for_each(|(link, seen)| self.seen.add(link, seen)),
+            Err(why) => self.seen.unknown = Some(why),
+        }
+        site.heal(&self.cut, self.dials).await
+    }
+}
+
+impl Seen {
+    /// Adds what was seen of a link in one cut.
+    fn add(&mut self, link: Link, seen: LinkEvidence) {
+        self.cut.insert(link);
+        if seen.passed > 0 {
+            *self.passed.entry(link).or_default() += seen.passed;
+        }
+        if seen.offered_while_cut + seen.dials_held + seen.dials_turned_away > 0 {
+            self.used.insert(link);
+        }
+        self.offered += seen.offered_while_cut;
+        self.dials += seen.dials_held;
+        self.turned_away += seen.dials_turned_away;
+    }
+
+    /// Every part of the cut was offered bytes, and none passed on any link.
+    fn effect(&self, site: &Site<'_>, flap: Option<Flap>) -> Evidence {
+        if let Some(why) = &self.unknown {
+            return Err(why.clone());
+        }
+        if let Some((link, passed)) = self.passed.first_key_value() {
+            return Err(format!("{passed} bytes passed on {link}"));
+        }
+        if self.used.is_empty() {
+            return Err("no bytes were sent on a cut link".to_string());
+        }
+        // A client that waits for an answer sends nothing, which may last as long as the cut.
+        let was_hit = |link: Link| {
+            self.used.contains(&link) || !link.is_between_nodes() && has_carried(site, link)
+        };
+        let cut: Vec<Link> = self.cut.iter().copied().collect();
+        each_part(site, &cut, was_hit, "no bytes were sent on a cut link")?;
+        if flap.is_some() && self.cuts < 2 {
+            return Err("the links were cut only once".to_string());
+        }
+        let mut text = String::new();
+        if flap.is_some() {
+            text.push_str(&format!("cut {} times, ", self.cuts));
+        }
+        text.push_str(&format!("held {}", units::counted(self.offered, "byte")));
+        if self.dials > 0 {
+            text.push_str(&format!(" and {}", units::counted(self.dials, "new connection")));
+        }
+        if self.turned_away > 0 {
+            let turned_away = units::counted(self.turned_away, "new connection");
+            text.push_str(&format!(", refused {turned_away}"));
+        }
+        text.push_str(", nothing passed");
+        let idle: Vec<String> = self.cut.difference(&self.used).map(Link::to_string).collect();
+        if !idle.is_empty() {
+            text.push_str(&format!("; nothing was sent on {}", idle.join(", ")));
+        }
+        Ok(text)
+    }
+}
+
+#[async_trait]
+impl Action for Cutting {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.cut(site).await
+    }
+
+    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+        let Some(flap) = self.flap else {
+            force.end().await;
+            return Ok(());
+        };
+        while force.lasts(flap.cut.duration()).await {
+            self.heal(site).await?;
+            if !force.lasts(flap.healed.duration()).await {
+                break;
+            }
+            self.cut(site).await?;
+        }
+        Ok(())
+    }
+
+    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.heal(site).await
+    }
+
+    fn effect(&self, site: &Site<'_>) -> Evidence {
+        self.seen.effect(site, self.flap)
+    }
+}

@@ -1,0 +1,62 @@
+//! Whether what a partition lists makes sense for a cluster of so many nodes.
+
+use splitbrain_workloads::operation::NodeId;
+
+use super::random::ends_of;
+use crate::faults::Problem;
+use crate::faults::selector::unknown_node;
+use crate::testbed::network::link::Link;
+
+pub(super) fn side_problems(side: &[NodeId], nodes: u16) -> Vec<Problem> {
+    let help = "name the nodes of one side, such as `[n1, n2]`, or write `random`";
+    let whole = side.len() >= usize::from(nodes);
+    list_problems(side, nodes, "halves").unwrap_or_else(|| {
+        Problem::found(&[
+            (side.is_empty(), &["halves"], "one side of the split is empty", help),
+            (whole, &["halves"], "all nodes are on one side, so nothing is cut", help),
+        ])
+    })
+}
+
+pub(super) fn ring_problems(ring: &[NodeId], nodes: u16) -> Vec<Problem> {
+    let few = format!("the ring names only {} of {nodes} nodes", ring.len());
+    let is_few = ring.len() < usize::from(nodes);
+    let help = "name every node once, or write `random`";
+    list_problems(ring, nodes, "majorities-ring")
+        .unwrap_or_else(|| Problem::found(&[(is_few, &["majorities-ring"], &few, help)]))
+}
+
+pub(super) fn group_problems(groups: &[Vec<NodeId>], nodes: u16) -> Vec<Problem> {
+    let listed = groups.concat();
+    let is_one = groups.len() < 2 || groups.iter().any(Vec::is_empty);
+    let one = "expected two groups or more, and none of them empty";
+    let is_few = !is_one && listed.len() < usize::from(nodes);
+    let few = format!("the groups name only {} of {nodes} nodes", listed.len());
+    let help = "name every node once, such as `[[n1, n2], [n3]]`, or write `random`";
+    list_problems(&listed, nodes, "groups").unwrap_or_else(|| {
+        Problem::found(&[(is_one, &["groups"], one, help), (is_few, &["groups"], &few, help)])
+    })
+}
+
+pub(super) fn link_problems(links: &[Link], nodes: u16) -> Vec<Problem> {
+    let help = "name each link once, such as `[n1->n2]`, or write `random`";
+    let unknown = ends_of(links).flat_map(|node| unknown_node(node, nodes, &["links"], ""));
+    let own = Problem::found(&[
+        (links.is_empty(), &["links"], "no link is named, so nothing is cut", help),
+        (is_twice(links), &["links"], "a link is named twice", help),
+    ]);
+    unknown.chain(own).collect()
+}
+
+/// Nodes that the cluster does not have or that are named twice; `None` when all is well.
+fn list_problems(listed: &[NodeId], nodes: u16, key: &'static str) -> Option<Vec<Problem>> {
+    let help = "name each node once, or write `random`";
+    let unknown = listed.iter().flat_map(|node| unknown_node(*node, nodes, &[key], ""));
+    let twice = Problem::found(&[(is_twice(listed), &[key], "a node is named twice", help)]);
+    let problems: Vec<Problem> = unknown.chain(twice).collect();
+    (!problems.is_empty()).then_some(problems)
+}
+
+fn is_twice<T: PartialEq>(listed: &[T]) -> bool {
+    (1..listed.len()).any(|place| listed[..place].contains(&listed[place]))
+}

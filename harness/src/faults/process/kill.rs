@@ -1,0 +1,62 @@
+//! The `kill` fault: SIGKILL, and a restart on the same data after a while.
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Stream;
+
+use crate::faults::support::replaced::Replaced;
+use crate::faults::{Action, Evidence, Fault, Resolved, Selector, Site, Skip, View};
+use crate::testbed::interface::at_all;
+
+/// Parameters of a `kill`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Kill {
+    /// Who is killed.
+    pub node: Selector,
+}
+
+impl Fault for Kill {
+    fn victim_serves(&self) -> bool {
+        false
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        Ok(Resolved::new(self.node.pick(view, rng)?, Killing::default()))
+    }
+}
+
+#[derive(Default)]
+struct Killing {
+    before: Replaced,
+    /// Processes of the victims that lived on.
+    left: Vec<(NodeId, u32)>,
+}
+
+#[async_trait]
+impl Action for Killing {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.before = Replaced::look(site, site.victims);
+        at_all(site.victims, |node| site.kill(node)).await?;
+        let left = |node: &NodeId| {
+            let node = *node;
+            site.processes(node).into_iter().map(move |process| (node, process.pid))
+        };
+        self.left = site.victims.iter().flat_map(left).collect();
+        Ok(())
+    }
+
+    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        // All at once: a majority that waits for its second node must not wait for its first.
+        at_all(site.victims, |node| site.restart(node)).await
+    }
+
+    fn effect(&self, site: &Site<'_>) -> Evidence {
+        let seen = self.before.seen(site)?;
+        match self.left.first() {
+            Some((node, pid)) => Err(format!("process {pid} of {node} outlived the kill")),
+            None => Ok(seen),
+        }
+    }
+}

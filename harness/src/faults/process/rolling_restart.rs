@@ -1,0 +1,111 @@
+//! The `rolling-restart` fault: every node is stopped and started once, one after the other.
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Stream;
+
+use super::stop::stopped;
+use crate::config::units::Time;
+use crate::faults::support::replaced::Replaced;
+use crate::faults::{
+    Action, Aimed, Evidence, Fault, InForce, Resolved, Selector, Site, Skip, View,
+};
+use crate::testbed::host::local::ExitStatus;
+
+/// Parameters of a `rolling-restart`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RollingRestart {
+    /// How long each node stays down.
+    pub down: Time,
+    /// How long the next one is left alone after a node answers again.
+    #[serde(default)]
+    pub apart: Time,
+}
+
+impl Aimed for RollingRestart {}
+
+impl Fault for RollingRestart {
+    fn shape(&self) -> String {
+        format!("every node, {} each", self.down)
+    }
+
+    fn shortest(&self, nodes: u16) -> Time {
+        // The last one is started by the heal.
+        (1..nodes).fold(Time::ZERO, |sum, _| sum.plus(self.down).plus(self.apart))
+    }
+
+    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+        let victims = Selector::All.pick(view, rng)?;
+        let (fault, order) = (self.clone(), view.leader_last(&victims));
+        Ok(Resolved::new(victims, Rolling { fault, order, is_down: None, rolled: Vec::new() }))
+    }
+}
+
+struct Rolling {
+    fault: RollingRestart,
+    order: Vec<NodeId>,
+    is_down: Option<NodeId>,
+    /// Who was rolled, the process before, and how it ended.
+    rolled: Vec<(NodeId, Replaced, Option<ExitStatus>)>,
+}
+
+impl Rolling {
+    async fn stop(&mut self, site: &Site<'_>, node: NodeId) -> anyhow::Result<()> {
+        let before = Replaced::look(site, &[node]);
+        site.terminate(node).await?;
+        let end = site.exit(node);
+        self.is_down = end.map(|_| node);
+        self.rolled.push((node, before, end));
+        Ok(())
+    }
+
+    async fn start(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        if let Some(node) = self.is_down.take() {
+            site.restart(node).await?;
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Action for Rolling {
+    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.stop(site, self.order[0]).await
+    }
+
+    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+        for next in self.order.clone().into_iter().skip(1) {
+            if !force.lasts(self.fault.down.duration()).await {
+                return Ok(());
+            }
+            self.start(site).await?;
+            if !force.lasts(self.fault.apart.duration()).await {
+                return Ok(());
+            }
+            self.stop(site, next).await?;
+        }
+        // The last one is started by the heal.
+        force.lasts(self.fault.down.duration()).await;
+        Ok(())
+    }
+
+    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+        self.start(site).await
+    }
+
+    fn effect(&self, site: &Site<'_>) -> Evidence {
+        let mut seen = Vec::new();
+        for (node, before, end) in &self.rolled {
+            seen.extend(stopped(&[(*node, *end)], before, site)?);
+        }
+        if seen.len() < self.order.len() {
+            let (seen, of) = (seen.len(), self.order.len());
+            return Err(format!(
+                "only {seen} of {of} nodes were restarted in time; `for` is too short"
+            ));
+        }
+        Ok(seen.join(", "))
+    }
+}

@@ -1,0 +1,10 @@
+//! Code that several faults share.
+
+pub(crate) mod damage;
+pub(crate) mod disk_counters;
+pub(crate) mod files;
+pub(crate) mod links;
+pub(crate) mod power_cut;
+pub(crate) mod replaced;
+pub(crate) mod stored_byte;
+pub(crate) mod traffic;

@@ -1,0 +1,88 @@
+//! The evidence of faults of links: the counters of the target's own traffic, held against those of
+//! before.
+
+use std::collections::BTreeMap;
+
+use splitbrain_workloads::operation::NodeId;
+
+use crate::faults::Site;
+use crate::testbed::network::LinkEvidence;
+use crate::testbed::network::link::{Link, Party};
+
+/// What had been counted on some links at a moment.
+#[derive(Default)]
+pub(crate) struct Counters(BTreeMap<Link, Option<LinkEvidence>>);
+
+impl Counters {
+    /// Looks at the counters before anything is done.
+    pub(crate) fn look(site: &Site<'_>, links: &[Link]) -> Counters {
+        Counters(links.iter().map(|link| (*link, site.traffic(*link))).collect())
+    }
+
+    /// What was counted on each link since, or why that cannot be told.
+    pub(crate) fn since(&self, site: &Site<'_>) -> Result<BTreeMap<Link, LinkEvidence>, String> {
+        let since = self.0.iter().map(|(link, before)| {
+            let (now, before) = site.traffic(*link).zip(*before).ok_or(link)?;
+            Ok((*link, now.since(before)))
+        });
+        let since: Result<_, &Link> = since.collect();
+        since.map_err(|link| format!("{link} has no counters"))
+    }
+}
+
+/// Checks that a fault met traffic in every part of it: between nodes, and for each victim on its
+/// links to nodes and on its links to clients. `was_hit` says whether it met traffic on a link, and
+/// `nothing` begins the error, such as "no connection was reset".
+pub(crate) fn each_part(
+    site: &Site<'_>,
+    links: &[Link],
+    was_hit: impl Fn(Link) -> bool,
+    nothing: &str,
+) -> Result<(), String> {
+    let is_missed = |is_part: &dyn Fn(&Link) -> bool| {
+        let mut part = links.iter().filter(|link| is_part(link)).peekable();
+        part.peek().is_some() && !part.any(|link| was_hit(*link))
+    };
+    if is_missed(&Link::is_between_nodes) {
+        return Err(format!("{nothing} between nodes"));
+    }
+    for &victim in site.victims {
+        let is_own = |link: &Link| [link.from, link.to].contains(&Party::Node(victim));
+        if is_missed(&|link| is_own(link) && link.is_between_nodes())
+            && !talks_on_its_side(site, links, victim)
+        {
+            return Err(format!("{nothing} between {victim} and other nodes"));
+        }
+        if is_missed(&|link| is_own(link) && !link.is_between_nodes()) {
+            return Err(format!("{nothing} between {victim} and its clients"));
+        }
+    }
+    Ok(())
+}
+
+/// Whether a node uses the proxies to reach a node that the fault leaves it. A follower that is cut
+/// off together with its leader has no reason to send anything to the other side.
+fn talks_on_its_side(site: &Site<'_>, links: &[Link], node: NodeId) -> bool {
+    let own = (1..).map(|other| Link::peers(node, NodeId(other)));
+    let mut own = own.map_while(|link| Some((link, site.traffic(link)?)));
+    own.any(|(link, seen)| {
+        let is_spared = !links.contains(&link) && !links.contains(&link.reverse());
+        link.from != link.to && is_spared && (seen.passed > 0 || has_carried(site, link.reverse()))
+    })
+}
+
+/// Whether a link has ever carried a byte.
+pub(crate) fn has_carried(site: &Site<'_>, link: Link) -> bool {
+    site.traffic(link).is_some_and(|seen| seen.passed > 0)
+}
+
+/// How many connections were counted. Each counts on both of its links.
+pub(crate) fn connections(
+    seen: &BTreeMap<Link, LinkEvidence>,
+    count: impl Fn(&LinkEvidence) -> u64,
+) -> u64 {
+    let on = |link: &Link| seen.get(link).map_or(0, &count);
+    let pairs =
+        seen.keys().filter(|link| link.from < link.to || !seen.contains_key(&link.reverse()));
+    pairs.map(|link| on(link).max(on(&link.reverse()))).sum()
+}

@@ -1,0 +1,245 @@
+//! Which result directories are ours, and the clean-up after a harness that was killed.
+//!
+//! A harness holds a lock on the file `running` in its directory, and removes the file when it ends.
+//! The kernel releases the lock however the harness ends, so a file that can be locked belongs to a
+//! harness that was killed. The clean-up removes the data of its nodes, which only fills the disk,
+//! and keeps histories, events and logs.
+//!
+//! Other users may be able to write to `--out`. So nothing is removed unless [`is_ours`] holds, and no
+//! link is followed.
+
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use nix::fcntl::{Flock, FlockArg};
+use nix::unistd::geteuid;
+
+use super::directory::{has_nodes, remove_data};
+use crate::results::nofollow::{self, Access, Dir};
+
+/// The name of the locked file. Its text is for people.
+const RUNNING: &str = "running";
+
+/// The name of the file that shows who created a directory.
+const CLAIM: &str = ".splitbrain";
+
+/// How deep below a suite's folder the folder of a run may be: the attempts of a search are two
+/// folders down.
+const DEPTH_MAX: usize = 4;
+
+/// The text of [`CLAIM`]. The inode number tells the original from a copy, such as a CI artifact.
+fn claim_text(dir: &Dir) -> io::Result<String> {
+    Ok(format!("splitbrain results, version 1, inode {}\n", dir.as_file().metadata()?.ino()))
+}
+
+/// Records that we have just created this directory.
+pub(crate) fn claim(dir: &Dir) -> io::Result<()> {
+    if !is_owned(dir.as_file()) && !dir.list()?.is_empty() {
+        return Err(io::Error::other("another user replaced the new directory"));
+    }
+    dir.write(CLAIM, claim_text(dir)?.as_bytes())
+}
+
+/// Whether the current user owns a file or directory.
+pub(crate) fn is_owned(file: &File) -> bool {
+    file.metadata().is_ok_and(|metadata| metadata.uid() == geteuid().as_raw())
+}
+
+/// Whether Splitbrain created this very directory, as the current user.
+pub(crate) fn is_ours(dir: &Dir) -> bool {
+    let Ok(claim) = dir.file(CLAIM, Access::Read) else { return false };
+    let is_same = |(found, wanted): (String, String)| found == wanted;
+    is_owned(dir.as_file())
+        && is_owned(&claim)
+        && beginning(&claim).zip(claim_text(dir).ok()).is_some_and(is_same)
+}
+
+/// The text of a small file of ours. A foreign file with its name may be of any size.
+fn beginning(file: &File) -> Option<String> {
+    io::read_to_string(file.take(256)).ok()
+}
+
+/// A folder in use, for as long as this lives.
+#[derive(Debug)]
+pub struct InUse {
+    dir: Dir,
+    _lock: Flock<File>,
+}
+
+impl InUse {
+    /// Marks a folder. `None` where the file system has no locks: it is then never swept.
+    pub(crate) fn mark(dir: Dir) -> io::Result<Option<InUse>> {
+        let mut lock = None;
+        // Locked before it has its name, so that no sweep finds it unlocked.
+        let marked = dir.replace(Path::new(RUNNING), |mut file| {
+            writeln!(file, "splitbrain process {} still writes here", std::process::id())?;
+            let locked = Flock::lock(file.try_clone()?, FlockArg::LockExclusiveNonblock);
+            lock = Some(locked.map_err(|_| io::ErrorKind::Unsupported)?);
+            Ok(())
+        });
+        match marked {
+            Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(error),
+            _ => Ok(lock.map(|lock| InUse { dir, _lock: lock })),
+        }
+    }
+}
+
+impl Drop for InUse {
+    fn drop(&mut self) {
+        // Still locked; a file that cannot be removed costs a sweep of what is left, no more.
+        self.dir.remove(RUNNING).ok();
+    }
+}
+
+/// Who writes in a folder, or did until it was killed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Writer {
+    /// Its process, as far as the file says it.
+    pub process: Option<u32>,
+    /// Whether it still holds its lock.
+    pub alive: bool,
+}
+
+/// Who writes in a folder; `None` where its harness has come to its end.
+pub fn writer(folder: &Path) -> Option<Writer> {
+    let file = nofollow::open(&folder.join(RUNNING), Access::Read).ok()?;
+    let process = beginning(&file)?.split_whitespace().find_map(|word| word.parse().ok());
+    // A shared lock that is released at once blocks no harness.
+    let lock = Flock::lock(file, FlockArg::LockSharedNonblock);
+    Some(Writer { process, alive: lock.is_err() })
+}
+
+/// Sweeps the folders in `out` whose harness was killed, and names them.
+///
+/// # Errors
+///
+/// When something of one cannot be removed; the file stays, and the next sweep tries again.
+pub fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut swept = Vec::new();
+    let parent = Dir::trusted(out)?;
+    for name in parent.subdirectories()? {
+        // Another harness may sweep the same directory, or end at this moment.
+        let Some(dir) = parent.dir(&name).ok().filter(is_ours) else { continue };
+        let Ok(file) = dir.file(RUNNING, Access::Update) else { continue };
+        let Ok(lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) else { continue };
+        // A harness that ends removes the file first and unlocks it afterwards.
+        if lock.metadata()?.nlink() == 0 {
+            continue;
+        }
+        remove_data_of_runs(&dir, DEPTH_MAX)?;
+        dir.remove(RUNNING)?;
+        swept.push(out.join(name));
+    }
+    swept.sort();
+    Ok(swept)
+}
+
+fn remove_data_of_runs(dir: &Dir, depth: usize) -> io::Result<()> {
+    for name in dir.subdirectories()? {
+        let inner = dir.dir(name)?;
+        if has_nodes(&inner) {
+            remove_data(&inner)?;
+        } else if depth > 0 {
+            remove_data_of_runs(&inner, depth - 1)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// A suite's folder with the data of a node and a history.
+    fn suite(out: &Path, name: &str) -> (PathBuf, PathBuf) {
+        let folder = out.join(name);
+        let data = folder.join("leader-killed/nodes/n1/data");
+        fs::create_dir_all(&data).unwrap();
+        claim(&Dir::open(&folder).unwrap()).unwrap();
+        fs::write(data.join("log"), "entries").unwrap();
+        fs::write(folder.join("leader-killed/history.jsonl"), "{}").unwrap();
+        (folder, data)
+    }
+
+    #[test]
+    fn a_directory_that_we_did_not_create_is_left_alone() {
+        let out = tempfile::tempdir().unwrap();
+        let (original, _) = suite(out.path(), "original");
+        let [unclaimed, copied, foreign] = ["a", "b", "c"].map(|name| suite(out.path(), name));
+        fs::remove_file(unclaimed.0.join(CLAIM)).unwrap();
+        fs::copy(original.join(CLAIM), copied.0.join(CLAIM)).unwrap();
+        let mut all = vec![unclaimed, copied];
+        // Only root can give a directory to another user.
+        if geteuid().is_root() {
+            std::os::unix::fs::chown(&foreign.0, Some(4242), None).unwrap();
+            all.push(foreign);
+        }
+        all.iter().for_each(|(folder, _)| fs::write(folder.join(RUNNING), "").unwrap());
+        assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
+        assert!(all.iter().all(|(_, data)| data.exists()));
+    }
+
+    #[test]
+    fn no_link_in_our_own_directory_is_followed() {
+        let out = tempfile::tempdir().unwrap();
+        let (theirs, data) = suite(out.path(), "theirs");
+        let (ours, _) = suite(out.path(), "ours");
+        fs::write(ours.join(RUNNING), "").unwrap();
+        let places = ["", "/nodes", "/nodes/n1", "/nodes/n1/data"];
+        for (number, place) in places.into_iter().enumerate() {
+            let link = ours.join(format!("run-{number}{place}"));
+            fs::create_dir_all(link.parent().unwrap()).unwrap();
+            symlink(theirs.join(format!("leader-killed{place}")), link).unwrap();
+        }
+        symlink(&data, ours.join("leader-killed/programs")).unwrap();
+        assert_eq!(sweep(out.path()).unwrap(), [ours]);
+        assert!(data.join("log").exists());
+    }
+
+    #[test]
+    fn a_folder_whose_harness_was_killed_loses_its_data_and_keeps_its_history() {
+        let out = tempfile::tempdir().unwrap();
+        let (folder, data) = suite(out.path(), "killed");
+        // What a killed harness leaves: the file, and nobody who holds it.
+        fs::write(folder.join(RUNNING), "").unwrap();
+        assert_eq!(sweep(out.path()).unwrap(), vec![folder.clone()]);
+        assert!(!data.exists());
+        assert!(folder.join("leader-killed/history.jsonl").exists());
+        assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new(), "once is enough");
+    }
+
+    #[test]
+    fn who_writes_in_a_folder_is_known_and_whether_it_still_does() {
+        let out = tempfile::tempdir().unwrap();
+        assert_eq!(writer(out.path()), None);
+        let mark = InUse::mark(Dir::open(out.path()).unwrap())
+            .unwrap()
+            .expect("locks on this file system");
+        let process = Some(std::process::id());
+        assert_eq!(writer(out.path()), Some(Writer { process, alive: true }));
+        drop(mark);
+        assert_eq!(writer(out.path()), None, "it ended by itself");
+        fs::write(out.path().join(RUNNING), "splitbrain process 7 still writes here").unwrap();
+        assert_eq!(writer(out.path()), Some(Writer { process: Some(7), alive: false }));
+    }
+
+    #[test]
+    fn a_folder_in_use_and_one_that_was_finished_are_left_alone() {
+        let out = tempfile::tempdir().unwrap();
+        let (in_use, data) = suite(out.path(), "in-use");
+        let mark =
+            InUse::mark(Dir::open(&in_use).unwrap()).unwrap().expect("locks on this file system");
+        let (_, kept) = suite(out.path(), "finished");
+        assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
+        assert!(data.exists() && kept.exists());
+        drop(mark);
+        assert!(!in_use.join(RUNNING).exists());
+        assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
+        assert!(data.exists(), "whoever ended by itself decided what to keep");
+    }
+}

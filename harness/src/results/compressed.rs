@@ -1,0 +1,73 @@
+//! Histories that take a sixth of their space. They are most of what a run leaves; every command reads them
+//! as before.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+
+use flate2::Compression;
+use flate2::bufread::MultiGzDecoder;
+use flate2::write::GzEncoder;
+
+use crate::results::nofollow::{self, Access};
+
+/// How a compressed file begins.
+const MAGIC: &[u8] = b"\x1f\x8b";
+
+/// Where a file is: under its name, or compressed beside it.
+pub fn find(path: &Path) -> PathBuf {
+    let compressed = name(path);
+    if !path.exists() && compressed.exists() { compressed } else { path.to_path_buf() }
+}
+
+fn name(path: &Path) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(".gz");
+    name.into()
+}
+
+/// Replaces a file by a compressed one. Until that is complete both exist, and the first one counts.
+///
+/// # Errors
+///
+/// When one of them cannot be read, written or removed.
+pub fn compress(path: &Path) -> io::Result<()> {
+    nofollow::remove(&name(path))?;
+    let file = nofollow::open(&name(path), Access::Create)?;
+    let mut compressed = GzEncoder::new(file, Compression::default());
+    io::copy(&mut File::open(path)?, &mut compressed)?;
+    compressed.finish()?.flush()?;
+    fs::remove_file(path)
+}
+
+/// Opens a file, whether it is compressed or not, and also by the name that it had before.
+///
+/// # Errors
+///
+/// When it cannot be read.
+pub fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
+    let mut file = BufReader::new(File::open(find(path))?);
+    if file.fill_buf()?.starts_with(MAGIC) {
+        return Ok(Box::new(BufReader::new(MultiGzDecoder::new(file))));
+    }
+    Ok(Box::new(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_compressed_reads_as_before_and_is_smaller() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("history.jsonl");
+        let text = "{\"seq\":0}\n".repeat(100_000);
+        fs::write(&path, &text).unwrap();
+        assert_eq!(io::read_to_string(open(&path).unwrap()).unwrap(), text);
+        compress(&path).unwrap();
+        assert!(!path.exists());
+        assert!(fs::metadata(name(&path)).unwrap().len() < 10_000);
+        assert_eq!(io::read_to_string(open(&path).unwrap()).unwrap(), text);
+        assert_eq!(io::read_to_string(open(&find(&path)).unwrap()).unwrap(), text);
+    }
+}

@@ -1,0 +1,438 @@
+//! Where a suite leaves what it saw: names of files and folders, and nothing of their contents.
+//!
+//! ```text
+//! runs/20261121-095148-release/       runs/latest -> ...
+//!   report.txt  summary.json
+//!   .splitbrain                                shows that Splitbrain created this directory
+//!   running                                    while a harness writes here
+//!   leader-killed/
+//!     plan.yaml  history.jsonl  events.jsonl
+//!     counterexample.txt  minimal.jsonl          on a failure
+//!     nodes/n1/{stdout.log,stderr.log,data/}
+//!     nodes/n1/frozen/                           if it was stopped early
+//!     nodes/n4/                                  the same of what runs beside the nodes,
+//!     nodes/sentinel-1 -> n4                     under its name
+//!     programs/                                  copies that nodes were upgraded to
+//! ```
+//!
+//! It travels: everything inside is named by relative paths.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use chrono::NaiveDateTime;
+use splitbrain_workloads::operation::NodeId;
+
+use super::abandoned::{self, InUse};
+use super::compressed;
+use super::sparse::shrink;
+use crate::results::nofollow::{self, Dir};
+
+/// The folder of the nodes' folders in that of a run.
+const NODES: &str = "nodes";
+/// A node's data in its folder.
+const DATA: &str = "data";
+/// A copy of it.
+const FROZEN: &str = "frozen";
+/// What the layer below a node's files reports and is told.
+const DISK: &str = "disk";
+/// Copies of programs that nodes were upgraded to.
+const PROGRAMS: &str = "programs";
+/// The copy of the target's own program among them.
+const PROGRAM_COPY: &str = "copy";
+
+/// Writes a whole file.
+///
+/// # Errors
+///
+/// When it cannot be written.
+pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> anyhow::Result<()> {
+    nofollow::write(path, contents).with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// The local time at which a suite directory was created, from its name.
+pub fn created_at(name: &str) -> Option<NaiveDateTime> {
+    let (stamp, rest) = name.split_at_checked("20261121-095148".len())?;
+    let time = NaiveDateTime::parse_from_str(stamp, "%Y%m%d-%H%M%S").ok();
+    time.filter(|_| rest.starts_with('-'))
+}
+
+/// A path whose first part the user named. No link is followed in the rest of it.
+#[derive(Clone, Debug)]
+struct Location {
+    trusted: PathBuf,
+    below: PathBuf,
+}
+
+impl Location {
+    fn trusted(path: &Path) -> Location {
+        Location { trusted: path.to_path_buf(), below: PathBuf::new() }
+    }
+
+    fn join(&self, name: &str) -> Location {
+        Location { trusted: self.trusted.clone(), below: self.below.join(name) }
+    }
+
+    fn open(&self) -> io::Result<Dir> {
+        Dir::trusted(&self.trusted)?.dir(&self.below)
+    }
+
+    fn remove(&self) -> anyhow::Result<()> {
+        let removed = Dir::trusted(&self.trusted).and_then(|dir| dir.remove(&self.below));
+        let path = self.trusted.join(&self.below);
+        removed.with_context(|| format!("cannot remove {}", path.display()))
+    }
+}
+
+/// The folder of a suite.
+#[derive(Clone, Debug)]
+pub struct SuiteDirectory {
+    path: PathBuf,
+    location: Location,
+    /// Of a folder that was made by this harness: that it is in use.
+    _in_use: Option<Arc<InUse>>,
+}
+
+impl SuiteDirectory {
+    /// Makes a new folder under `out`, named by the time and the suite.
+    ///
+    /// # Errors
+    ///
+    /// When a folder cannot be made.
+    pub fn create(out: &Path, stamp: &str, suite: &str) -> io::Result<SuiteDirectory> {
+        fs::create_dir_all(out)?;
+        // Two harnesses may start within one second; each takes a name of its own.
+        let mut name = format!("{stamp}-{suite}");
+        let mut attempt = 2;
+        while let Err(error) = fs::create_dir(out.join(&name)) {
+            if error.kind() != io::ErrorKind::AlreadyExists {
+                return Err(error);
+            }
+            name = format!("{stamp}-{suite}-{attempt}");
+            attempt += 1;
+        }
+        let directory = SuiteDirectory::at(out).inner(&name);
+        let dir = directory.location.open()?;
+        abandoned::claim(&dir)?;
+        Ok(SuiteDirectory { _in_use: InUse::mark(dir)?.map(Arc::new), ..directory })
+    }
+
+    /// The folder of an earlier search that goes on.
+    ///
+    /// # Errors
+    ///
+    /// When it cannot be written.
+    pub fn resume(path: &Path) -> io::Result<SuiteDirectory> {
+        let in_use = InUse::mark(Dir::trusted(path)?)?.map(Arc::new);
+        Ok(SuiteDirectory { _in_use: in_use, ..SuiteDirectory::at(path) })
+    }
+
+    /// Points the link `latest` in the parent directory at this one.
+    ///
+    /// # Errors
+    ///
+    /// When the link cannot be made, or when `latest` exists and is not one of our links.
+    pub fn be_latest(&self) -> io::Result<()> {
+        let latest = self.path.with_file_name("latest");
+        let is_ours = |target: PathBuf| target.to_str().and_then(created_at).is_some();
+        if latest.symlink_metadata().is_ok() && !fs::read_link(&latest).is_ok_and(is_ours) {
+            return Err(io::Error::other("it exists, and Splitbrain did not create it"));
+        }
+        // Replaced by a rename, so that there is always one; the loser of a race is as recent.
+        let name = self.path.file_name().unwrap_or_default();
+        let link = |path: &Path| symlink(name, path);
+        let fresh = tempfile::Builder::new().make_in(&self.location.trusted, link)?;
+        fresh.persist(latest).map_err(|failed| failed.error)
+    }
+
+    /// The folder of a suite that was run before: it has a summary.
+    pub fn open(path: &Path) -> Option<SuiteDirectory> {
+        let directory = SuiteDirectory::at(path);
+        directory.summary().is_file().then_some(directory)
+    }
+
+    /// Whether a directory holds results, even without a summary. Not enough to delete anything.
+    pub fn has_results(path: &Path) -> bool {
+        let directory = SuiteDirectory::at(path);
+        let is_run = |path: PathBuf| RunDirectory::with_nodes(&path).is_some();
+        let inner = fs::read_dir(path).into_iter().flatten().flatten();
+        directory.summary().is_file()
+            || directory.report().is_file()
+            || directory.attempts().path().is_dir()
+            || inner.map(|entry| entry.path()).any(is_run)
+    }
+
+    /// A folder that need not be a suite's.
+    pub fn at(path: &Path) -> SuiteDirectory {
+        let location = Location::trusted(path);
+        SuiteDirectory { path: path.to_path_buf(), location, _in_use: None }
+    }
+
+    /// A directory of runs inside this one, which need not exist.
+    pub fn inner(&self, name: &str) -> SuiteDirectory {
+        let (path, location) = (self.path.join(name), self.location.join(name));
+        SuiteDirectory { path, location, _in_use: None }
+    }
+
+    /// Removes a directory that [`SuiteDirectory::inner`] named, without following a link.
+    ///
+    /// # Errors
+    ///
+    /// When it exists and cannot be removed.
+    pub fn remove(&self) -> anyhow::Result<()> {
+        self.location.remove()
+    }
+
+    /// The folder itself.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The report as it was printed.
+    pub fn report(&self) -> PathBuf {
+        self.path.join("report.txt")
+    }
+
+    /// How a replay compares with the run that it repeats.
+    pub fn replay(&self) -> PathBuf {
+        self.path.join("replay.txt")
+    }
+
+    /// What a search for plans has tried.
+    pub fn attempts(&self) -> SuiteDirectory {
+        self.inner("attempts")
+    }
+
+    /// What CI reads.
+    pub fn summary(&self) -> PathBuf {
+        self.path.join("summary.json")
+    }
+
+    /// The folder of a run, which need not exist.
+    pub fn run(&self, name: &str) -> RunDirectory {
+        RunDirectory { path: self.path.join(name), location: self.location.join(name) }
+    }
+}
+
+/// The folder of a run.
+#[derive(Clone, Debug)]
+pub struct RunDirectory {
+    path: PathBuf,
+    location: Location,
+}
+
+impl RunDirectory {
+    /// The folder of a run that was run before: it has a history.
+    pub fn open(path: &Path) -> Option<RunDirectory> {
+        let directory =
+            RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
+        directory.history().is_file().then_some(directory)
+    }
+
+    /// The folder of a run that got at least as far as to have nodes.
+    pub fn with_nodes(path: &Path) -> Option<RunDirectory> {
+        let directory =
+            RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
+        path.join(NODES).is_dir().then_some(directory)
+    }
+
+    /// The folder itself.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Makes the folder and those of all nodes.
+    ///
+    /// # Errors
+    ///
+    /// When a folder cannot be made.
+    pub fn create(&self, nodes: u16) -> io::Result<()> {
+        fs::create_dir_all(&self.location.trusted)?;
+        let run = Dir::trusted(&self.location.trusted)?.create_dir_all(&self.location.below)?;
+        for node in NodeId::first(nodes) {
+            run.create_dir_all(&Path::new(NODES).join(node.to_string()))?;
+        }
+        Ok(())
+    }
+
+    /// Removes the whole directory, without following a link.
+    ///
+    /// # Errors
+    ///
+    /// When it exists and cannot be removed.
+    pub fn remove(&self) -> anyhow::Result<()> {
+        self.location.remove()
+    }
+
+    /// Opens the directory of a node, without following a link.
+    pub(crate) fn open_node(&self, node: NodeId) -> io::Result<Dir> {
+        self.location.join(NODES).join(&node.to_string()).open()
+    }
+
+    /// Gives the folder of a process that is no node a second name.
+    ///
+    /// # Errors
+    ///
+    /// When a link cannot be made.
+    pub fn call(&self, process: NodeId, name: &str) -> io::Result<()> {
+        let entry = self.location.join(NODES).open()?.entry(name)?;
+        let link = entry.path();
+        if link.is_symlink() { Ok(()) } else { symlink(process.to_string(), link) }
+    }
+
+    /// Overwrites secrets in all files with text of the store, its commands and its driver.
+    pub(crate) fn erase_secrets(&self) -> io::Result<()> {
+        crate::results::secret::erase(self.path(), &[NODES, "after.log", "driver.log"])
+    }
+
+    /// The resolved plan, a suite of one run.
+    pub fn plan(&self) -> PathBuf {
+        self.path.join("plan.yaml")
+    }
+
+    /// The operations. They are compressed once the run has ended.
+    pub fn history(&self) -> PathBuf {
+        compressed::find(&self.path.join("history.jsonl"))
+    }
+
+    /// Phases, processes, roles and faults.
+    pub fn events(&self) -> PathBuf {
+        self.path.join("events.jsonl")
+    }
+
+    /// The first anomaly, for people.
+    pub fn counterexample(&self) -> PathBuf {
+        self.path.join("counterexample.txt")
+    }
+
+    /// The operations of the first anomaly alone, a history that can be checked.
+    pub fn minimal(&self) -> PathBuf {
+        self.path.join("minimal.jsonl")
+    }
+
+    /// The folder of a node: its logs, and its data until the run is known to have met its
+    /// expectation.
+    pub fn node(&self, node: NodeId) -> PathBuf {
+        self.path.join(NODES).join(node.to_string())
+    }
+
+    /// The data of a node.
+    pub fn data(&self, node: NodeId) -> PathBuf {
+        self.node(node).join(DATA)
+    }
+
+    /// A copy of it, as it was when the run was stopped early; there is none in any other run.
+    pub fn frozen(&self, node: NodeId) -> PathBuf {
+        self.node(node).join(FROZEN)
+    }
+
+    /// The folder through which a node's disk is told to fail.
+    pub fn disk(&self, node: NodeId) -> PathBuf {
+        self.node(node).join(DISK)
+    }
+
+    /// The file that says how wrong a node's clocks are.
+    pub fn clock(&self, node: NodeId) -> PathBuf {
+        self.node(node).join("clock")
+    }
+
+    /// Programs that nodes ran beside the target's own; there is none unless a fault asked for a
+    /// copy.
+    pub fn programs(&self) -> PathBuf {
+        self.path.join(PROGRAMS)
+    }
+
+    /// A copy of the target's program.
+    pub fn copy_of_program(&self) -> PathBuf {
+        self.programs().join(PROGRAM_COPY)
+    }
+
+    /// Makes that copy, and waits until the disk has it: what is written back while a store waits
+    /// for the same disk is a fault that nobody asked for.
+    ///
+    /// # Errors
+    ///
+    /// When it cannot be read or written.
+    pub fn copy_program(&self, program: &Path) -> io::Result<()> {
+        let programs = self.location.open()?.create_dir_all(Path::new(PROGRAMS))?;
+        let mut source = fs::File::open(program)?;
+        programs.replace(Path::new(PROGRAM_COPY), |mut copy| {
+            io::copy(&mut source, &mut copy)?;
+            copy.set_permissions(fs::Permissions::from_mode(0o755))?;
+            copy.sync_all()
+        })
+    }
+
+    /// Removes the data of every node there is, copies of it, and copies of programs. Logs stay.
+    ///
+    /// # Errors
+    ///
+    /// When a folder that exists cannot be removed.
+    pub fn remove_data(&self) -> io::Result<()> {
+        remove_data(&self.location.open()?)
+    }
+
+    /// Makes the same small that [`RunDirectory::remove_data`] removes: a copy of a program is no
+    /// evidence, and neither is space that a node has only reserved.
+    ///
+    /// # Errors
+    ///
+    /// When something cannot be read or removed, or when the file system cannot do this.
+    pub fn shrink_data(&self) -> io::Result<()> {
+        let run = self.location.open()?;
+        run.remove(PROGRAMS)?;
+        all_data(&run)?.iter().try_for_each(|data| shrink(&run.dir(data)?))
+    }
+}
+
+/// Whether a directory is that of a run that has nodes.
+pub(crate) fn has_nodes(run: &Dir) -> bool {
+    run.dir(NODES).is_ok()
+}
+
+/// [`RunDirectory::remove_data`] for a directory that is open.
+pub(crate) fn remove_data(run: &Dir) -> io::Result<()> {
+    run.remove(PROGRAMS)?;
+    all_data(run)?.iter().try_for_each(|data| run.remove(data))
+}
+
+/// Every subdirectory of every node, because a target may keep copies of its data in directories of
+/// its own. The reports of the file layer are not data.
+fn all_data(run: &Dir) -> io::Result<Vec<PathBuf>> {
+    let mut all = Vec::new();
+    for node in run.dir(NODES)?.subdirectories()? {
+        let node = Path::new(NODES).join(node);
+        let inner = run.dir(&node)?.subdirectories()?.into_iter();
+        all.extend(inner.filter(|name| name != DISK).map(|name| node.join(name)));
+    }
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_data_of_spares_is_removed_with_that_of_all_others_and_logs_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let run = SuiteDirectory::at(folder.path()).run("it");
+        run.create(4).unwrap();
+        for node in NodeId::first(4) {
+            fs::create_dir_all(run.data(node)).unwrap();
+            fs::create_dir_all(run.frozen(node)).unwrap();
+            fs::create_dir_all(run.node(node).join("backup/member")).unwrap();
+            fs::create_dir_all(run.disk(node)).unwrap();
+            fs::write(run.node(node).join("stderr.log"), "").unwrap();
+        }
+        run.remove_data().unwrap();
+        for node in NodeId::first(4) {
+            assert!(!run.data(node).exists() && !run.frozen(node).exists(), "{node}");
+            assert!(!run.node(node).join("backup").exists(), "{node}");
+            assert!(run.node(node).join("stderr.log").exists() && run.disk(node).exists());
+        }
+    }
+}

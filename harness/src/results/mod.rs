@@ -1,0 +1,11 @@
+//! The results directory and the files of a run.
+
+pub mod abandoned;
+pub mod checkpoint;
+pub mod compressed;
+pub mod directory;
+pub(crate) mod nofollow;
+pub(crate) mod secret;
+pub(crate) mod space;
+pub mod sparse;
+pub(crate) mod write_behind;

@@ -1,0 +1,206 @@
+//! Files that take no space on disk where they hold only zeros. Stores reserve files of many megabytes
+//! for a few entries: what is kept of a node's data after a run would fill disks with nothing.
+//!
+//! `attempt` gives the space of kept data back. `freeze`, `splitbrain merge` and the faults that damage
+//! files copy folders.
+
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, fchown, symlink};
+use std::path::Path;
+
+use anyhow::Context as _;
+use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
+use rustix::io::Errno;
+
+use crate::results::nofollow::{Access, Dir};
+
+/// How much of a file is looked at at a time: several blocks of any file system.
+const BLOCK: usize = 64 << 10;
+
+/// In what the kernel counts the space of a file, whatever the file system.
+const BLOCK_UNIT: u64 = 512;
+
+/// What a copy does with symbolic links. They are never followed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Links {
+    /// They are copied as links: the copy may have to replace the original.
+    Keep,
+    /// They are left out: the original comes from another machine.
+    Skip,
+}
+
+/// Copies a directory to one that must not exist yet. Sockets, FIFOs and devices are left out.
+///
+/// # Errors
+///
+/// When something cannot be read or written, when `from` is a link, and when `to` exists.
+pub fn copy(from: &Path, to: &Path, links: Links) -> anyhow::Result<()> {
+    let copied = Dir::open(from).and_then(|source| {
+        fs::create_dir(to)?;
+        copy_tree(&source, &Dir::open(to)?, links)
+    });
+    copied.with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))
+}
+
+fn copy_tree(from: &Dir, to: &Dir, links: Links) -> io::Result<()> {
+    for (name, kind) in from.list()? {
+        let name = Path::new(&name);
+        if kind.is_dir() {
+            copy_tree(&from.dir(name)?, &to.create_dir_all(name)?, links)?;
+        } else if kind.is_file() {
+            copy_file(&from.file(name, Access::Read)?, &to.file(name, Access::Create)?)?;
+        } else if kind.is_symlink() && links == Links::Keep {
+            symlink(fs::read_link(from.entry(name)?.path())?, to.entry(name)?.path())?;
+        }
+    }
+    copy_attributes(from.as_file(), to.as_file())
+}
+
+/// Copies one file of a directory to the same place in another one, with the directories that it needs.
+pub(crate) fn copy_into(from: &Dir, to: &Dir, file: &Path) -> io::Result<()> {
+    let folders: Vec<&Path> = file.ancestors().skip(1).collect();
+    for folder in folders.into_iter().rev().filter(|folder| to.dir(folder).is_err()) {
+        copy_attributes(from.dir(folder)?.as_file(), to.create_dir_all(folder)?.as_file())?;
+    }
+    let source = from.file(file, Access::Read)?;
+    to.replace(file, |copy| copy_file(&source, copy))
+}
+
+/// Opens a file in order to damage it. One with other hard links is first replaced by a copy of its
+/// own, because the other names may be outside of the run.
+pub(crate) fn open_unshared(dir: &Dir, file: &Path) -> io::Result<File> {
+    if dir.entry(file)?.metadata()?.nlink() > 1 {
+        copy_into(dir, dir, file)?;
+    }
+    dir.file(file, Access::Update)
+}
+
+fn copy_file(source: &File, copy: &File) -> io::Result<()> {
+    copy.set_len(source.metadata()?.len())?;
+    written(source, |place, bytes| copy.write_all_at(bytes, place))?;
+    copy_attributes(source, copy)
+}
+
+/// Gives a copy the owner and the permissions of the original, because a store may run as another
+/// user. Set-user-ID and set-group-ID are dropped.
+fn copy_attributes(from: &File, to: &File) -> io::Result<()> {
+    let metadata = from.metadata()?;
+    // Only root may give a file away; other users copy only their own files.
+    fchown(to, Some(metadata.uid()), Some(metadata.gid())).ok();
+    to.set_permissions(Permissions::from_mode(metadata.mode() & 0o1777))
+}
+
+/// Frees the space that zeros take in the files of a directory. Their contents stay the same.
+pub(crate) fn shrink(dir: &Dir) -> io::Result<()> {
+    for (name, kind) in dir.list()? {
+        if kind.is_dir() {
+            shrink(&dir.dir(name)?)?;
+        } else if kind.is_file() && dir.entry(&name)?.metadata()?.nlink() == 1 {
+            shrink_file(&dir.file(name, Access::Update)?)?;
+        }
+    }
+    Ok(())
+}
+
+/// The space that a folder takes on disk. What cannot be read counts as nothing.
+pub fn on_disk(folder: &Path) -> u64 {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let space = entries.filter_map(|entry| {
+        // Of a link, the link itself.
+        let metadata = entry.metadata().ok()?;
+        let inner = if metadata.is_dir() { on_disk(&entry.path()) } else { 0 };
+        Some(metadata.blocks() * BLOCK_UNIT + inner)
+    });
+    space.sum()
+}
+
+fn shrink_file(file: &File) -> io::Result<()> {
+    let give_back = |from: u64, to: u64| match from < to {
+        true => {
+            let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+            Ok(fallocate(file, flags, from, to - from)?)
+        }
+        false => Ok(()),
+    };
+    let mut end = 0;
+    written(file, |place, bytes| {
+        give_back(end, place)?;
+        end = place + bytes.len() as u64;
+        Ok(())
+    })?;
+    give_back(end, file.metadata()?.len())
+}
+
+/// Hands over every block of a file that holds more than zeros, with its place in the file.
+fn written(file: &File, mut take: impl FnMut(u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
+    let mut block = vec![0; BLOCK];
+    let mut place = 0;
+    loop {
+        // What was never written need not be read: some stores reserve a terabyte.
+        place = match seek(file, SeekFrom::Data(place)) {
+            Err(Errno::NXIO) => return Ok(()),
+            place => place?,
+        };
+        let length = file.read_at(&mut block, place)?;
+        if length == 0 {
+            return Ok(());
+        }
+        if block[..length].iter().any(|byte| *byte != 0) {
+            take(place, &block[..length])?;
+        }
+        place += length as u64;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use super::*;
+
+    const LENGTH: usize = 8 << 20;
+
+    /// A folder with a file of zeros, between which something stands.
+    fn reserved(folder: &Path) -> (PathBuf, Vec<u8>) {
+        let mut bytes = vec![0; LENGTH];
+        bytes[..5].copy_from_slice(b"first");
+        bytes[LENGTH / 2 + 7..][..6].copy_from_slice(b"second");
+        let from = folder.join("from");
+        fs::create_dir_all(from.join("log")).unwrap();
+        fs::write(from.join("log/1"), &bytes).unwrap();
+        fs::write(from.join("empty"), "").unwrap();
+        (from, bytes)
+    }
+
+    fn assert_small(folder: &Path, bytes: &[u8]) {
+        let file = folder.join("log/1");
+        assert!(fs::read(&file).unwrap() == bytes, "the contents are the same");
+        assert!(fs::read(folder.join("empty")).unwrap().is_empty());
+        let space = on_disk(folder);
+        assert!(space <= 4 * BLOCK as u64, "{space} bytes on disk");
+    }
+
+    #[test]
+    fn a_copy_holds_the_same_without_space_for_zeros() {
+        let folder = tempfile::tempdir().unwrap();
+        let (from, bytes) = reserved(folder.path());
+        let to = folder.path().join("to");
+        copy(&from, &to, Links::Keep).unwrap();
+        assert_small(&to, &bytes);
+        assert!(copy(&from, &to, Links::Keep).is_err(), "nothing is mixed with what is there");
+    }
+
+    #[test]
+    fn a_folder_gives_the_space_of_its_zeros_back_and_holds_the_same() {
+        let folder = tempfile::tempdir().unwrap();
+        let (from, bytes) = reserved(folder.path());
+        // Reserved and never written, as other stores do it.
+        let more = File::create(from.join("log/2")).unwrap();
+        fallocate(&more, FallocateFlags::empty(), 0, LENGTH as u64).unwrap();
+        shrink(&Dir::open(&from).unwrap()).unwrap();
+        assert_small(&from, &bytes);
+        let more = more.metadata().unwrap();
+        assert_eq!((more.len(), more.blocks()), (LENGTH as u64, 0));
+    }
+}

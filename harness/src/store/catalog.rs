@@ -1,0 +1,163 @@
+//! The targets that are known by name, and what the built-in store says of itself with `splitbrain
+//! node --describe`: profiles, switches and seeded bugs. `list` and `explain` read from it; no type is
+//! shared with the store.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use super::described::Described;
+use super::description::Description;
+use super::{Target, Unusable};
+use crate::config::embedded;
+use crate::suite::target::{TargetKind, TargetSpec};
+
+/// The descriptions of the targets that suites may name without bringing them along.
+fn known() -> impl Iterator<Item = Description> {
+    embedded::files("workloads/targets").map(|(file, text)| {
+        crate::suite::description(text).unwrap_or_else(|error| panic!("{file}: {error}"))
+    })
+}
+
+/// Makes ready the target of a suite: finds its program and asks for its version.
+///
+/// # Errors
+///
+/// [`Unusable`] when the program is missing or does not run.
+pub fn open(spec: &TargetSpec) -> Result<Arc<dyn Target>, Unusable> {
+    let own = spec.own.as_ref().map(|own| Description::clone(&own.description));
+    let description = own.or_else(|| known().find(|known| known.name() == spec.kind));
+    let description = description.ok_or_else(|| Unusable {
+        what: format!("unknown target {}", spec.kind),
+        help: "`splitbrain list targets` prints all targets".to_string(),
+    })?;
+    Ok(Arc::new(Described::open(spec, &description)?))
+}
+
+/// What suites may say of each target that is known by name, and what each can do.
+///
+/// # Errors
+///
+/// [`Unusable`] when the built-in store cannot say what it accepts.
+pub fn kinds() -> Result<Vec<TargetKind>, Unusable> {
+    kinds_of(&program()?)
+}
+
+/// The same with another file of this program, for tests, whose own program has no store.
+///
+/// # Errors
+///
+/// As [`kinds`].
+pub fn kinds_of(program: &Path) -> Result<Vec<TargetKind>, Unusable> {
+    let mut kinds: Vec<TargetKind> = known().map(TargetKind::of).collect();
+    let store = described_by(program)?;
+    let names = [
+        ("profile", store.profiles.into_iter().map(|profile| profile.name).collect::<Vec<_>>()),
+        ("bug", store.bugs.into_iter().map(|bug| bug.name).collect()),
+    ];
+    for (setting, names) in names {
+        kinds[0].settings.entry(setting.to_string()).or_default().values = names;
+    }
+    kinds[0].switches = Some(store.switches.into_iter().map(|switch| switch.name).collect());
+    Ok(kinds)
+}
+
+/// The part of the description that somebody reads.
+#[derive(Deserialize)]
+pub(crate) struct Told {
+    /// Named settings of all protections.
+    pub(crate) profiles: Vec<Profile>,
+    /// Single protections.
+    pub(crate) switches: Vec<Switch>,
+    /// Bugs that can be seeded in its code.
+    pub(crate) bugs: Vec<Bug>,
+}
+
+/// A named setting of all protections.
+#[derive(Deserialize)]
+pub(crate) struct Profile {
+    pub(crate) name: String,
+    pub(crate) meaning: String,
+    /// Every switch by name.
+    pub(crate) settings: BTreeMap<String, String>,
+    /// What may go wrong with it, predicted from its settings.
+    pub(crate) may_show: Vec<Predicted>,
+}
+
+/// An anomaly that may occur.
+#[derive(Deserialize)]
+pub(crate) struct Predicted {
+    pub(crate) anomaly: String,
+    pub(crate) why: String,
+    /// The switches that let it happen.
+    pub(crate) switches: Vec<String>,
+    /// Whether nothing has to go wrong for it.
+    pub(crate) without_faults: bool,
+}
+
+/// One protection.
+#[derive(Deserialize)]
+pub(crate) struct Switch {
+    pub(crate) name: String,
+    pub(crate) meaning: String,
+    pub(crate) values: String,
+}
+
+/// A bug that can be seeded.
+#[derive(Deserialize)]
+pub(crate) struct Bug {
+    pub(crate) name: String,
+    pub(crate) meaning: String,
+    /// What it is to be caught by.
+    pub(crate) anomaly: String,
+    /// Where in the store's code it sits.
+    pub(crate) place: String,
+}
+
+/// What may go wrong in a cluster of three with one switch of a profile set otherwise, as the store
+/// says; `None` for what it refuses.
+pub(crate) fn predicted(profile: &str, set: &str) -> Option<Vec<Predicted>> {
+    #[derive(Deserialize)]
+    struct Prediction {
+        may_show: Vec<Predicted>,
+    }
+    let mut command = Command::new(program().ok()?);
+    command.args(["node", "--predict", "3", "--profile", profile, "--set", set]);
+    let output = command.output().ok().filter(|output| output.status.success())?;
+    let prediction: Prediction = serde_json::from_slice(&output.stdout).ok()?;
+    Some(prediction.may_show)
+}
+
+/// Asks the store.
+///
+/// # Errors
+///
+/// When it cannot be started or says something else.
+pub(crate) fn describe() -> Result<Told, Unusable> {
+    described_by(&program()?)
+}
+
+fn described_by(program: &Path) -> Result<Told, Unusable> {
+    let output = Command::new(program).args(["node", "--describe"]).output();
+    let described = match &output {
+        Ok(output) if output.status.success() => serde_json::from_slice(&output.stdout).ok(),
+        _ => None,
+    };
+    described.ok_or_else(|| Unusable {
+        what: format!(
+            "{} node --describe printed no valid description of the store",
+            program.display()
+        ),
+        help: "the program may be incomplete: build splitbrain again".to_string(),
+    })
+}
+
+fn program() -> Result<PathBuf, Unusable> {
+    std::env::current_exe().map_err(|error| Unusable {
+        what: format!("cannot find the running program: {error}"),
+        help: "start splitbrain by its path, on a machine where /proc is mounted".to_string(),
+    })
+}

@@ -1,0 +1,499 @@
+//! A store under test, as its description says: command lines, probes and clients.
+//!
+//! The built-in store and a stranger's are the same here. The names that templates may use are in
+//! [`names`](super::names); docs/targets.md lists them.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use async_trait::async_trait;
+use serde_json::Value as Json;
+use splitbrain_reports::record::Role;
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::{Capability, NodeId};
+
+use super::clock::{ClockControl, NodeClock};
+use super::description::{Description, to_json};
+use super::driver::DriverClient;
+use super::faketime::{self, Faketime};
+use super::http::{self, HttpClient};
+use super::names::Names;
+use super::program::{output, program_of};
+use super::request::{self, Answered, Request};
+use super::{
+    Beside, Client, MemberChange, NodeStatus, Position, Target, Unanswered, Unusable, Wiring,
+};
+use super::{keys, role, shell, template};
+use crate::results::secret;
+use crate::suite::target::TargetSpec;
+
+/// How long a proxy may take to find out that nobody listens behind it: a connection on this machine.
+const HANGS_UP: Duration = Duration::from_millis(50);
+
+/// The description's word for clocks that libfaketime makes wrong.
+const LIBFAKETIME: &str = "libfaketime";
+
+/// The name by which the last node that said it leads is known; no store has such a one.
+const LAST_LEADER: &str = "the last leader";
+
+/// A target as its description says.
+pub struct Described {
+    spec: TargetSpec,
+    settings: Arc<BTreeMap<String, String>>,
+    description: Arc<Description>,
+    program: PathBuf,
+    version: String,
+    progress: bool,
+    faketime: Option<Faketime>,
+    /// For status, past the proxies; not a logical client.
+    sampler: reqwest::Client,
+}
+
+impl Described {
+    /// Finds the program, and asks for its version.
+    pub(super) fn open(
+        spec: &TargetSpec,
+        description: &Description,
+    ) -> Result<Described, Unusable> {
+        let unusable = |what: String| Unusable {
+            what: secret::masked(&what),
+            help: "see the keys of a target description in docs/targets.md".to_string(),
+        };
+        let description = description.with(&spec.all_settings()).map_err(unusable)?;
+        let description = description.with_constants(&spec.all_settings()).map_err(unusable)?;
+        // Nothing listens anywhere yet; only settings have a meaning.
+        let nowhere = Wiring::default();
+        let names = Names { wiring: &nowhere, node: NodeId(1), spec, member: None };
+        let line = |line: &Option<String>| match line {
+            Some(line) => names.words(line).map(Some).map_err(unusable),
+            None => Ok(None),
+        };
+        let missing = |missing: Unusable| Unusable {
+            help: description.install.clone().unwrap_or(missing.help),
+            what: missing.what,
+        };
+        let found = |program: &str| program_of(program).map_err(missing);
+        // Of a cluster that somebody else starts there is no program.
+        let program = match line(&description.run)? {
+            Some(words) => found(&words[0])?,
+            None => PathBuf::new(),
+        };
+        if let Some(words) = line(&description.driver)? {
+            found(&words[0])?;
+        }
+        let version = match line(&description.version)? {
+            Some(words) => version_in(&output(&words).map_err(unusable).map_err(missing)?),
+            None => String::new(),
+        };
+        let progress = match line(&description.check)? {
+            Some(words) => {
+                let refused =
+                    |why| format!("the target `{}` refuses these settings: {why}", spec.kind);
+                let answer = Answered::new(0, output(&words).map_err(refused).map_err(unusable)?);
+                description.progress || answer.find("/progress") == Json::Bool(true)
+            }
+            None => description.progress,
+        };
+        let faketime = match description.clock.as_deref() {
+            Some(LIBFAKETIME) => Some(Faketime::for_program(&program)?),
+            _ => None,
+        };
+        Ok(Described {
+            spec: spec.clone(),
+            settings: Arc::new(spec.all_settings()),
+            sampler: http::client(Duration::from_secs(1), &description)
+                .map_err(|error| unusable(format!("{error:#}")))?,
+            description: Arc::new(description),
+            program,
+            version,
+            progress,
+            faketime,
+        })
+    }
+
+    /// Asks a node something at its real port.
+    ///
+    /// # Errors
+    ///
+    /// What it said instead of what was wanted.
+    async fn ask(
+        &self,
+        request: &Request,
+        wiring: &Wiring,
+        node: NodeId,
+        member: Option<NodeId>,
+        limit: Duration,
+    ) -> Result<Answered, Unanswered> {
+        use Unanswered::{Never, NotYet};
+        let names = Names { wiring, node, spec: &self.spec, member };
+        let endpoints = &wiring.nodes[&node];
+        if let Some(text) = &request.log {
+            let is_logged = endpoints.logged(&names.text(text)).then(Answered::default);
+            return is_logged.ok_or_else(|| NotYet(format!("{text:?} is not in its log")));
+        }
+        let (answer, success) = if let Some(command) = &request.command {
+            let commands = wiring.commands.as_ref().ok_or(Never("no command can be run".into()))?;
+            let words = names.words(command).map_err(Never)?;
+            program_of(&words[0]).map_err(|missing| Never(secret::masked(&missing.what)))?;
+            let ended = commands.run(&words, limit).await;
+            let (status, text) = ended.map_err(|error| NotYet(format!("{error:#}")))?;
+            (Answered::new(status, text), 0..1)
+        } else if let Some(operation) = &request.driver {
+            let driver =
+                wiring.driver.as_ref().ok_or(Never("the target has no `driver`".into()))?;
+            (driver.tell(endpoints.client, operation, limit).await?, 200..300)
+        } else if request.line().is_none() {
+            let connected = tokio::net::TcpStream::connect(endpoints.client);
+            let connected = tokio::time::timeout(limit, connected).await;
+            let is_open = match connected {
+                // A proxy may stand there, which hangs up if nobody listens behind it.
+                Ok(Ok(stream)) => match tokio::time::timeout(HANGS_UP, stream.peek(&mut [0])).await
+                {
+                    Ok(heard) => heard.is_ok_and(|bytes| bytes > 0),
+                    Err(_) => true,
+                },
+                _ => false,
+            };
+            let closed = || NotYet(format!("nothing listens at {}", endpoints.client));
+            return is_open.then(Answered::default).ok_or_else(closed);
+        } else {
+            let base = self.description.base(endpoints.client);
+            let values = |name: &str| match name {
+                "timeout-ms" => Some(Json::from(limit.as_millis().max(1) as u64)),
+                name => names.value(name).map(Json::String),
+            };
+            let headers = &self.description.headers;
+            let built = request.build(&self.sampler, (&base, headers), &values, limit);
+            let answer = request::send(built.expect("the request has a method")).await;
+            let silent = |_| NotYet(format!("no answer within {} ms", limit.as_millis()));
+            (answer.map_err(silent)?, 200..300)
+        };
+        let is_success = request.ok.0.contains_key("status") || success.contains(&answer.status);
+        if is_success && request.ok.holds(&answer) {
+            return Ok(answer);
+        }
+        let (status, text) = (answer.status, answer.excerpt());
+        Err(match (&request.command, status) {
+            (None, _) => NotYet(format!("status {status}: {text}")),
+            // What a shell returns for a command that it cannot find or execute.
+            (Some(_), 126 | 127) => Never(format!("exit code {status}: {text}")),
+            (Some(_), _) if text.is_empty() => NotYet(format!("exit code {status} and no output")),
+            (Some(_), _) => NotYet(format!("exit code {status}: {text}")),
+        })
+    }
+}
+
+#[async_trait]
+impl Target for Described {
+    fn name(&self) -> &str {
+        &self.spec.kind
+    }
+
+    fn nodes(&self) -> u16 {
+        self.spec.nodes
+    }
+
+    fn spares(&self) -> u16 {
+        self.spec.spares()
+    }
+
+    fn settings(&self) -> BTreeMap<String, String> {
+        let settings = self.spec.all_settings().into_iter();
+        settings.filter(|(_, value)| !value.is_empty()).collect()
+    }
+
+    fn program(&self) -> &Path {
+        &self.program
+    }
+
+    fn version(&self) -> &str {
+        &self.version
+    }
+
+    fn description(&self) -> &Description {
+        &self.description
+    }
+
+    fn reads_locally(&self) -> bool {
+        self.description.capabilities().contains(&Capability::LocalRead)
+    }
+
+    fn promises_progress(&self) -> bool {
+        self.progress
+    }
+
+    fn command(
+        &self,
+        node: NodeId,
+        wiring: &Wiring,
+        is_first_start: bool,
+    ) -> anyhow::Result<Vec<String>> {
+        let Description { run, first, spare, shared, beside, .. } = &*self.description;
+        let names = Names { wiring, node: wiring.owner(node), spec: &self.spec, member: None };
+        let more = first.as_ref().filter(|_| node == NodeId(1) && is_first_start);
+        let line = match wiring.beside.get(&node) {
+            Some(Beside { name, of: None }) => Some(&shared[name].run),
+            Some(Beside { name, .. }) => Some(&beside[name]),
+            None if node.0 > self.spec.nodes => spare.as_ref(),
+            None => run.as_ref(),
+        };
+        let mut words = Vec::new();
+        for line in [line, more].into_iter().flatten() {
+            words.extend(names.words(line).map_err(anyhow::Error::msg)?);
+        }
+        let program = words.first_mut().context("there is no command that starts a node")?;
+        *program = program_of(program)?.display().to_string();
+        Ok(words)
+    }
+
+    fn environment(&self, node: NodeId, wiring: &Wiring) -> BTreeMap<String, String> {
+        let names = Names { wiring, node: wiring.owner(node), spec: &self.spec, member: None };
+        let env = self.description.env.iter();
+        let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
+        wiring.environment().into_iter().chain(own).collect()
+    }
+
+    fn words(&self, line: &str, node: NodeId, wiring: &Wiring) -> anyhow::Result<Vec<String>> {
+        let names = Names { wiring, node, spec: &self.spec, member: None };
+        names.words(line).map_err(anyhow::Error::msg)
+    }
+
+    fn files(&self, node: NodeId, wiring: &Wiring) -> anyhow::Result<BTreeMap<String, String>> {
+        let names = Names { wiring, node, spec: &self.spec, member: None };
+        let mut callers = Vec::new();
+        keys::visit(&mut to_json(&self.description), &mut |_, _, text| callers.push(text.clone()));
+        let file = |(name, text): (&String, &String)| {
+            let is_script = shell::is_script_file(name, text, callers.iter().map(String::as_str));
+            let text =
+                names.file(text, is_script).map_err(|why| anyhow::anyhow!("{name}: {why}"))?;
+            Ok((name.clone(), text))
+        };
+        self.description.files.iter().map(file).collect()
+    }
+
+    fn disk_layer(&self, folder: &Path) -> Option<Vec<String>> {
+        let folder = folder.display().to_string();
+        let disk = self.description.disk.as_ref()?;
+        Some(disk.split_whitespace().map(|word| word.replace("{folder}", &folder)).collect())
+    }
+
+    fn clock_control(&self, file: &Path) -> Option<Vec<String>> {
+        let file = file.display().to_string();
+        let clock = self.description.clock.as_ref().filter(|_| self.faketime.is_none())?;
+        Some(clock.split_whitespace().map(|word| word.replace("{file}", &file)).collect())
+    }
+
+    fn clock_environment(&self, file: &Path) -> Vec<(String, String)> {
+        self.faketime.as_ref().map_or_else(Vec::new, |faketime| faketime.environment(file))
+    }
+
+    fn clock_words(&self, control: &ClockControl) -> String {
+        match self.faketime {
+            Some(_) => faketime::words(control),
+            None => control.words(),
+        }
+    }
+
+    fn refuses(&self, kind: &str, form: &str) -> Option<String> {
+        self.faketime.as_ref().and_then(|_| faketime::refuses(kind, form))
+    }
+
+    async fn clock(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Option<NodeClock> {
+        let Description { status, running, time, .. } = &*self.description;
+        let answer = self.ask(status.as_ref()?, wiring, node, None, limit).await.ok()?;
+        let time = template::plain(&answer.find(time.as_ref()?));
+        let wall = chrono::DateTime::parse_from_rfc3339(&time).ok()?.timestamp_micros();
+        Some(NodeClock {
+            running: Duration::from_micros(answer.find(running.as_ref()?).as_u64()?),
+            wall,
+        })
+    }
+
+    async fn ready(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Result<(), String> {
+        let Description { shared, ready, status, .. } = &*self.description;
+        let request = match wiring.beside.get(&node) {
+            // An agent need not listen anywhere.
+            Some(Beside { of: Some(_), .. }) => return Ok(()),
+            Some(Beside { name, .. }) => shared[name].ready.as_ref(),
+            None => ready.as_ref().or(status.as_ref()),
+        };
+        let request = request.cloned().unwrap_or_default();
+        let answer = self.ask(&request, wiring, node, None, limit).await;
+        answer.map(drop).map_err(|why| format!("`{}`: {}", request.title(), String::from(why)))
+    }
+
+    async fn status(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Option<NodeStatus> {
+        let description = &*self.description;
+        let request = description.status.as_ref().or(description.ready.as_ref());
+        let request = request.cloned().unwrap_or_default();
+        let asked = std::time::Instant::now();
+        let answer = self.ask(&request, wiring, node, None, limit).await.ok()?;
+        let part = |at: &Option<String>| at.as_ref().map(|at| answer.find(at));
+        let number = |at: &Option<String>| {
+            let value = template::plain(&part(at)?);
+            value.parse::<u64>().ok()
+        };
+        let members = |at: &Option<String>| {
+            let listed = part(at).unwrap_or_default();
+            let listed = listed.as_array().into_iter().flatten();
+            listed.filter_map(|it| wiring.node_of(&template::plain(it))).collect()
+        };
+        if let Some(id) = part(&description.id).filter(|id| !id.is_null()) {
+            wiring.learn(template::plain(&id), node);
+        }
+        let named = part(&description.leader).map(|it| wiring.node_of(&template::plain(&it)));
+        let role = match (part(&description.role), named) {
+            (Some(role), _) => role::of(&template::plain(&role), &description.leader_roles),
+            (None, Some(leader)) if leader == Some(node) => Role::Leader,
+            (None, Some(_)) => Role::Follower,
+            (None, None) => Role::Up,
+        };
+        if role == Role::Leader {
+            wiring.learn(LAST_LEADER.to_string(), node);
+        }
+        let decimal = |at: &Option<String>| {
+            let value = template::plain(&part(at)?).parse::<f64>().ok();
+            value.filter(|value| *value >= 0.0)
+        };
+        let position = match (number(&description.applied), decimal(&description.lag)) {
+            // In some stores only the leader reports a commit index. What is applied is committed.
+            (Some(applied), _) if description.committed.is_some() => Position::Log {
+                applied,
+                committed: number(&description.committed).unwrap_or(applied),
+            },
+            (_, Some(lag)) => Position::Lag(lag.ceil() as u64),
+            _ if description.lag.is_some() && role == Role::Leader => Position::Lag(0),
+            _ => Position::Unknown,
+        };
+        Some(NodeStatus {
+            role,
+            asked,
+            epoch: number(&description.epoch),
+            // Where only a leader says so, the others follow the last that did.
+            leader: match named {
+                // Whoever leads need not name itself.
+                Some(leader) => leader.or((role == Role::Leader).then_some(node)),
+                None => wiring.node_of(LAST_LEADER).filter(|_| role != Role::Up),
+            },
+            position,
+            says_behind: decimal(&description.seconds_behind)
+                .map(|seconds| Micros((seconds * 1e6) as u64)),
+            voters: members(&description.voters),
+            learners: members(&description.learners),
+        })
+    }
+
+    async fn misread(&self, wiring: &Wiring, is_late: bool, limit: Duration) -> Option<String> {
+        let Description { status, leader, role, epoch, applied, committed, lag, .. } =
+            &*self.description;
+        let (mut answers, mut refused) = (Vec::new(), None);
+        for node in NodeId::first(self.spec.nodes) {
+            match self.ask(status.as_ref()?, wiring, node, None, limit).await {
+                Ok(answer) => answers.push(answer),
+                Err(why) => refused = Some(format!("`status` of {node}: {}", String::from(why))),
+            }
+        }
+        let Some(last) = answers.last() else { return refused };
+        let keys = [
+            ("leader", leader),
+            ("role", role),
+            ("epoch", epoch),
+            ("applied", applied),
+            ("committed", committed),
+            ("lag", lag),
+        ];
+        let nowhere = keys.into_iter().find_map(|(key, at)| {
+            let at = at.as_ref()?;
+            let is_nowhere = answers.iter().all(|answer| answer.find(at).is_null());
+            let what = || format!("`{key}: {at}` finds nothing in the status {}", last.excerpt());
+            is_nowhere.then(what)
+        });
+        let time = self.description.time.as_ref().map(|at| template::plain(&last.find(at)));
+        let no_time = time.filter(|time| chrono::DateTime::parse_from_rfc3339(time).is_err());
+        let no_time = no_time.map(|time| {
+            format!("`time` finds `{time}`; expected RFC 3339, such as 2026-03-01T12:00:00.250Z")
+        });
+        nowhere.or(no_time).or(is_late.then(|| format!("the last status was {}", last.excerpt())))
+    }
+
+    async fn promote(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Result<(), String> {
+        let request = self.description.promote.as_ref().ok_or("the target has no `promote`")?;
+        self.ask(request, wiring, node, None, limit).await.map(drop).map_err(String::from)
+    }
+
+    async fn change_members(
+        &self,
+        wiring: &Wiring,
+        via: NodeId,
+        change: MemberChange,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let (request, node) = match change {
+            MemberChange::Add(node) => (&self.description.add, node),
+            MemberChange::Remove(node) => (&self.description.remove, node),
+        };
+        let request = request.as_ref().ok_or("the target cannot change its members")?;
+        self.ask(request, wiring, via, Some(node), limit).await.map(drop).map_err(String::from)
+    }
+
+    async fn join(
+        &self,
+        wiring: &Wiring,
+        step: usize,
+        limit: Duration,
+    ) -> Option<Result<String, Unanswered>> {
+        let request = self.description.after.get(step)?;
+        Some(self.ask(request, wiring, NodeId(1), None, limit).await.map(|answer| answer.text))
+    }
+
+    fn client(
+        &self,
+        wiring: &Arc<Wiring>,
+        address: SocketAddr,
+        others: &BTreeMap<NodeId, SocketAddr>,
+        limit: Duration,
+    ) -> Box<dyn Client> {
+        if let Some(driver) = wiring.driver.clone() {
+            return Box::new(DriverClient { driver, address, limit, last: None });
+        }
+        Box::new(HttpClient {
+            description: self.description.clone(),
+            wiring: wiring.clone(),
+            settings: self.settings.clone(),
+            client: http::client(limit, &self.description)
+                .expect("one like it was made when the target was opened"),
+            address,
+            others: others.clone(),
+            limit,
+            seen: None,
+            login: None,
+            last: Answered::default(),
+        })
+    }
+}
+
+/// The version among the words that a program says of itself.
+fn version_in(text: &str) -> String {
+    let line = text.lines().next().unwrap_or_default();
+    let is_version =
+        |word: &&str| word.trim_start_matches('v').starts_with(|c: char| c.is_ascii_digit());
+    line.split_whitespace().find(is_version).unwrap_or(line).to_string()
+}
+
+/// Runs the `check` of a description, if it has one. Settings from the environment are only checked when
+/// the target is opened.
+///
+/// # Errors
+///
+/// What the command says.
+pub(crate) fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
+    let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
+    let Some(check) = description.check.as_ref().filter(|_| is_known) else { return Ok(()) };
+    let nowhere = Wiring::default();
+    let names = Names { wiring: &nowhere, node: NodeId(1), spec, member: None };
+    output(&names.words(check)?).map(drop)
+}

@@ -1,0 +1,320 @@
+//! A client that is a program of somebody's own, in any language. It reads operations and writes
+//! answers, a JSON object a line, as many at once as it is given, in any order:
+//!
+//! ```text
+//! > {"id":7,"node":"127.1.2.3:7001","timeout_ms":1000,"write":{"key":"r0","value":3}}
+//! < {"id":7,"ok":true}    or {"id":7,"failed":"not leader"}    or {"id":7,"unknown":"timeout"}
+//! ```
+//!
+//! docs/drivers.md has the protocol. If the driver breaks it, the outcome is unknown and the run
+//! blames the driver. What a successful answer contains comes from the store, and is judged so.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use async_trait::async_trait;
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
+use serde_json::{Value as Json, json};
+use splitbrain_workloads::operation::{Op, Outcome, Reason, queue};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::unix::pipe;
+use tokio::sync::oneshot;
+use tokio::task::AbortHandle;
+
+use super::answer::{Answer, malformed};
+use super::program::program_of;
+use super::request::Answered;
+use super::{Client, Unanswered};
+use crate::results::secret;
+use crate::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes};
+
+/// How much later than its timeout an answer may come: a driver answers `unknown` when the time is
+/// over, and needs a moment to say so.
+const GRACE: Duration = Duration::from_millis(250);
+
+/// Bytes of an answer. The longest one lists all elements of a set, some megabytes after minutes; a
+/// driver that writes without end must not take the memory of the run.
+const LINE_MAX: u64 = 64 << 20;
+
+/// Requests in a row that a driver may leave without an answer. A busy machine makes one or two late.
+const SILENCES_MAX: u64 = 20;
+
+/// A driver at work, for all clients of a run.
+pub struct Driver {
+    process: Process,
+    /// To it and from it.
+    pipes: [PathBuf; 2],
+    requests: tokio::sync::Mutex<pipe::Sender>,
+    waiting: Mutex<HashMap<u64, oneshot::Sender<Json>>>,
+    next: AtomicU64,
+    /// How many requests in a row it did not answer in time.
+    silences: AtomicU64,
+    /// The first thing it did that it must not do.
+    fault: Mutex<Option<String>>,
+    /// The task that reads its answers. That pipe is also open for writing here, so it never ends.
+    reader: AbortHandle,
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.reader.abort();
+    }
+}
+
+impl Driver {
+    /// Starts a driver, whose pipes and log are in a folder.
+    ///
+    /// # Errors
+    ///
+    /// When a pipe cannot be made or the program not started.
+    pub async fn start(
+        processes: &Processes,
+        folder: &Path,
+        words: &[String],
+        env: BTreeMap<String, String>,
+    ) -> anyhow::Result<Arc<Driver>> {
+        let folder = std::path::absolute(folder)?;
+        let (input, output) = (folder.join("driver.in"), folder.join("driver.out"));
+        for pipe in [&input, &output] {
+            std::fs::remove_file(pipe).ok();
+            mkfifo(pipe, Mode::S_IRWXU)
+                .with_context(|| format!("cannot make {}", pipe.display()))?;
+        }
+        // Open at both ends, so that nobody waits for the other to open it.
+        let open = || pipe::OpenOptions::new().read_write(true).clone();
+        let requests = open().open_sender(&input).context("cannot open a pipe")?;
+        let from = open().open_receiver(&output).context("cannot open a pipe")?;
+        let mut args = vec![
+            "-c".to_string(),
+            "exec \"$@\" <driver.in >driver.out".to_string(),
+            "sh".to_string(),
+        ];
+        args.extend(words.iter().cloned());
+        // Beside splitbrain a shell would not look for it.
+        if let Ok(program) = program_of(&words[0]) {
+            args[3] = program.display().to_string();
+        }
+        let pipes = [input, output];
+        let spec = ProcessSpec {
+            owner: Owner::Command,
+            program: "sh".into(),
+            args,
+            env,
+            cwd: folder.clone(),
+            stdout: folder.join("driver.log"),
+            stderr: folder.join("driver.log"),
+        };
+        let process = processes.spawn(spec).await?;
+        let (started, driver) = oneshot::channel::<std::sync::Weak<Driver>>();
+        let reader = tokio::spawn(async move {
+            let Ok(driver) = driver.await else { return };
+            let mut from = BufReader::new(from);
+            let mut line = Vec::new();
+            while let Ok(1..) = (&mut from).take(LINE_MAX).read_until(b'\n', &mut line).await {
+                let Some(driver) = driver.upgrade() else { return };
+                driver.hear(String::from_utf8_lossy(&line).trim_end());
+                line.clear();
+            }
+        });
+        let driver = Arc::new(Driver {
+            process,
+            pipes,
+            requests: tokio::sync::Mutex::new(requests),
+            waiting: Mutex::default(),
+            next: AtomicU64::new(1),
+            silences: AtomicU64::new(0),
+            fault: Mutex::default(),
+            reader: reader.abort_handle(),
+        });
+        started.send(Arc::downgrade(&driver)).ok();
+        Ok(driver)
+    }
+
+    /// Its process, for whoever must know its connections.
+    pub fn pid(&self) -> u32 {
+        self.process.pid()
+    }
+
+    fn hear(&self, line: &str) {
+        let answer: Option<Json> = serde_json::from_str(line).ok();
+        let id = answer.as_ref().and_then(|answer| answer.get("id")?.as_u64());
+        let (Some(answer), Some(id)) = (answer, id) else {
+            return self.blame(format!("it wrote a line that is no answer: {}", excerpt(line)));
+        };
+        let waiting = self.waiting.lock().expect("no holder of this lock panics").remove(&id);
+        match waiting {
+            // Who gave up no longer listens.
+            Some(caller) => drop(caller.send(answer)),
+            None if id < self.next.load(Ordering::Relaxed) => {}
+            None => self
+                .blame(format!("it answered a request that it was never given: {}", excerpt(line))),
+        }
+    }
+
+    fn blame(&self, what: String) {
+        self.fault.lock().expect("no holder of this lock panics").get_or_insert(what);
+    }
+
+    /// What it did wrong, if anything.
+    pub fn fault(&self) -> Option<String> {
+        let fault = self.fault.lock().expect("no holder of this lock panics").clone();
+        let ended = || Some(format!("it ended by itself ({})", self.process.exit_status()?));
+        ended().or(fault)
+    }
+
+    /// Ends it.
+    pub async fn stop(&self) {
+        // What cannot be killed is found when the reaper is to end.
+        self.process.kill().await.ok();
+        // Whoever reads a pipe that nobody writes to waits for ever.
+        for pipe in &self.pipes {
+            std::fs::remove_file(pipe).ok();
+        }
+    }
+
+    /// Has it ask a node something that is no operation of a client, such as its status.
+    ///
+    /// # Errors
+    ///
+    /// What it said instead of an answer.
+    pub(super) async fn tell(
+        &self,
+        address: SocketAddr,
+        what: &str,
+        limit: Duration,
+    ) -> Result<Answered, Unanswered> {
+        let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
+            return Err(match self.process.exit_status() {
+                Some(status) => Unanswered::Never(format!("the driver has ended ({status})")),
+                None => Unanswered::NotYet("the driver did not answer".to_string()),
+            });
+        };
+        let text = answer.to_string();
+        match answer["ok"].as_bool() {
+            Some(true) => Ok(Answered::new(200, text)),
+            _ => Err(Unanswered::NotYet(format!("the driver answered {}", excerpt(&text)))),
+        }
+    }
+
+    /// Gives it a request, and waits for the answer as long as that makes sense.
+    async fn exchange(&self, address: SocketAddr, what: Json, limit: Duration) -> Option<Json> {
+        let id = self.next.fetch_add(1, Ordering::Relaxed);
+        let mut request = what;
+        request["id"] = id.into();
+        request["node"] = address.to_string().into();
+        request["timeout_ms"] = (limit.as_millis() as u64).into();
+        let (caller, answer) = oneshot::channel();
+        self.waiting.lock().expect("no holder of this lock panics").insert(id, caller);
+        let asking = async {
+            // The kernel takes a line as a whole or waits for room (pipe(7)), so one that is given up
+            // leaves no half behind. One that has ended is found by its silence.
+            self.requests.lock().await.write_all(format!("{request}\n").as_bytes()).await.ok();
+            answer.await
+        };
+        let Ok(Ok(answer)) = tokio::time::timeout(limit + GRACE, asking).await else {
+            self.waiting.lock().expect("no holder of this lock panics").remove(&id);
+            if self.silences.fetch_add(1, Ordering::Relaxed) + 1 == SILENCES_MAX {
+                self.blame(format!("it answered none of {SILENCES_MAX} requests in a row"));
+            }
+            return None;
+        };
+        self.silences.store(0, Ordering::Relaxed);
+        Some(answer)
+    }
+
+    /// Has it carry out one operation at an address, which a proxy or a node listens at. `is_final` tells it
+    /// that this is one of the last reads of a run, which need the newest value.
+    pub async fn ask(
+        &self,
+        address: SocketAddr,
+        op: &Op,
+        is_final: bool,
+        limit: Duration,
+    ) -> Outcome {
+        self.outcome(op, self.answer(address, op, is_final, limit).await)
+    }
+
+    async fn answer(
+        &self,
+        address: SocketAddr,
+        op: &Op,
+        is_final: bool,
+        limit: Duration,
+    ) -> Option<Json> {
+        let encoded = queue::encoded(op);
+        let sent = encoded.as_ref().unwrap_or(op);
+        let mut asked = serde_json::to_value(sent).expect("an operation is plain data");
+        if let Some(parameters) = asked.as_object_mut().and_then(|it| it.values_mut().next())
+            && is_final
+            && parameters.get("consistency").is_none()
+        {
+            parameters["final"] = true.into();
+        }
+        self.exchange(address, asked, limit).await
+    }
+
+    fn outcome(&self, op: &Op, answer: Option<Json>) -> Outcome {
+        let Some(mut answer) = answer else {
+            return Outcome::Info(Reason::new("driver-silent"));
+        };
+        let text = answer.to_string();
+        let mut take = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
+        take("id");
+        let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
+        let outcome = match ["ok", "failed", "unknown", "malformed"].map(take) {
+            [Some(Json::Bool(true)), None, None, None] => {
+                serde_json::from_value::<Answer>(answer).ok().map(|parts| parts.outcome(op, &text))
+            }
+            [None, Some(why), None, None] => Some(Outcome::Fail(reason(&why))),
+            [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
+            [None, None, None, Some(Json::String(said))] => Some(malformed(&said)),
+            _ => None,
+        };
+        outcome.unwrap_or_else(|| {
+            self.blame(format!("it answered {} to `{op}`", excerpt(&text)));
+            Outcome::Info(Reason::new("driver-broken"))
+        })
+    }
+}
+
+/// The beginning of a line of the driver without secrets, for messages.
+fn excerpt(line: &str) -> String {
+    format!("{:.300}", secret::masked(line))
+}
+
+/// One logical client of a driver.
+pub(super) struct DriverClient {
+    pub(super) driver: Arc<Driver>,
+    pub(super) address: SocketAddr,
+    pub(super) limit: Duration,
+    /// The driver's answer to the last operation.
+    pub(super) last: Option<Json>,
+}
+
+#[async_trait]
+impl Client for DriverClient {
+    async fn call(&mut self, op: &Op) -> Outcome {
+        self.ask(op, false).await
+    }
+
+    async fn call_finally(&mut self, op: &Op) -> Outcome {
+        self.ask(op, true).await
+    }
+
+    fn answered(&self) -> String {
+        self.last.as_ref().map_or("nothing".to_string(), |answer| excerpt(&answer.to_string()))
+    }
+}
+
+impl DriverClient {
+    async fn ask(&mut self, op: &Op, is_final: bool) -> Outcome {
+        self.last = self.driver.answer(self.address, op, is_final, self.limit).await;
+        self.driver.outcome(op, self.last.clone())
+    }
+}

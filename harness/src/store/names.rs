@@ -1,0 +1,418 @@
+//! The names that the templates of a description may use, as one node sees them, and the command
+//! lines that come of it.
+//!
+//! ```text
+//! kv --http {client} --peers {others.node}={others.dial} [--bug {bug}]
+//! kv --http 127.1.2.3:7001 --peers n2=127.1.2.3:7005,n3=127.1.2.3:7006
+//! ```
+//!
+//! What stands in brackets is left out when a value in it is empty. Names that begin with `all`,
+//! `others` or `spares` are repeated for each node: with commas, or as words of their own if the word
+//! ends in `...`. `[--peer {others.dial}]...` repeats the option too.
+//!
+//! A line is split into words before values are put in, so a value is never more than one argument. In
+//! scripts, [`shell`] does the same. `problems` refuses the names that have no meaning here.
+
+use std::net::SocketAddr;
+
+use nix::unistd::{User, geteuid};
+use serde_json::Value as Json;
+use splitbrain_workloads::operation::NodeId;
+
+use super::shell::{self, Part};
+use super::template::{self, Place};
+use super::{PASSWORD_VARIABLE, Wiring};
+use crate::suite::target::TargetSpec;
+
+/// What one node calls by which name.
+pub(super) struct Names<'a> {
+    pub(super) wiring: &'a Wiring,
+    pub(super) node: NodeId,
+    pub(super) spec: &'a TargetSpec,
+    /// The node that joins or leaves.
+    pub(super) member: Option<NodeId>,
+}
+
+/// What follows a word that becomes several words.
+const SEVERAL: &str = "...";
+
+impl Names<'_> {
+    /// What a name means; `None` if it has no value. A list has commas between its items.
+    pub(super) fn value(&self, name: &str) -> Option<String> {
+        if let Some(setting) = self.setting(name) {
+            return Some(setting);
+        }
+        if let Some(items) = self.list(name) {
+            let values: Vec<String> = items.iter().filter_map(|item| self.value(item)).collect();
+            return Some(values.join(","));
+        }
+        if let Some((switch, _)) =
+            name.strip_prefix("set.").and_then(|name| self.spec.set.get_key_value(name))
+        {
+            return Some(format!("{switch}={}", self.setting(switch)?));
+        }
+        match name {
+            "cluster" => return Some(self.wiring.token.clone()),
+            "cluster.password" => return self.wiring.password.clone(),
+            "nodes" => return Some(self.spec.nodes.to_string()),
+            "member" => return self.member.map(|node| node.to_string()),
+            "user" => return Some(user()),
+            "splitbrain" => return Some(std::env::current_exe().ok()?.display().to_string()),
+            _ => {}
+        }
+        let (whose, name) = match name.split_once('.') {
+            Some((whose, name)) if !["port", "host"].contains(&name) => (whose, name),
+            _ => ("", name),
+        };
+        let node = match whose {
+            "" => self.node,
+            "member" => self.member?,
+            // Whom the others join; the first node joins nobody.
+            "seed" => Some(NodeId(1)).filter(|seed| *seed != self.node)?,
+            name => self.wiring.beside(name, self.node).or(name.parse().ok())?,
+        };
+        self.of_node(node, name)
+    }
+
+    fn of_node(&self, node: NodeId, name: &str) -> Option<String> {
+        let endpoints = self.wiring.nodes.get(&node)?;
+        let (name, part) = name.split_once('.').unwrap_or((name, ""));
+        if let Some(agent) = self.wiring.beside(name, node) {
+            return self.of_node(agent, part);
+        }
+        let address: SocketAddr = match name {
+            "node" => return Some(node.to_string()),
+            "id" => return Some(node.0.to_string()),
+            "folder" => return Some(endpoints.folder.display().to_string()),
+            "data" => return Some(endpoints.folder.join("data").display().to_string()),
+            "log" => return Some(endpoints.folder.join("stderr.log").display().to_string()),
+            "client" => endpoints.client,
+            "peer" => endpoints.peer,
+            // Who dials itself needs no proxy.
+            "dial" => {
+                self.wiring.nodes[&self.node].dial.get(&node).copied().unwrap_or(endpoints.peer)
+            }
+            "advertised" => endpoints.advertised?,
+            _ => return None,
+        };
+        Some(match part {
+            "port" => address.port().to_string(),
+            "host" => address.ip().to_string(),
+            _ => address.to_string(),
+        })
+    }
+
+    fn setting(&self, name: &str) -> Option<String> {
+        let value = self.spec.settings.get(name).or_else(|| self.spec.set.get(name))?;
+        Some(template::setting(value))
+    }
+
+    /// The names that a name such as `others.dial` stands for; `None` if it is no list.
+    fn list(&self, name: &str) -> Option<Vec<String>> {
+        if name == "set" {
+            return Some(self.spec.set.keys().map(|switch| format!("set.{switch}")).collect());
+        }
+        let (group, name) = name.split_once('.')?;
+        let is_member = |node: &NodeId| node.0 <= self.spec.nodes;
+        let is_spare = |node: &NodeId| !is_member(node) && !self.wiring.beside.contains_key(node);
+        let is_meant: &dyn Fn(&NodeId) -> bool = match group {
+            "all" => &is_member,
+            "others" => &|node| is_member(node) && *node != self.node,
+            "spares" => &|node| is_spare(node) && *node != self.node,
+            _ => return None,
+        };
+        let nodes = self.wiring.nodes.keys().copied().filter(is_meant);
+        Some(nodes.map(|node| format!("{node}.{name}")).collect())
+    }
+
+    /// A template once for each item of the lists that it names, with the names of the items.
+    fn copies(&self, text: &str) -> Vec<String> {
+        let lengths = template::names(text).into_iter().filter_map(|name| self.list(name));
+        let copy = |index: usize| {
+            template::replace(text, |place| match self.list(place.name) {
+                Some(items) if place.filter != Some("literal") => {
+                    items.get(index).map(|item| place.renamed(item)).unwrap_or_default()
+                }
+                _ => place.renamed(place.name),
+            })
+        };
+        (0..lengths.map(|items| items.len()).next().unwrap_or(1)).map(copy).collect()
+    }
+
+    fn text_of(&self, place: &Place<'_>) -> String {
+        template::plain(&place.value(&|name| self.value(name).map(Json::String)))
+    }
+
+    /// A text with its values; a list has commas between its items.
+    pub(super) fn text(&self, text: &str) -> String {
+        template::replace(text, |place| self.text_of(place))
+    }
+
+    /// A text with its values, once for each item of the lists that it names.
+    pub(super) fn expand(&self, text: &str) -> Vec<String> {
+        self.copies(text).iter().map(|copy| self.text(copy)).collect()
+    }
+
+    /// The contents of a file. A line that names a list is repeated for each item, unless the word with
+    /// the list ends in `...` or `,...`.
+    ///
+    /// # Errors
+    ///
+    /// When a value cannot be put into a script safely.
+    pub(super) fn file(&self, text: &str, is_script: bool) -> Result<String, String> {
+        let line =
+            |line: &str| self.copies(&self.with_lists_in_words(line, false)).join("\n") + "\n";
+        let text: String = text.lines().map(line).collect();
+        if is_script { self.script(&text) } else { Ok(self.text(&text)) }
+    }
+
+    /// A template in which each word with a list is repeated: with spaces if it ends in `...`, and with
+    /// commas if it ends in `,...` or if `is_default`. With commas, a `name=` before it stands once.
+    fn with_lists_in_words(&self, text: &str, is_default: bool) -> String {
+        let ends_word = |c: char| c.is_whitespace() || "\"'`;&|()<>[]".contains(c);
+        let repeated = |piece: &str| {
+            let word = piece.trim_end_matches(ends_word);
+            if !template::names(word).iter().any(|name| self.list(name).is_some()) {
+                return piece.to_string();
+            }
+            let with_commas = |word: &str| {
+                let (name, unit) = word.split_at(prefix_length(word));
+                format!("{name}{}", self.copies(unit).join(","))
+            };
+            let repeated = match (word.strip_suffix(",..."), word.strip_suffix(SEVERAL)) {
+                (Some(word), _) => with_commas(word),
+                (None, Some(word)) => self.copies(word).join(" "),
+                (None, None) if is_default => with_commas(word),
+                (None, None) => word.to_string(),
+            };
+            repeated + &piece[word.len()..]
+        };
+        text.split_inclusive(ends_word).map(repeated).collect()
+    }
+
+    /// A shell script with its values. `{options}...` is the words of a setting.
+    fn script(&self, mut text: &str) -> Result<String, String> {
+        let mut parts = Vec::new();
+        while let Some(place) = template::next_place(text) {
+            parts.push(Part::Code(place.before.to_string()));
+            text = place.rest;
+            let variable = place.name.strip_prefix(template::ENVIRONMENT);
+            let variable =
+                variable.or((place.name == "cluster.password").then_some(PASSWORD_VARIABLE));
+            match (place.filter, variable, text.strip_prefix(SEVERAL)) {
+                (Some("literal"), ..) => parts.push(Part::Code(self.text_of(&place))),
+                (None, Some(variable), _) => parts.push(Part::Variable(variable.to_string())),
+                (None, None, Some(rest)) if self.is_setting(place.name) => {
+                    let words = self.words_of_setting(place.name)?.into_iter();
+                    let words = words.flat_map(|word| [Part::Code(" ".into()), Part::Value(word)]);
+                    parts.extend(words.skip(1));
+                    text = rest;
+                }
+                _ => parts.push(Part::Value(self.text_of(&place))),
+            }
+        }
+        parts.push(Part::Code(text.to_string()));
+        shell::script(&parts)
+    }
+
+    /// Settings without a value are absent, and so are unknown to [`Names::value`].
+    fn is_setting(&self, name: &str) -> bool {
+        self.setting(name).is_some() || (self.value(name).is_none() && !name.contains('.'))
+    }
+
+    /// A setting that is a line of options, split as a shell would split it.
+    fn words_of_setting(&self, name: &str) -> Result<Vec<String>, String> {
+        let line = self.spec.settings.get(name).or_else(|| self.spec.set.get(name));
+        let words = shlex::split(line.map_or("", String::as_str));
+        let words = words.ok_or_else(|| format!("a quote does not end in the setting `{name}`"))?;
+        Ok(words.iter().map(|word| template::setting(word)).collect())
+    }
+
+    /// The program and the arguments of a command line.
+    ///
+    /// # Errors
+    ///
+    /// For a quote that does not end, a line without words, an environment variable that is not set, and
+    /// a value that cannot be put into a script safely.
+    pub(super) fn words(&self, line: &str) -> Result<Vec<String>, String> {
+        template::require_environment(line)?;
+        let split =
+            shlex::split(line).ok_or_else(|| format!("a quote does not end in `{line}`"))?;
+        let (mut words, mut rest) = (Vec::new(), &split[..]);
+        while let Some(word) = rest.first() {
+            let group = optional_group(rest).filter(|_| !shell::is_script_after(&words, word));
+            rest = &rest[group.as_ref().map_or(1, |(group, _)| group.len())..];
+            match group {
+                None => self.add_word(word, &mut words)?,
+                Some((group, true)) => words.extend(self.repeated(&group)),
+                Some((group, false)) if group.iter().any(|word| self.lacks_a_value(word)) => {}
+                Some((group, false)) => {
+                    group.iter().try_for_each(|word| self.add_word(word, &mut words))?;
+                }
+            }
+        }
+        if words.is_empty() {
+            return Err(format!("expected a command line, but nothing is left of `{line}`"));
+        }
+        Ok(words)
+    }
+
+    /// All words of a group, once for each item of the lists that they name.
+    fn repeated(&self, group: &[&str]) -> Vec<String> {
+        let expanded: Vec<Vec<String>> = group.iter().map(|word| self.expand(word)).collect();
+        let count = match expanded.iter().any(Vec::is_empty) {
+            true => 0,
+            false => expanded.iter().map(Vec::len).max().unwrap_or(0),
+        };
+        let row = |index| expanded.iter().filter_map(move |all| all.get(index).or(all.first()));
+        (0..count).flat_map(row).cloned().collect()
+    }
+
+    fn lacks_a_value(&self, word: &str) -> bool {
+        template::names(word).into_iter().any(|name| self.text(&format!("{{{name}}}")).is_empty())
+    }
+
+    /// Adds one word with its values: a script, a list with commas, or several words if it ends in `...`.
+    fn add_word(&self, word: &str, words: &mut Vec<String>) -> Result<(), String> {
+        let several = word.strip_suffix(SEVERAL).filter(|unit| !template::names(unit).is_empty());
+        if shell::is_script_after(words, word) {
+            words.push(self.script(&self.with_lists_in_words(word, true))?);
+        } else if let Some(unit) = several.filter(|unit| !unit.ends_with(',')) {
+            match unit.strip_prefix('{').and_then(|unit| unit.strip_suffix('}')) {
+                Some(name) if template::names(unit) == [name] && self.is_setting(name) => {
+                    words.extend(self.words_of_setting(name)?);
+                }
+                _ => words.extend(self.expand(unit)),
+            }
+        } else {
+            let word = several.and_then(|unit| unit.strip_suffix(',')).unwrap_or(word);
+            // The name of an option stands before the list once.
+            let is_option = word.starts_with('-') || several.is_some();
+            let (option, unit) = word.split_at(if is_option { prefix_length(word) } else { 0 });
+            words.push(format!("{option}{}", self.expand(unit).join(",")));
+        }
+        Ok(())
+    }
+}
+
+/// The length of a `name=` without placeholders at the beginning of a word.
+fn prefix_length(word: &str) -> usize {
+    word.find('=').filter(|end| template::names(&word[..*end]).is_empty()).map_or(0, |end| end + 1)
+}
+
+/// The words in brackets at the beginning of a command line, without the brackets, and whether `...`
+/// follows. Brackets without a placeholder, those of `test` and those of JSON are text.
+fn optional_group(words: &[String]) -> Option<(Vec<&str>, bool)> {
+    let first = words.first()?.strip_prefix('[')?;
+    let last = words.iter().position(|word| word.ends_with(']') || word.ends_with("]..."))?;
+    let mut group: Vec<&str> = words[..=last].iter().map(String::as_str).collect();
+    group[0] = first;
+    let is_repeated = group[last].ends_with(SEVERAL);
+    group[last] = group[last].trim_end_matches('.').strip_suffix(']')?;
+    let is_text =
+        first.is_empty() || first.starts_with([' ', '"', '[']) || first.starts_with("{\"");
+    let has_names = group.iter().any(|word| !template::names(word).is_empty());
+    (has_names && !is_text).then_some((group, is_repeated))
+}
+
+/// The name of the user who runs the harness. Containers often set no `USER`, and some have no account for
+/// the user, so the last resort is the number.
+fn user() -> String {
+    let account = User::from_uid(geteuid()).ok().flatten().map(|user| user.name);
+    let name = account.or_else(|| std::env::var("USER").ok().filter(|name| !name.is_empty()));
+    name.unwrap_or_else(|| geteuid().to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::store::{Beside, Endpoints};
+
+    fn words(line: &str) -> String {
+        with_names(|names| names.words(line).unwrap().join(" "))
+    }
+
+    fn with_names<T>(use_them: impl FnOnce(&Names<'_>) -> T) -> T {
+        let address = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
+        let endpoints = |node: NodeId| Endpoints {
+            dial: NodeId::first(7).map(|other| (other, address(other.0 * 100 + node.0))).collect(),
+            advertised: Some(address(node.0 * 10 + 2)),
+            folder: "/run".into(),
+            ..Endpoints::at(address(node.0 * 10), address(node.0 * 10 + 1))
+        };
+        let nodes: BTreeMap<_, _> = NodeId::first(7).map(|node| (node, endpoints(node))).collect();
+        let beside = |name: &str, of| Beside { name: name.to_string(), of };
+        let beside = BTreeMap::from([
+            (NodeId(4), beside("locks", None)),
+            (NodeId(5), beside("agent", Some(NodeId(1)))),
+            (NodeId(6), beside("agent", Some(NodeId(2)))),
+            (NodeId(7), beside("agent", Some(NodeId(3)))),
+        ]);
+        let wiring = Wiring { token: "it".to_string(), nodes, beside, ..Wiring::default() };
+        let mut spec = TargetSpec::of_kind("kv");
+        let settings = [("bug", ""), ("options", "--sync=no --name 'a b'")];
+        let settings = settings.map(|(name, value)| (name.to_string(), value.to_string()));
+        spec.settings = BTreeMap::from(settings);
+        spec.set = BTreeMap::from([("a".to_string(), "1".to_string())]);
+        use_them(&Names { wiring: &wiring, node: NodeId(2), spec: &spec, member: None })
+    }
+
+    #[test]
+    fn lists_are_one_word_with_commas_or_words_of_their_own() {
+        let line = "kv {node} {client.port} --peers={others.node}=http://{others.dial}";
+        let peers = "n1=http://127.0.0.1:102,n3=http://127.0.0.1:302";
+        assert_eq!(words(line), format!("kv n2 20 --peers={peers}"));
+        assert_eq!(
+            words("kv --peer={others.id}... {all.peer.port}"),
+            "kv --peer=1 --peer=3 11,21,31"
+        );
+        assert_eq!(words("kv {n1.peer} {locks.dial.port}"), "kv 127.0.0.1:11 402");
+        assert_eq!(words("kv {agent.client.port} {others.agent.dial.port}"), "kv 60 502,702");
+        assert_eq!(words("kv {n3.agent.dial.port}"), "kv 702");
+        assert_eq!(words("kv [--peer {others.id}]... x"), "kv --peer 1 --peer 3 x");
+        assert_eq!(words("kv [--spare {spares.id}]... x"), "kv x");
+    }
+
+    #[test]
+    fn what_has_no_value_is_left_out_with_its_brackets() {
+        assert_eq!(
+            words("kv [--bug {bug}] [--set={set}...] [--spare={spares.id}...] x"),
+            "kv --set=a=1 x"
+        );
+        assert_eq!(words("kv 'a b' {\"k\":1}"), "kv a b {k:1}");
+    }
+
+    #[test]
+    fn brackets_of_tests_and_of_json_are_text_and_a_line_needs_a_word() {
+        assert_eq!(words("[ -e {folder} ]"), "[ -e /run ]");
+        assert_eq!(words("sh -c '[ -e {folder} ] && true'"), "sh -c [ -e /run ] && true");
+        assert_eq!(words("kv '[\"{node}\"]' [::1] --{node}=1"), "kv [\"n2\"] [::1] --n2=1");
+        assert!(with_names(|names| names.words("[{bug}]")).is_err());
+    }
+
+    #[test]
+    fn a_list_repeats_a_word_of_a_script_and_a_line_of_a_file() {
+        let line = "sh -c 'ids={all.id}; for n in {others.node}...; do :; done'";
+        assert_eq!(words(line), "sh -c ids=1,2,3; for n in n1 n3; do :; done");
+        let text = "peer {others.id}\nseeds = {all.node}@a,...\nids {all.id}...\n";
+        let file = with_names(|names| names.file(text, false)).unwrap();
+        assert_eq!(file, "peer 1\npeer 3\nseeds = n1@a,n2@a,n3@a\nids 1 2 3\n");
+    }
+
+    #[test]
+    fn a_script_gets_the_words_of_a_setting_and_no_password() {
+        let text = "kv {options}... {bug}... -p {cluster.password}";
+        assert_eq!(
+            with_names(|names| names.file(text, true)).unwrap(),
+            "splitbrain_1='a b'; kv --sync=no --name \"${splitbrain_1}\"  -p \"${SPLITBRAIN_PASSWORD?}\"\n"
+        );
+    }
+
+    #[test]
+    fn a_setting_can_be_several_options() {
+        assert_eq!(words("kv [{options}...] x"), "kv --sync=no --name a b x");
+        assert_eq!(words("kv [{bug}...] x"), "kv x");
+    }
+}

@@ -1,0 +1,300 @@
+//! What a description lacks, and what in it has no meaning. Nothing here starts a process.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use splitbrain_workloads::operation::{NodeId, OpKind};
+
+use super::description::{Description, Links, to_json};
+use super::keys::{self, Scope};
+use super::request::Request;
+use super::template;
+use crate::results::nofollow;
+use crate::suite::nearest;
+use crate::suite::target::TargetSpec;
+
+/// A mistake: the keys that lead to it, and what is wrong.
+pub(crate) type Problem = (Vec<String>, String);
+
+/// The problems of a description with the settings of a target, and with each patch of `when`.
+/// `switches` are the names that `{set}` passes on.
+pub(crate) fn problems(
+    spec: &TargetSpec,
+    description: &Description,
+    switches: &[String],
+) -> Vec<Problem> {
+    let of = |settings: &BTreeMap<String, String>| match description.with(settings) {
+        Ok(description) => Known { description: &description, spec, switches }.problems(),
+        Err(why) => vec![(vec!["when".to_string()], why)],
+    };
+    let mut all = of(&spec.all_settings());
+    for (name, patches) in &description.when {
+        let setting = description.set.get(name);
+        for value in patches.keys() {
+            let mut settings = spec.all_settings();
+            settings.insert(name.clone(), value.clone());
+            let mut found = of(&settings);
+            found.retain(|problem| !all.contains(problem));
+            let never = match setting {
+                None if !switches.contains(name) => Some(format!("`{name}` is no setting")),
+                Some(setting) if !setting.values.is_empty() && !setting.values.contains(value) => {
+                    (*value != setting.default).then(|| format!("`{name}` cannot be `{value}`"))
+                }
+                _ => None,
+            };
+            let never = never.map(|why| (Vec::new(), format!("this never applies: {why}")));
+            let at = ["when", name, value].map(str::to_string);
+            let found = found.into_iter().chain(never);
+            all.extend(found.map(|(keys, what)| ([&at, &keys[..]].concat(), what)));
+        }
+    }
+    all
+}
+
+/// The names that the texts of one target can have.
+pub(crate) struct Known<'a> {
+    /// With the patches of `when` applied.
+    pub(crate) description: &'a Description,
+    pub(crate) spec: &'a TargetSpec,
+    pub(crate) switches: &'a [String],
+}
+
+const LISTS: [&str; 3] = ["all", "others", "spares"];
+const ADDRESSES: [&str; 4] = ["client", "peer", "dial", "advertised"];
+const OF_A_PROCESS: [&str; 5] = ["node", "id", "folder", "data", "log"];
+const BEFORE_CLUSTER: [&str; 4] = ["nodes", "set", "splitbrain", "user"];
+const OF_THE_CLUSTER: [&str; 2] = ["cluster", "cluster.password"];
+
+impl Known<'_> {
+    fn problems(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        let mut add = |keys: &[&str], what: String| {
+            let problem = (keys.iter().map(|key| key.to_string()).collect(), what);
+            if !problems.contains(&problem) {
+                problems.push(problem);
+            }
+        };
+        self.check_keys(&mut add);
+        self.check_answers(&mut add);
+        keys::visit(&mut to_json(self.description), &mut |path, scope, text| {
+            self.unknown_in(text, scope).into_iter().for_each(|what| add(path, what));
+        });
+        problems
+    }
+
+    fn check_keys(&self, add: &mut impl FnMut(&[&str], String)) {
+        let Description { run, spare, addresses, http, driver, files, beside, shared, .. } =
+            self.description;
+        if run.is_none() && addresses.is_empty() {
+            add(&["name"], "a target needs `run`, the command that starts a node".into());
+        }
+        let has_registers = http.contains_key(&OpKind::Read) && http.contains_key(&OpKind::Write);
+        if driver.is_none() && !has_registers {
+            add(&["http"], "a target needs `http` with `read` and `write`, or a `driver`".into());
+        }
+        let (given, nodes) = (addresses.len(), self.spec.nodes);
+        if given > 0 && given != usize::from(nodes) {
+            add(
+                &["addresses"],
+                format!("expected one address for each of {nodes} nodes, got {given}"),
+            );
+        }
+        let is_apart = self.description.links == Links::Namespaces;
+        if is_apart && given > 0 {
+            add(&["links"], "nodes at given `addresses` cannot be put into namespaces".into());
+        }
+        if self.description.set.contains_key("splitbrain") {
+            add(&["set", "splitbrain"], "`splitbrain` cannot be the name of a setting".into());
+        }
+        let files = files.keys().map(|name| ("files", name));
+        let processes = beside.keys().map(|name| ("beside", name));
+        for (key, name) in files.chain(processes).chain(shared.keys().map(|name| ("shared", name)))
+        {
+            if !nofollow::stays_below(Path::new(name)) {
+                add(
+                    &[key, name],
+                    format!("`{name}` leads out of the node's directory; use a plain name"),
+                );
+            } else if !template::names(name).is_empty() {
+                add(&[key, name], format!("the name `{name}` cannot have a name in braces"));
+            }
+        }
+        for (key, line) in [("run", run), ("spare", spare)].into_iter().filter(|_| !is_apart) {
+            for name in line.iter().flat_map(|line| template::names(line)) {
+                let is_of_peers = name.starts_with("all.") || name.starts_with("others.");
+                if is_of_peers && (name.ends_with(".client") || name.ends_with(".peer")) {
+                    let what =
+                        format!("`{{{name}}}` leads past the proxies, so links could not be cut");
+                    add(&[key], format!("{what}; write `dial` instead of `client` or `peer`"));
+                }
+            }
+        }
+        for row in self.description.consistency.keys() {
+            if !["linearizable", "local", "session", "bounded"].contains(&row.as_str()) {
+                let expected = "expected `linearizable`, `local`, `session` or `bounded`";
+                add(&["consistency", row], format!("{expected}, got `{row}`"));
+            }
+        }
+    }
+
+    /// Whether requests are of one kind, and pointers have the form of RFC 6901.
+    fn check_answers(&self, add: &mut impl FnMut(&[&str], String)) {
+        let description = self.description;
+        let mut pointers = vec![
+            (vec!["id"], &description.id),
+            (vec!["leader"], &description.leader),
+            (vec!["role"], &description.role),
+            (vec!["epoch"], &description.epoch),
+            (vec!["applied"], &description.applied),
+            (vec!["committed"], &description.committed),
+            (vec!["lag"], &description.lag),
+            (vec!["seconds-behind"], &description.seconds_behind),
+            (vec!["voters"], &description.voters),
+            (vec!["learners"], &description.learners),
+            (vec!["time"], &description.time),
+            (vec!["running"], &description.running),
+        ];
+        let http: Vec<(String, &Request)> =
+            description.http.iter().map(|(kind, request)| (kind.to_string(), request)).collect();
+        let Description { ready, status, promote, login, .. } = description;
+        let single = [("ready", ready), ("status", status), ("promote", promote), ("login", login)];
+        let single =
+            single.into_iter().filter_map(|(key, given)| Some((vec![key], given.as_ref()?)));
+        let steps = description.after.iter().map(|request| (vec!["after"], request));
+        let of_clients = http.iter().map(|(kind, request)| (vec!["http", kind.as_str()], *request));
+        for (path, request) in single.chain(steps).chain(of_clients) {
+            if let [first, second, ..] = request.kinds()[..] {
+                add(&path, format!("a request has either `{first}` or `{second}`, not both"));
+            }
+            let Request { value, values, version, .. } = request;
+            let own = [("value", value), ("values", values), ("version", version)];
+            pointers.extend(own.map(|(key, pointer)| ([&path[..], &[key]].concat(), pointer)));
+        }
+        for (path, pointer) in pointers {
+            let Some(text) = pointer else { continue };
+            if !text.is_empty() && !text.starts_with(['/', ':', '{']) {
+                add(&path, format!("`{text}` is no JSON pointer; write `/{text}`"));
+            }
+        }
+    }
+
+    /// A message for each name in a text that has no meaning in its scope.
+    pub(crate) fn unknown_in(&self, text: &str, scope: Scope) -> Vec<String> {
+        if scope == Scope::Prose {
+            return Vec::new();
+        }
+        let mut messages = Vec::new();
+        for name in template::names(text).into_iter().filter(|name| !self.has(name, scope)) {
+            let (place, candidates) = self.names(scope);
+            let advice = match nearest(name, candidates) {
+                _ if name.starts_with("env.") => {
+                    "a variable has letters, digits and `_`".to_string()
+                }
+                Some(meant) => format!("did you mean `{{{meant}}}`?"),
+                None if scope == Scope::Setting => {
+                    format!("write `{{{name}:literal}}` for the text")
+                }
+                None => {
+                    format!("a setting needs `set`, and `{{{name}:literal}}` is the text itself")
+                }
+            };
+            messages.push(format!("`{{{name}}}` means nothing {place}; {advice}"));
+        }
+        for word in text.split_whitespace() {
+            let groups =
+                template::names(word).into_iter().filter_map(|name| name.split('.').next());
+            let groups: BTreeSet<&str> = groups.filter(|group| LISTS.contains(group)).collect();
+            if groups.len() > 1 {
+                messages.push(format!("`{word}` has lists of different nodes; use only one of `all`, `others` and `spares`"));
+            }
+        }
+        for (written, name) in template::near_misses(text) {
+            if name == "env" {
+                messages.push(format!("`{{{written}}}` means nothing; write `{{env.NAME}}`"));
+            } else if self.has(&name, scope) {
+                let filters = "`:base64`, `:number` or `:literal`";
+                let advice = format!("write `{{{name}}}`, alone or with {filters}");
+                messages.push(format!("`{{{written}}}` means nothing; {advice}"));
+            }
+        }
+        messages
+    }
+
+    fn has(&self, name: &str, scope: Scope) -> bool {
+        if let Some(variable) = name.strip_prefix(template::ENVIRONMENT) {
+            let is_word = variable.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+            return is_word && variable.starts_with(|c: char| !c.is_ascii_digit());
+        }
+        let is_of_a_process = match scope {
+            Scope::Node(more) => self.is_of_a_process(name, more.contains(&"member")),
+            _ => false,
+        };
+        is_of_a_process || template::path(name).is_some() || self.names(scope).1.contains(&name)
+    }
+
+    /// What a scope is called in messages, and its names without those of other processes.
+    fn names(&self, scope: Scope) -> (&'static str, Vec<&str>) {
+        let (place, mut names) = match scope {
+            Scope::Prose | Scope::Setting => return ("in the value of a setting", Vec::new()),
+            Scope::Constant(more) => ("here, where only settings are filled in", more.to_vec()),
+            Scope::BeforeCluster => ("before there is a cluster", BEFORE_CLUSTER.to_vec()),
+            Scope::Node(more) => {
+                let names = [more, &ADDRESSES, &OF_A_PROCESS, &BEFORE_CLUSTER, &OF_THE_CLUSTER];
+                ("in a command, a file or a request to a node", names.concat())
+            }
+            Scope::Client(kind) => ("in this request", self.of_client(kind)),
+            Scope::Step => {
+                ("in a transaction", [&["key", "value", "by"][..], &OF_THE_CLUSTER].concat())
+            }
+            Scope::Consistency => ("in `consistency`", vec!["seen", "max-staleness-ms"]),
+        };
+        names.extend(self.description.set.keys().chain(self.switches).map(String::as_str));
+        (place, names)
+    }
+
+    /// The names that have a value in the request of an operation, or of any operation.
+    fn of_client(&self, kind: Option<OpKind>) -> Vec<&'static str> {
+        use OpKind::*;
+        let Description { consistency, login, seen, http, .. } = self.description;
+        let is = |kinds: &[OpKind]| kind.is_none_or(|kind| kinds.contains(&kind));
+        let has_versions = http.get(&Read).is_some_and(|read| read.version.is_some());
+        let names: [(bool, &[&str]); 14] = [
+            (true, &["key", "prefix", "lock", "resource", "timeout-ms", "deadline-us"]),
+            (true, &OF_THE_CLUSTER),
+            (is(&[Write, CompareAndSet, Append, WriteGuarded]), &["value"]),
+            (is(&[List]), &["after"]),
+            (is(&[CompareAndSet]), &["expect"]),
+            (is(&[CompareAndSet]) && has_versions, &["version"]),
+            (is(&[Increment]), &["by"]),
+            (is(&[Acquire, Renew, Release]), &["holder"]),
+            (is(&[Acquire]), &["ttl-ms"]),
+            (is(&[Renew, Release, WriteGuarded]), &["token"]),
+            (is(&[Transaction]), &["conditions", "then", "else"]),
+            (is(&[Read, List, ReadList, ReadGuarded]) && !consistency.is_empty(), &["consistency"]),
+            (login.is_some(), &["login"]),
+            (seen.is_some(), &["seen"]),
+        ];
+        names.into_iter().filter(|(has, _)| *has).flat_map(|(_, names)| names).copied().collect()
+    }
+
+    /// Whether a name has the form `[NODES.][PROCESS.]PROPERTY[.host|.port]`.
+    fn is_of_a_process(&self, name: &str, has_member: bool) -> bool {
+        let Description { shared, beside, .. } = self.description;
+        let members = self.spec.nodes + self.spec.spares();
+        let processes = usize::from(members) + self.description.beside(members).len();
+        let is_node = |word: &str| {
+            LISTS.contains(&word)
+                || word == "seed"
+                || (word == "member" && has_member)
+                || word.parse::<NodeId>().is_ok_and(|node| usize::from(node.0) <= processes)
+        };
+        let parts: Vec<&str> = name.split('.').collect();
+        let parts = &parts[usize::from(is_node(parts[0]))..];
+        let is_beside = |word: &&str| shared.contains_key(*word) || beside.contains_key(*word);
+        match parts[usize::from(parts.first().is_some_and(is_beside))..] {
+            [property] => ADDRESSES.contains(&property) || OF_A_PROCESS.contains(&property),
+            [address, "host" | "port"] => ADDRESSES.contains(&address),
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! The long texts that `explain` prints. They are in docs/manual.md, so that people can also read
+//! them without the program.
+
+use crate::config::embedded;
+
+fn manual() -> &'static str {
+    embedded::file("docs", "manual.md").1
+}
+
+/// Every name that the manual explains, with its text, in the order of the page.
+pub(crate) fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
+    manual().split("\n## ").skip(1).filter_map(|section| {
+        let (name, block) = section.split_once("\n\n```text\n")?;
+        Some((name, block.strip_suffix("\n```\n")?))
+    })
+}
+
+/// The text on a name.
+pub(crate) fn section(name: &str) -> Option<&'static str> {
+    sections().find(|(known, _)| *known == name).map(|(_, text)| text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::faults::KINDS;
+    use crate::suite::gates::Metric;
+
+    #[test]
+    fn every_fault_and_every_gate_has_its_section_in_the_order_of_list() {
+        let faults = KINDS.iter().map(|kind| kind.name);
+        let expected: Vec<_> = faults.chain(Metric::ALL.map(Metric::name)).collect();
+        let names: Vec<_> = sections().map(|(name, _)| name).collect();
+        assert_eq!(names[..expected.len()], expected);
+        assert_eq!(names.len(), manual().matches("\n## ").count(), "a section cannot be read");
+    }
+}

@@ -1,0 +1,125 @@
+//! The addresses of a run's cluster: where each process listens, and where it finds the others.
+//!
+//! Most stores are told where to dial each of their peers, and each of these addresses is a proxy's. Where
+//! nodes tell each other the address at which they listen, each has a network of its own: there the
+//! proxies have the addresses of the others.
+
+use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::net::SocketAddr;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use rand::TryRng as _;
+use rand::rngs::SysRng;
+use splitbrain_workloads::operation::NodeId;
+use tempfile::TempDir;
+
+use super::launch;
+use crate::results::directory::RunDirectory;
+use crate::store::description::Links;
+use crate::store::{Endpoints, Target, Wiring, template};
+use crate::testbed::host::local::address::RunAddress;
+use crate::testbed::host::local::namespace::Namespace;
+use crate::testbed::network::Network;
+
+/// Gives every process its addresses, and opens the proxies between them.
+pub(super) async fn wire(
+    target: &dyn Target,
+    network: &Network,
+    address: &RunAddress,
+    directory: &RunDirectory,
+    token: String,
+) -> anyhow::Result<Wiring> {
+    let description = target.description();
+    let (members, has_peer_port) = (target.nodes() + target.spares(), description.has_peer_port());
+    let (root, link_directory) = plain_path(launch::absolute(directory.path())?)?;
+    let password =
+        description.mentions(|name| name == "cluster.password").then(password).transpose()?;
+    let beside = target.beside();
+    let mut wiring = Wiring { token, password, link_directory, beside, ..Wiring::default() };
+    let mut nodes = BTreeMap::new();
+    for node in NodeId::first(target.processes()) {
+        let owner = wiring.owner(node);
+        if description.links == Links::Namespaces && owner == node {
+            network.set_namespace(node, Namespace::make()?);
+        }
+        let home = network.namespace(owner);
+        let address = home.as_ref().map_or(address, Namespace::address);
+        let client = match description.addresses.get(usize::from(node.0) - 1) {
+            Some(given) => *given,
+            None => address.port_at(description.host, format!("{node} client"))?,
+        };
+        let has_one = !has_peer_port || node.0 > members;
+        let peer = if has_one {
+            client
+        } else {
+            address.port_at(description.host, format!("{node} peer"))?
+        };
+        // The links of an agent are those of its node.
+        if owner == node {
+            network.add_node(node, peer, client);
+        }
+        nodes.insert(node, Endpoints::at(client, peer));
+    }
+    let listening: Vec<(NodeId, SocketAddr, SocketAddr)> =
+        nodes.iter().map(|(id, at)| (*id, at.peer, at.client)).collect();
+    for (node, endpoints) in &mut nodes {
+        let owner = wiring.owner(*node);
+        endpoints.folder = root.join(directory.node(*node).strip_prefix(directory.path())?);
+        let is_apart = network.namespace(owner).is_some();
+        endpoints.advertised = Some(if is_apart {
+            network.open_door(owner, endpoints.client).await?;
+            network.open_door(owner, endpoints.peer).await?;
+            endpoints.peer
+        } else {
+            network.advertised_port_to(owner, endpoints.peer).await?
+        });
+        for (other, peer, client) in &listening {
+            let acceptor = wiring.owner(*other);
+            if acceptor == owner {
+                continue;
+            }
+            let dial = if is_apart {
+                network.open_inside(owner, acceptor, *peer).await?;
+                network.open_inside(owner, acceptor, *client).await?;
+                *peer
+            } else {
+                network.port_to(owner, acceptor, *peer).await?
+            };
+            endpoints.dial.insert(*other, dial);
+        }
+    }
+    wiring.nodes = nodes;
+    Ok(wiring)
+}
+
+/// 128 random bits in hexadecimal. They do not come from the seed, which reports publish.
+fn password() -> anyhow::Result<String> {
+    let mut bytes = [0; 16];
+    SysRng.try_fill_bytes(&mut bytes).context("the kernel gives no random bytes")?;
+    Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
+}
+
+/// A path to a directory that needs no quoting: its own, or a link in a temporary directory.
+///
+/// Descriptions put `{folder}` into configuration files of any syntax, into `LD_PRELOAD` and into shell
+/// variables, and the scripts of stores pass it on. No quoting would be right in all of these places.
+fn plain_path(directory: PathBuf) -> anyhow::Result<(PathBuf, Option<TempDir>)> {
+    if template::is_plain(&directory) {
+        return Ok((directory, None));
+    }
+    let temporary =
+        Some(std::env::temp_dir()).filter(|path| path.is_absolute() && template::is_plain(path));
+    let link = || -> std::io::Result<_> {
+        let parent = temporary.as_deref().unwrap_or(Path::new("/tmp"));
+        let holder = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent)?;
+        // Some stores run as a user of their own.
+        std::fs::set_permissions(holder.path(), Permissions::from_mode(0o755))?;
+        let link = holder.path().join("run");
+        symlink(&directory, &link)?;
+        Ok((link, Some(holder)))
+    };
+    link().with_context(|| format!("cannot make a temporary link to {}", directory.display()))
+}

@@ -1,0 +1,291 @@
+//! The cluster of one run: a target's nodes, and what they share, as processes behind their links.
+//!
+//! It joins what the others keep apart: the target's command lines, the reaper's processes and
+//! the network's proxies. How a process is started stands in `launching`, what is known of those that
+//! ended in `ends`, and what the injector may do in `testbed`.
+
+mod addresses;
+mod control;
+mod exits;
+mod freeze;
+mod hashes;
+mod launch;
+mod monitor;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use splitbrain_reports::record::{DistanceRecord, Event, RegionsRecord};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
+use tokio::sync::{RwLock, mpsc, watch};
+
+use addresses::wire;
+pub use freeze::Frozen;
+use hashes::Hashes;
+
+use super::events::Journal;
+use super::expected_exits::Tolerance;
+use super::log_tail::last_words;
+use crate::config::units::Time;
+use crate::faults::{Instrument, Testbed};
+use crate::results::directory::RunDirectory;
+use crate::run::recorder::micros;
+use crate::store::clock::ClockControl;
+use crate::store::driver::Driver;
+use crate::store::{Target, Wiring};
+use crate::suite::plan::PlannedRun;
+use crate::suite::regions::Regions;
+use crate::testbed::host::local::address::RunAddress;
+use crate::testbed::host::local::command::Commands;
+use crate::testbed::host::local::process::{ClusterError, Exit, Process, Processes};
+use crate::testbed::network::{self, Lane, Network, Stranger};
+
+/// How long one question to a node may take.
+const ASK_BOUND: Duration = Duration::from_millis(500);
+
+/// How often a node is asked for its time, which is all the evidence there is of a fault of its clock. One
+/// that is kept from running for a moment answers the next time.
+const CLOCK_TRIES: usize = 4;
+
+/// A running cluster.
+pub struct Cluster {
+    target: Arc<dyn Target>,
+    wiring: Arc<Wiring>,
+    network: Network,
+    processes: Arc<Processes>,
+    directory: RunDirectory,
+    journal: Arc<Journal>,
+    /// The last process of each node, and of whatever runs beside them.
+    running: Mutex<BTreeMap<NodeId, Arc<Process>>>,
+    /// What nodes run that do not run the target's own program.
+    installed: Mutex<BTreeMap<NodeId, PathBuf>>,
+    hashes: Hashes,
+    /// Every process that ended, as it is to be judged.
+    ends: Arc<watch::Sender<Vec<Exit>>>,
+    tolerance: Arc<Tolerance>,
+    /// Held for writing while nobody may start or continue a node, or touch its data.
+    stillness: RwLock<()>,
+    /// How wrong the clocks of nodes are.
+    clocks: Mutex<BTreeMap<NodeId, ClockControl>>,
+    /// What the nodes are started with.
+    instruments: BTreeSet<Instrument>,
+    watch: Mutex<Option<monitor::Watch>>,
+}
+
+impl Cluster {
+    /// Lays the links and starts everything. When it fails, nothing of it is left.
+    ///
+    /// # Errors
+    ///
+    /// When an address, a port or a process cannot be had.
+    pub async fn start(
+        target: Arc<dyn Target>,
+        plan: &PlannedRun,
+        processes: Arc<Processes>,
+        directory: RunDirectory,
+        journal: Arc<Journal>,
+        token: String,
+        mut interrupt: watch::Receiver<bool>,
+    ) -> anyhow::Result<Cluster> {
+        network::check_callers()?;
+        let address = Arc::new(RunAddress::take()?);
+        let (network, strangers) = Network::new(address.clone());
+        tokio::spawn(report_strangers(strangers, journal.clone()));
+        let mut wiring = wire(&*target, &network, &address, &directory, token).await?;
+        for (link, distance) in plan.regions.iter().flat_map(Regions::distances) {
+            network.set_distance(link, distance)?;
+        }
+        let folder = directory.path().to_path_buf();
+        wiring.commands = Some(Commands::new(processes.clone(), folder, wiring.environment()));
+        if let Some(line) = &target.description().driver {
+            let words = target.words(line, NodeId(1), &wiring)?;
+            let driver =
+                Driver::start(&processes, directory.path(), &words, wiring.environment()).await?;
+            network.set_client(driver.pid());
+            wiring.driver = Some(driver);
+        }
+        let ends = Arc::new(watch::Sender::new(Vec::new()));
+        let tolerance = Arc::new(Tolerance::default());
+        let at_end = exits::write_down(journal.clone(), ends.clone(), tolerance.clone());
+        processes.on_exit(at_end);
+        let cluster = Cluster {
+            target,
+            wiring: Arc::new(wiring),
+            network,
+            processes,
+            directory,
+            journal,
+            running: Mutex::default(),
+            installed: Mutex::default(),
+            hashes: Hashes::default(),
+            ends,
+            tolerance,
+            stillness: RwLock::default(),
+            clocks: Mutex::default(),
+            instruments: plan.instruments(),
+            watch: Mutex::default(),
+        };
+        // A process that is being started is known to nobody yet, so nobody could end it.
+        let interrupted = async {
+            interrupt.wait_for(|stop| *stop).await.ok();
+            cluster.stillness.write().await
+        };
+        let launched = tokio::select! {
+            launched = cluster.launch_all() => launched,
+            _still = interrupted => Err(anyhow::anyhow!("interrupted")),
+        };
+        match launched {
+            Ok(()) => Ok(cluster),
+            Err(error) => {
+                cluster.stop().await.ok();
+                Err(match cluster.dropped_udp().first() {
+                    Some(dropped) => anyhow::anyhow!("{error:#}\n  = note: {dropped}"),
+                    None => error,
+                })
+            }
+        }
+    }
+
+    /// Its addresses.
+    pub fn wiring(&self) -> Arc<Wiring> {
+        self.wiring.clone()
+    }
+
+    /// A new lane for one client to one node.
+    ///
+    /// # Errors
+    ///
+    /// When no port can be had.
+    pub async fn lane(&self, node: NodeId) -> anyhow::Result<Lane> {
+        Ok(self.network.client_lane(node).await?)
+    }
+
+    /// How far its regions are from each other, as they were to be and as the proxies saw it.
+    pub fn distances(&self, regions: &Regions) -> RegionsRecord {
+        let took = |from: &str, to: &str| {
+            let seen =
+                regions.links(from, to).into_iter().filter_map(|it| self.network.evidence(it).ok());
+            let (chunks, took) =
+                seen.fold((0, 0), |(chunks, took), it| (chunks + it.far, took + it.far_took));
+            (chunks > 0).then(|| took / chunks)
+        };
+        let distance = |((one, other), asked): ((&String, &String), Time)| DistanceRecord {
+            between: (one.clone(), other.clone()),
+            asked: micros(asked.duration()),
+            measured: took(one, other).zip(took(other, one)).map(|(out, home)| Micros(out + home)),
+        };
+        RegionsRecord {
+            nodes: regions.nodes.clone(),
+            distances: regions.round_trips().into_iter().map(distance).collect(),
+            clients: regions.clients.clone(),
+        }
+    }
+
+    /// Lets processes of others call nodes, over lanes.
+    pub fn open_to_strangers(&self) {
+        self.network.open_to_strangers();
+    }
+
+    /// Ends every connection of every client; nothing of them reaches a node any more.
+    ///
+    /// # Errors
+    ///
+    /// When a lane cannot be used again.
+    pub async fn close_clients(&self) -> anyhow::Result<()> {
+        Ok(self.network.close_clients().await?)
+    }
+
+    /// Kills what runs, and takes the links down. How each process ended is then written down.
+    ///
+    /// # Errors
+    ///
+    /// When something of the machine has kept the cluster from working before, so that what was seen
+    /// of it says nothing of the target.
+    pub async fn stop(&self) -> anyhow::Result<()> {
+        // What the nodes share comes last, so that none of them complains of its absence.
+        let processes: Vec<Arc<Process>> = {
+            let running = self.running.lock().expect("no holder of this lock panics");
+            running.values().cloned().collect()
+        };
+        let mut trouble = Ok(());
+        for process in &processes {
+            // What cannot be killed is found when the reaper is to end; without a reaper the nodes
+            // were gone before.
+            if let Err(lost @ ClusterError::ReaperLost) = process.kill().await {
+                trouble = Err(lost.into());
+            }
+        }
+        if let Some(driver) = &self.wiring.driver {
+            if let Some(fault) = driver.fault() {
+                let log = self.directory.path().join("driver.log");
+                let what = format!("the driver is broken: {fault}{}", last_words(&log));
+                trouble = trouble.and(Err(anyhow::anyhow!(what)));
+            }
+            driver.stop().await;
+        }
+        self.processes.on_exit(|_| {});
+        self.network.shutdown().await;
+        if let Err(error) = self.directory.erase_secrets() {
+            tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());
+        }
+        if let Some(what) = self.network.exhausted() {
+            trouble = trouble.and(Err(anyhow::anyhow!("a connection was not carried: {what}")));
+        }
+        trouble
+    }
+
+    fn running(&self, node: NodeId) -> anyhow::Result<Arc<Process>> {
+        let running = self.running.lock().expect("no holder of this lock panics");
+        running.get(&node).cloned().with_context(|| format!("{node} was never started"))
+    }
+
+    /// A process, and its agents if it is a node.
+    fn parts(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+        let agents = self.wiring.beside.iter().filter(move |(_, it)| it.of == Some(node));
+        std::iter::once(node).chain(agents.map(|(agent, _)| *agent))
+    }
+
+    /// The processes of a node.
+    fn all_of(&self, node: NodeId) -> anyhow::Result<Vec<Arc<Process>>> {
+        self.parts(node).map(|part| self.running(part)).collect()
+    }
+
+    /// Fetches the logs of nodes that somebody else started: what is new since the last time.
+    ///
+    /// # Errors
+    ///
+    /// When their command fails, or a file cannot be written.
+    pub async fn fetch_logs(&self) -> anyhow::Result<()> {
+        let Some(line) = &self.target.description().logs else { return Ok(()) };
+        for (node, endpoints) in &self.wiring.nodes {
+            let (status, log) = Testbed::run(self, *node, line).await?;
+            anyhow::ensure!(status == 0, "`{line}` failed for {node} ({status}): {log}");
+            let file = endpoints.folder.join("stdout.log");
+            let before = std::fs::read_to_string(&file).unwrap_or_default();
+            crate::results::nofollow::write(&file, log.strip_prefix(&before).unwrap_or(&log))?;
+        }
+        Ok(())
+    }
+
+    /// What the logs of the nodes say that means a crash or a failed assertion. A node whose disk failed
+    /// may say so.
+    pub fn crashes_in_logs(&self) -> Vec<String> {
+        let wanted = &self.target.description().crash;
+        let found = self.wiring.nodes.iter().flat_map(|(node, endpoints)| {
+            let mut lines = endpoints.lines_with(wanted);
+            lines.retain(|line| !self.tolerance.excuses(*node, line));
+            lines.into_iter().take(1).map(move |line| format!("{node} logged: {line}"))
+        });
+        found.collect()
+    }
+}
+
+async fn report_strangers(mut strangers: mpsc::Receiver<Stranger>, journal: Arc<Journal>) {
+    while let Some(Stranger { link, caller }) = strangers.recv().await {
+        journal.report(Event::Stranger { link, caller });
+    }
+}

@@ -1,0 +1,3 @@
+//! The machines on which nodes run.
+
+pub mod local;

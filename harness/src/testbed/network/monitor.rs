@@ -1,0 +1,344 @@
+//! Watches the kernel's socket tables for nodes that talk to each other past the proxies.
+//!
+//! Without privileges the kernel reports no events with a process, so a thread samples the tables
+//! ([`diag`](super::diag)) and finds the owners of sockets in `/proc/<pid>/fd`. A connection that lasts
+//! is always found. Short ones are found if a sample meets them, or by the TIME_WAIT entry that they leave at a
+//! node's peer address. Connections within one node, and those of the harness, its commands and its
+//! driver, are not reported.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use nix::time::ClockId;
+use splitbrain_workloads::operation::NodeId;
+
+use super::Shared;
+use super::bypass::Bypass;
+use super::diag::{CONNECTED, Diag, InetSocket, LISTENING, TIME_WAIT, UnixSocket};
+use super::link::Party;
+use crate::testbed::host::local::address::ephemeral_range;
+use crate::testbed::host::local::namespace::SocketKind;
+use crate::testbed::host::local::process_table::{self, Census};
+
+/// Time between two surveys of all processes and listeners, which cost some milliseconds each.
+const SURVEY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The shortest time between two samples of the connections.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(3);
+
+/// After a sample the thread sleeps this many times the processor time that it took: 10 % of a
+/// processor during [`EAGER`], and 2 % in the rest of a long run.
+const SLEEP_FACTORS: [u32; 2] = [9, 49];
+const EAGER: Duration = Duration::from_secs(10);
+
+/// How many connections without a known process are reported. A single one may be a port scan.
+const UNIDENTIFIED_MIN: u32 = 3;
+
+/// The two ends of a TCP connection: the caller's address, and the one that it dialled.
+pub(super) type Ends = (SocketAddr, SocketAddr);
+
+/// The watching thread. It ends when this is dropped.
+pub struct Monitor {
+    end: mpsc::Sender<()>,
+    thread: JoinHandle<io::Result<Vec<Bypass>>>,
+}
+
+impl Monitor {
+    pub(super) fn start(shared: Arc<Shared>) -> io::Result<Monitor> {
+        let (end, ended) = mpsc::channel();
+        let watch = move || Watcher::new(shared)?.run(&ended);
+        Ok(Monitor { end, thread: thread::Builder::new().name("monitor".into()).spawn(watch)? })
+    }
+
+    /// Ends the watch, and returns at most one finding for each pair of parties.
+    ///
+    /// # Errors
+    ///
+    /// When the kernel's tables could not be read, so that nothing is known.
+    pub async fn finish(self) -> io::Result<Vec<Bypass>> {
+        let Monitor { end, thread } = self;
+        drop(end);
+        let joined = tokio::task::spawn_blocking(move || thread.join()).await?;
+        joined.map_err(|_| io::Error::other("the thread panicked"))?
+    }
+}
+
+struct Watcher {
+    shared: Arc<Shared>,
+    diag: Diag,
+    /// The namespaces of nodes. Only Unix sockets with a path lead out of them.
+    inside: Vec<Diag>,
+    owners: Owners,
+    /// What nodes listen at, as of the last survey.
+    listeners: Listeners,
+    unix_names: HashSet<String>,
+    /// The bytes of each connection between nodes that was open at the first survey. One that is left
+    /// over from the set-up and stays idle is no traffic.
+    idle: HashMap<u32, u64>,
+    /// Connections to a peer address that need no more attention.
+    accounted: HashSet<Ends>,
+    /// How many others there were for each node.
+    unidentified: BTreeMap<NodeId, u32>,
+    /// Nodes that call their own peer address, which explains short connections there.
+    self_callers: HashSet<NodeId>,
+    /// The UDP listeners of nodes.
+    udp: BTreeMap<NodeId, SocketAddr>,
+    found: BTreeMap<(NodeId, NodeId), Bypass>,
+}
+
+/// Which node holds which socket.
+#[derive(Default)]
+struct Owners {
+    processes: Vec<(NodeId, u32)>,
+    /// By inode; `None` for a socket that was looked for in vain since the last survey.
+    sockets: HashMap<u32, Option<NodeId>>,
+}
+
+impl Owners {
+    fn survey(&mut self, shared: &Shared) {
+        let (census, roots) = (Census::take(), shared.diallers.known());
+        let started: Vec<u32> = roots.iter().map(|(_, root)| root.pid).collect();
+        self.processes.clear();
+        for (party, root) in &roots {
+            if let Party::Node(node) = *party {
+                let all = census.node(root, &started);
+                self.processes.extend(all.iter().map(|process| (node, process.pid)));
+            }
+        }
+        self.sockets.clear();
+        self.read_descriptors();
+    }
+
+    fn read_descriptors(&mut self) {
+        for &(node, pid) in &self.processes {
+            self.sockets.extend(process_table::sockets(pid).map(|inode| (inode, Some(node))));
+        }
+    }
+
+    /// Looks for those of these sockets that are new.
+    fn learn(&mut self, inodes: impl Iterator<Item = u32>) {
+        let known = self.sockets.len();
+        inodes.for_each(|inode| _ = self.sockets.entry(inode).or_default());
+        if self.sockets.len() > known {
+            self.read_descriptors();
+        }
+    }
+
+    fn of(&self, inode: Option<u32>) -> Option<NodeId> {
+        *self.sockets.get(&inode?)?
+    }
+}
+
+/// Bound addresses and their nodes.
+#[derive(Default)]
+struct Listeners(Vec<(SocketAddr, NodeId)>);
+
+impl Listeners {
+    fn of(sockets: &[InetSocket], owners: &Owners) -> Listeners {
+        let owned = |socket: &InetSocket| Some((socket.local, owners.of(socket.inode)?));
+        Listeners(sockets.iter().filter_map(owned).collect())
+    }
+
+    /// The node at the other end of a socket.
+    fn reached_by(&self, socket: &InetSocket) -> Option<NodeId> {
+        let to = socket.remote;
+        let is_local = || to.ip().is_loopback() || to.ip() == socket.local.ip();
+        let found = self.0.iter().find(|(at, _)| {
+            at.port() == to.port() && (at.ip() == to.ip() || at.ip().is_unspecified() && is_local())
+        });
+        found.map(|(_, node)| *node)
+    }
+}
+
+impl Watcher {
+    fn new(shared: Arc<Shared>) -> io::Result<Watcher> {
+        let namespaces: Vec<_> = shared.table().namespaces.values().cloned().collect();
+        let inside = namespaces.iter().map(|inside| Diag::over(inside.socket(SocketKind::Diag)?));
+        Ok(Watcher {
+            shared,
+            diag: Diag::open()?,
+            inside: inside.collect::<io::Result<_>>()?,
+            owners: Owners::default(),
+            listeners: Listeners::default(),
+            unix_names: HashSet::new(),
+            idle: HashMap::new(),
+            accounted: HashSet::new(),
+            unidentified: BTreeMap::new(),
+            self_callers: HashSet::new(),
+            udp: BTreeMap::new(),
+            found: BTreeMap::new(),
+        })
+    }
+
+    fn run(mut self, ended: &mpsc::Receiver<()>) -> io::Result<Vec<Bypass>> {
+        let (began, datagrams) = (Instant::now(), datagrams_delivered());
+        self.survey()?;
+        self.unidentified.clear();
+        let open = self.diag.tcp(CONNECTED)?;
+        self.idle = open.iter().filter_map(|socket| socket.inode.zip(socket.bytes)).collect();
+        self.accounted.extend(open.iter().map(|socket| (socket.local, socket.remote)));
+        let (mut surveyed, mut sleep) = (Instant::now(), Duration::ZERO);
+        while ended.recv_timeout(sleep) == Err(RecvTimeoutError::Timeout) {
+            let factor = SLEEP_FACTORS[usize::from(began.elapsed() > EAGER)];
+            let is_due = surveyed.elapsed() > SURVEY_INTERVAL * (factor / SLEEP_FACTORS[0]);
+            if is_due {
+                self.survey()?;
+                surveyed = Instant::now();
+            }
+            let before = processor_time()?;
+            self.sample()?;
+            sleep = ((processor_time()? - before) * factor).clamp(SAMPLE_INTERVAL, SURVEY_INTERVAL);
+        }
+        self.survey()?;
+        self.sample()?;
+        let is_udp_idle = datagrams.is_some() && datagrams == datagrams_delivered();
+        Ok(self.findings(is_udp_idle))
+    }
+
+    fn findings(self, is_udp_idle: bool) -> Vec<Bypass> {
+        let is_named = |to: &NodeId| self.found.keys().any(|(_, named)| named == to);
+        let mut all: Vec<Bypass> = self.found.values().cloned().collect();
+        for (address, to) in self.shared.peer_addresses() {
+            let count = self.unidentified.get(&to).copied().unwrap_or(0);
+            if count >= UNIDENTIFIED_MIN && !is_named(&to) && !self.self_callers.contains(&to) {
+                all.push(Bypass::Unidentified { to, address });
+            }
+        }
+        let udp = self.udp.iter().filter(|(to, _)| !is_udp_idle && !is_named(to));
+        all.extend(udp.map(|(&to, &address)| Bypass::Datagrams { to, address }));
+        all
+    }
+
+    /// Finds the processes and listeners of all nodes, and what closed connections have left.
+    fn survey(&mut self) -> io::Result<()> {
+        self.owners.survey(&self.shared);
+        let unix = self.unix_sockets()?.into_iter();
+        let owned = unix.filter(|socket| self.owners.of(Some(socket.inode)).is_some());
+        self.unix_names = owned.filter_map(|socket| socket.name).collect();
+        if !self.inside.is_empty() {
+            return Ok(());
+        }
+        self.listeners = Listeners::of(&self.diag.tcp(LISTENING)?, &self.owners);
+        self.survey_udp()?;
+        let peers = self.shared.peer_addresses();
+        let mut waiting = HashSet::new();
+        for socket in self.diag.tcp(TIME_WAIT)? {
+            // The end that closed first waits, and that may be either.
+            for ends in [(socket.local, socket.remote), (socket.remote, socket.local)] {
+                let Some(to) = peers.get(&ends.1) else { continue };
+                if waiting.insert(ends) && !self.accounted.contains(&ends) && !self.is_proxy(ends) {
+                    *self.unidentified.entry(*to).or_default() += 1;
+                }
+            }
+        }
+        self.accounted.extend(waiting);
+        Ok(())
+    }
+
+    fn survey_udp(&mut self) -> io::Result<()> {
+        let all = self.diag.udp()?;
+        let ephemeral = ephemeral_range().map_err(io::Error::other)?;
+        let bound = Listeners::of(&all, &self.owners);
+        for socket in &all {
+            let Some(node) = self.owners.of(socket.inode) else { continue };
+            let local = socket.local;
+            // A socket that only sends, such as one for metrics, is bound by the kernel.
+            let is_autobound = local.ip().is_unspecified() && ephemeral.contains(&local.port());
+            if let Some(to) = bound.reached_by(socket) {
+                self.note(node, to, || format!("UDP, {}", socket.remote));
+            } else if socket.remote.port() == 0 && !is_autobound {
+                self.udp.insert(node, local);
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks at the connections that are open at this moment.
+    fn sample(&mut self) -> io::Result<()> {
+        if self.inside.is_empty() {
+            self.sample_tcp()?;
+        }
+        if !self.unix_names.is_empty() {
+            self.sample_unix()?;
+        }
+        Ok(())
+    }
+
+    fn sample_tcp(&mut self) -> io::Result<()> {
+        let mut calls = Vec::new();
+        for socket in self.diag.tcp(CONNECTED)? {
+            if let Some(to) = self.listeners.reached_by(&socket)
+                && !self.is_proxy((socket.local, socket.remote))
+            {
+                calls.push((socket, to));
+            }
+        }
+        self.owners.learn(calls.iter().filter_map(|(socket, _)| socket.inode));
+        for (socket, to) in calls {
+            let Some(from) = self.owners.of(socket.inode) else { continue };
+            if from == to && self.shared.peer_addresses().contains_key(&socket.remote) {
+                self.self_callers.insert(to);
+            }
+            let earlier = socket.inode.and_then(|inode| self.idle.get(&inode));
+            if earlier.is_none_or(|earlier| Some(*earlier) != socket.bytes) {
+                self.note(from, to, || format!("TCP, {}", socket.remote));
+            }
+        }
+        Ok(())
+    }
+
+    fn sample_unix(&mut self) -> io::Result<()> {
+        let all = self.unix_sockets()?;
+        let named = all.iter().filter_map(|socket| Some((socket.inode, socket.name.as_ref()?)));
+        let named: HashMap<_, _> =
+            named.filter(|(_, name)| self.unix_names.contains(*name)).collect();
+        let calls = all.iter().filter_map(|socket| Some((socket.inode, socket.peer?)));
+        let calls: Vec<(u32, u32)> = calls.filter(|(_, peer)| named.contains_key(peer)).collect();
+        self.owners.learn(calls.iter().flat_map(|&(caller, peer)| [caller, peer]));
+        for (caller, peer) in calls {
+            if let Some((from, to)) = self.owners.of(Some(caller)).zip(self.owners.of(Some(peer))) {
+                self.note(from, to, || format!("Unix socket {}", named[&peer]));
+            }
+        }
+        Ok(())
+    }
+
+    fn unix_sockets(&mut self) -> io::Result<Vec<UnixSocket>> {
+        if self.inside.is_empty() {
+            return self.diag.unix();
+        }
+        Ok(self.inside.iter_mut().map(Diag::unix).collect::<io::Result<Vec<_>>>()?.concat())
+    }
+
+    fn is_proxy(&self, ends: Ends) -> bool {
+        self.shared.dialled.lock().unwrap_or_else(PoisonError::into_inner).contains(&ends)
+    }
+
+    fn note(&mut self, from: NodeId, to: NodeId, way: impl FnOnce() -> String) {
+        if from != to {
+            let entry = self.found.entry((from, to));
+            entry.or_insert_with(|| Bypass::Connection { from, to, way: way() });
+        }
+    }
+}
+
+fn processor_time() -> io::Result<Duration> {
+    Ok(ClockId::CLOCK_THREAD_CPUTIME_ID.now()?.into())
+}
+
+/// How many datagrams the kernel has delivered to any process, over IPv4 and IPv6 (RFC 4113). It
+/// counts none for a single socket.
+fn datagrams_delivered() -> Option<u64> {
+    let counter = |file: &str, name: &str| {
+        let text = std::fs::read_to_string(file).ok()?;
+        let rows = text.lines().filter_map(|line| line.strip_prefix(name));
+        rows.filter_map(|row| row.split_whitespace().next()?.parse::<u64>().ok()).next()
+    };
+    let v6 = counter("/proc/net/snmp6", "Udp6InDatagrams").unwrap_or(0);
+    Some(counter("/proc/net/snmp", "Udp:")? + v6)
+}

@@ -1,0 +1,179 @@
+//! What stores have kept and lost over many runs: a table in Markdown with a line for each run of a
+//! suite, in which all its repetitions count. Where the built-in store has done a run of the same name, in a
+//! suite with the name of the store, its result stands beside it. docs/stores.md is made of it. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+
+use crate::export::markdown::{code, faults};
+use crate::record::{Expectation, GateOutcome, Part, RunRecord, RunResult, SuiteRecord};
+use crate::text::words;
+use crate::units;
+
+/// The name of the built-in store.
+const BUILT_IN: &str = "store";
+
+/// A run of a suite on a store, whose settings are part of what it is.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Line<'a> {
+    version: String,
+    suite: &'a str,
+    run: &'a str,
+    settings: &'a BTreeMap<String, String>,
+    nodes: u16,
+}
+
+/// The table of all runs of these suites that have a verdict.
+pub fn table(suites: &[SuiteRecord]) -> String {
+    let mut lines: BTreeMap<Line<'_>, (String, Vec<&RunRecord>)> = BTreeMap::new();
+    let mut profiles: BTreeMap<(&str, &str), (String, Vec<&RunRecord>)> = BTreeMap::new();
+    for suite in suites {
+        let is_compared = |run: &&RunRecord| {
+            let is_decided = match run.verdict {
+                Verdict::Fail => true,
+                Verdict::Pass => matches!(run.result, RunResult::Pass | RunResult::Fail),
+                Verdict::Unknown => false,
+            };
+            is_decided && !matches!(run.part, Part::FaultFree { .. })
+        };
+        for run in suite.runs.iter().filter(is_compared) {
+            if run.target.name == BUILT_IN {
+                let profile = profiles.entry((&suite.suite, &run.name));
+                profile.or_insert_with(|| (settings(suite, run), Vec::new())).1.push(run);
+                continue;
+            }
+            let line = Line {
+                suite: &suite.suite,
+                version: format!("{} {}", run.target.name, number(&run.target.version)),
+                run: &run.name,
+                settings: &run.target.settings,
+                nodes: run.target.nodes,
+            };
+            lines.entry(line).or_insert_with(|| (settings(suite, run), Vec::new())).1.push(run);
+        }
+    }
+    let mut table = String::from(
+        "| store | suite | run | settings | faults | promised | found | how often | profile | it shows |\n\
+         |---|---|---|---|---|---|---|---|---|---|\n",
+    );
+    for (line, (settings, runs)) in &lines {
+        // With `--set` a run of the same name is no canary, and the profile does not imitate its settings.
+        let profile = profiles.get(&(runs[0].target.name.as_str(), line.run));
+        let profile = profile.filter(|(_, imitations)| imitations[0].part == runs[0].part);
+        let cells = [
+            line.version.clone(),
+            code(line.suite),
+            code(line.run),
+            settings.clone(),
+            faults(runs[0]),
+            promised(runs[0]),
+            found(runs),
+            how_often(runs),
+            profile.map_or(String::new(), |(settings, _)| settings.clone()),
+            profile.map_or(String::new(), |(_, it)| format!("{}, {}", found(it), how_often(it))),
+        ];
+        table.push_str(&format!("| {} |\n", cells.join(" | ")));
+    }
+    table
+}
+
+/// The number alone of what a program says of its version, such as `v=7.0.15 bits=64`.
+fn number(version: &str) -> &str {
+    let from = version.find(|it: char| it.is_ascii_digit()).unwrap_or(0);
+    let number = &version[from..];
+    let end = number.find(|it: char| !it.is_ascii_digit() && it != '.').unwrap_or(number.len());
+    &number[..end]
+}
+
+/// The settings that are changed in a run, or in the canary or the control that belongs to it.
+fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
+    let twin = match &run.part {
+        Part::Control { of } => suite.runs.iter().find(|canary| canary.name == *of),
+        _ => words::control(suite, run),
+    };
+    let changed = || [run].into_iter().chain(twin).flat_map(|run| run.target.changed());
+    let is_told = |name: &String| name == "profile" || changed().any(|(it, _)| it == name);
+    let settings = run.target.settings.iter().filter(|(name, _)| is_told(name));
+    let settings = settings.map(|(name, value)| code(&format!("{name}={value}")));
+    let nodes = run.target.unusual_nodes().map(|nodes| code(&format!("nodes={nodes}")));
+    settings.chain(nodes).collect::<Vec<_>>().join(" ")
+}
+
+fn promised(run: &RunRecord) -> String {
+    match run.expectation {
+        Expectation::Pass => "no anomaly".to_string(),
+        Expectation::Fail(kind) | Expectation::FailWithoutFaults(kind) => {
+            format!("{} possible", words::anomalies(2, kind).replacen("2 ", "", 1))
+        }
+    }
+}
+
+/// The anomalies of all runs together, with the fewest and the most of each kind where it was found, and
+/// the gates that were broken.
+fn found(runs: &[&RunRecord]) -> String {
+    let mut found: BTreeMap<AnomalyKind, (u64, u64)> = BTreeMap::new();
+    for (kind, number) in runs.iter().flat_map(|run| words::found(&run.judgements)) {
+        if number > 0 {
+            let (least, most) = found.entry(kind).or_insert((number, number));
+            (*least, *most) = ((*least).min(number), (*most).max(number));
+        }
+    }
+    let gates: BTreeSet<&str> = runs.iter().flat_map(|run| broken_gates(run)).collect();
+    if found.is_empty() && gates.is_empty() {
+        return "nothing".to_string();
+    }
+    let told = found.into_iter().map(|(kind, (least, most))| match least == most {
+        true => words::anomalies(most, kind),
+        false => format!("{} to {}", units::count(least), words::anomalies(most, kind)),
+    });
+    let gates = gates.into_iter().map(|gate| format!("the gate {} broken", code(gate)));
+    told.chain(gates).collect::<Vec<_>>().join(", ")
+}
+
+fn broken_gates(run: &RunRecord) -> impl Iterator<Item = &str> {
+    let broken = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::Broken);
+    broken.map(|gate| gate.name.as_str())
+}
+
+/// In how many runs something was found; in how many nothing was, if that is all of them.
+fn how_often(runs: &[&RunRecord]) -> String {
+    let has_failed =
+        |run: &RunRecord| run.verdict == Verdict::Fail || broken_gates(run).count() > 0;
+    let failed = runs.iter().filter(|run| has_failed(run)).count();
+    format!("{} of {}", if failed == 0 { runs.len() } else { failed }, runs.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples;
+
+    #[test]
+    fn a_broken_gate_is_a_finding() {
+        let (mut kept, _) = samples::release_gate();
+        kept.runs.truncate(1);
+        kept.runs[0].target.name = "other".to_string();
+        let mut broken = kept.clone();
+        broken.runs[0].gates[0].outcome = GateOutcome::Broken;
+        let table = table(&[kept, broken]);
+        assert!(table.contains("| the gate `no-crash` broken | 1 of 2 |"), "{table}");
+    }
+
+    #[test]
+    fn repetitions_are_one_line_and_the_built_in_store_stands_beside_it() {
+        let (mut built_in, _) = samples::release_gate();
+        built_in.suite = "other".to_string();
+        let mut real = built_in.clone();
+        for run in &mut real.runs {
+            run.target.name = "other".to_string();
+            run.target.version = "Other v=7.0 bits=64".to_string();
+            let wait = if run.part == Part::Canary { "0" } else { "1" };
+            let settings = [("wait", wait), ("sync", "always")];
+            run.target.settings = settings.map(|(name, it)| (name.into(), it.into())).into();
+            run.target.defaults = ["sync".to_string()].into();
+            run.target.defaults.extend((wait == "0").then(|| "wait".to_string()));
+        }
+        insta::assert_snapshot!(table(&[real.clone(), built_in, real]));
+    }
+}

@@ -1,0 +1,193 @@
+//! The keys that the near-linear algorithm leaves over, handed to the general search: values that
+//! repeat, deletes, and refusals that do not say what was seen. Called by `linearizable` alone.
+
+use crate::checker::search::{self, Budget, Core, Decision, Overrun};
+use crate::checker::support::explanation;
+use crate::checker::support::findings::Findings;
+use crate::checker::support::search_adapter::Searched;
+use crate::checker::support::versions::Versions;
+use crate::history::{History, Operation, OperationId, Operations};
+use crate::model::register::{self, Register};
+use crate::model::{CallOf, Model};
+use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
+use crate::verdict::{Anomaly, AnomalyKind, Verdict};
+
+use super::{NAME, Sink, check_key, explain};
+
+/// How many of the last states a explanation tells.
+const STATES_TOLD: usize = 3;
+
+/// Searches for an order of the operations of one key.
+pub(super) fn search(history: &History, key: &Key, operations: &[OperationId]) -> Searched {
+    let (ids, calls): (Vec<OperationId>, Vec<CallOf<Register>>) =
+        register::calls(history, operations).into_iter().unzip();
+    match search::decide(&Register, &calls, Budget::default()) {
+        Decision::Possible => Searched::Explained,
+        Decision::Undecided(overrun) => Searched::overrun(overrun),
+        Decision::Impossible(refusal) => {
+            let core = search::core(&Register, &calls, &refusal);
+            let kept: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
+            let named = named(history, key, &kept, core.until).map(|anomaly| {
+                // The core leaves out writes that were sent too late to matter, but then it is no phantom.
+                let late = late_write(history, operations, &anomaly);
+                let with_late = late.map(|late| {
+                    let mut kept = [&kept[..], &[late]].concat();
+                    kept.sort_unstable();
+                    kept.dedup();
+                    kept
+                });
+                with_late.and_then(|kept| named(history, key, &kept, core.until)).unwrap_or(anomaly)
+            });
+            Searched::Impossible(
+                named.unwrap_or_else(|| unnamed(history, key, &ids, &calls, &core)),
+            )
+        }
+    }
+}
+
+/// Only whether an order of the operations of one key exists.
+pub(super) fn decide(history: &History, operations: &[OperationId], budget: Budget) -> Decision {
+    let calls: Vec<CallOf<Register>> =
+        register::calls(history, operations).into_iter().map(|(_, call)| call).collect();
+    search::decide(&Register, &calls, budget)
+}
+
+/// An order of the operations of one key, or why there is none.
+pub(super) fn witness(
+    history: &History,
+    operations: &[OperationId],
+    budget: Budget,
+) -> Result<Vec<OperationId>, String> {
+    let (ids, calls): (Vec<OperationId>, Vec<CallOf<Register>>) =
+        register::calls(history, operations).into_iter().unzip();
+    match search::witness(&Register, &calls, budget) {
+        Ok(orders) => Ok(orders.into_iter().flatten().map(|index| ids[index]).collect()),
+        Err(decision) => Err(match *decision {
+            Decision::Undecided(Overrun { why, .. }) => format!("the search gave up with {why}"),
+            _ => "no order exists".to_string(),
+        }),
+    }
+}
+
+/// The first write of the value of a phantom, if it was sent after the read had ended.
+fn late_write(
+    history: &History,
+    operations: &[OperationId],
+    phantom: &Anomaly,
+) -> Option<OperationId> {
+    let read = history.operation(phantom.culprit);
+    let seen = match read.reply().filter(|_| phantom.kind == AnomalyKind::Phantom)? {
+        Reply::Read(seen) | Reply::Compared { observed: seen, .. } => (*seen)?,
+        _ => return None,
+    };
+    let mut all = operations.iter().map(|id| history.operation(*id));
+    let write = all.find(|operation| {
+        matches!(operation.op, Op::Write { value, .. } | Op::CompareAndSet { value, .. } if value == seen)
+            && !matches!(operation.outcome, Outcome::Fail(_))
+    })?;
+    (Some(write.invoked.seq) > read.ended()).then_some(write.id)
+}
+
+/// The counterexample has few operations, whose values may well be unique; the exact algorithm then
+/// has a name for what is wrong with it. It proves as much, see `search::core`.
+fn named(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Option<Anomaly> {
+    let may_need_absence = kept.iter().map(|id| history.operation(*id)).any(|operation| {
+        matches!(operation.reply(), Some(Reply::Read(None)))
+            || matches!(operation.op, Op::CompareAndSet { .. })
+    });
+    let operations = kept.iter().zip(0..).map(|(id, index)| {
+        let mut operation: Operation = history.operation(*id).clone();
+        // A delete that no answer needs only overwrites, like a write of a value that is never read.
+        if !may_need_absence
+            && matches!(operation.op, Op::Delete { .. })
+            && operation.reply().is_some()
+        {
+            operation.op = Op::Write { key: key.clone(), value: Value::word("absent") };
+            operation.outcome = Outcome::Ok(Reply::Written);
+        }
+        operation.id = OperationId(index);
+        if operation.completed.is_some_and(|completed| completed.seq > until) {
+            operation.outcome = Outcome::Info(Reason::new("open"));
+        }
+        operation
+    });
+    let header = history.header.clone();
+    let small =
+        History { header, operations: Operations::in_order(operations.collect()), complete: true };
+    let all: Vec<OperationId> = small.operations.iter().map(|operation| operation.id).collect();
+    let versions = Versions::of(&small, key.clone(), &all).ok()?;
+    let mut findings = Findings::new();
+    check_key(&versions, &mut Sink { findings: &mut findings, key: 0, found: false });
+    let judgement = findings.judge(NAME, Verdict::Unknown, String::new(), |candidate| {
+        explain::tell(&versions, candidate)
+    });
+    let mut anomaly = judgement.anomalies.into_iter().next()?;
+    let original = |id: &mut OperationId| *id = kept[id.0 as usize];
+    original(&mut anomaly.culprit);
+    anomaly.operations.iter_mut().for_each(original);
+    anomaly.swaps.iter_mut().for_each(original);
+    Some(anomaly)
+}
+
+/// What is wrong, in the words of the search.
+fn unnamed(
+    history: &History,
+    key: &Key,
+    ids: &[OperationId],
+    calls: &[CallOf<Register>],
+    core: &Core,
+) -> Anomaly {
+    let refusal = &core.refusal;
+    let culprit = ids[refusal.refused];
+    let states: Vec<&str> = refusal.last.iter().map(|last| last.state.as_str()).collect();
+    let states = match refusal.states > states.len() {
+        true => format!("one of {} values", refusal.states),
+        false => either(&states),
+    };
+    let mut explanation = vec![format!(
+        "No order explains these operations: {}, but before that {key} can only have been \
+         {states}.",
+        explanation::operation(history.operation(culprit)),
+    )];
+    let is_spurious = calls[refusal.refused].output == Some(register::Output::RefusedSilently);
+    for last in refusal.last.iter().take(STATES_TOLD).filter(|last| last.refuses.len() > 1) {
+        let refused = last.refuses.iter().map(|index| {
+            let call = &calls[*index];
+            let text = Register.show_call(&call.input, call.output.as_ref());
+            format!("{} \"{text}\"", call.client)
+        });
+        explanation.push(format!(
+            "If it was {}, none of these answers was possible: {}.",
+            last.state,
+            refused.collect::<Vec<_>>().join(", ")
+        ));
+    }
+    if !core.is_minimal {
+        explanation.push(
+            "Perhaps not all of these operations are needed; finding out would take too long."
+                .into(),
+        );
+    }
+    let mut operations: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
+    operations.sort_unstable();
+    Anomaly {
+        kind: match is_spurious && refusal.states == 1 {
+            true => AnomalyKind::SpuriousMismatch,
+            false => AnomalyKind::NonLinearizable,
+        },
+        key: key.clone(),
+        culprit,
+        operations,
+        swaps: Vec::new(),
+        explanation,
+    }
+}
+
+/// "1, 2 or 3".
+fn either(words: &[&str]) -> String {
+    match words {
+        [] => "nothing".to_string(),
+        [one] => (*one).to_string(),
+        [others @ .., last] => format!("{} or {last}", others.join(", ")),
+    }
+}

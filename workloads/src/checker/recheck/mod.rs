@@ -1,0 +1,5 @@
+//! Confirms a verdict with code that the checkers do not share.
+
+pub mod brute_force;
+pub mod minimal;
+pub mod replay;

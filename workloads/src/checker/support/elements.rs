@@ -1,0 +1,134 @@
+//! Sets as registers, one for each element, so that they can be held against every level of consistency: an add
+//! is the write of its element, and a read of a set is a transaction that reads each of its registers.
+//!
+//! [`crate::checker::linearizable::check_set`] needs no such detour, but knows one level only. Called by
+//! [`crate::checker::consistency`].
+
+use rustc_hash::FxHashMap;
+
+use crate::history::{History, Operations};
+use crate::operation::{Key, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value};
+
+/// So many reads of single elements are made at most: some hundred megabytes.
+const READS_MAX: usize = 1 << 22;
+
+/// The sets that a history reads, by the prefixes of their elements, in the order of their first reads.
+pub(crate) struct Prefixes<'h> {
+    all: Vec<&'h Key>,
+    places: FxHashMap<&'h str, usize>,
+}
+
+impl<'h> Prefixes<'h> {
+    pub(crate) fn of(history: &'h History) -> Self {
+        let mut prefixes = Prefixes { all: Vec::new(), places: FxHashMap::default() };
+        for operation in &history.operations {
+            let Op::List { prefix, .. } = &operation.op else { continue };
+            let next = prefixes.all.len();
+            if *prefixes.places.entry(prefix.as_str()).or_insert(next) == next {
+                prefixes.all.push(prefix);
+            }
+        }
+        prefixes
+    }
+
+    pub(crate) fn all(&self) -> &[&'h Key] {
+        &self.all
+    }
+
+    /// The set that has this prefix.
+    pub(crate) fn place(&self, prefix: &Key) -> usize {
+        self.places[prefix.as_str()]
+    }
+
+    /// The set that an element is in: the one with the longest prefix. `None` if nobody read it.
+    pub(crate) fn set_of(&self, element: &Key) -> Option<usize> {
+        let element = element.as_str();
+        if let [only] = *self.all {
+            return element.starts_with(only.as_str()).then_some(0);
+        }
+        let ends = (0..=element.len()).rev().filter(|end| element.is_char_boundary(*end));
+        ends.into_iter().find_map(|end| self.places.get(&element[..end]).copied())
+    }
+}
+
+/// The history of sets as one of registers, of which only those elements are kept that `is_asked`. Operations
+/// keep their numbers.
+///
+/// # Errors
+///
+/// If the sets are too large.
+pub(crate) fn as_registers(
+    history: &History,
+    is_asked: impl Fn(&Key) -> bool,
+) -> Result<History, String> {
+    let prefixes = Prefixes::of(history);
+    let mut sets: Vec<Elements> = prefixes.all().iter().map(|_| Elements::default()).collect();
+    for operation in &history.operations {
+        if let Op::Write { key, value } = &operation.op
+            && let Some(set) = prefixes.set_of(key)
+        {
+            sets[set].keys.insert(*value, key.clone());
+        }
+    }
+    for operation in &history.operations {
+        let Op::List { prefix, .. } = &operation.op else { continue };
+        let set = &mut sets[prefixes.place(prefix)];
+        set.reads += 1;
+        // What nobody added is an element, too, if somebody saw it.
+        let Some(Reply::Listed(seen)) = operation.reply() else { continue };
+        for value in seen {
+            set.keys.entry(*value).or_insert_with(|| Key::new(format!("{prefix}{value}")));
+        }
+    }
+    for set in &mut sets {
+        set.keys.retain(|_, key| is_asked(key));
+        set.sort();
+    }
+    let reads = sets.iter().map(|set| set.reads.saturating_mul(set.steps.len())).sum::<usize>();
+    if reads > READS_MAX {
+        return Err(format!(
+            "the reads of all elements show {reads} single ones, which are too many for this level; help: \
+             linearizable has no such limit"
+        ));
+    }
+    let mut operations = history.operations.iter().cloned().collect::<Vec<_>>();
+    for operation in &mut operations {
+        let Op::List { prefix, .. } = &operation.op else { continue };
+        let set = &sets[prefixes.place(prefix)];
+        if operation.op.is_local() {
+            operation.outcome = Outcome::Info(Reason::new("local"));
+        }
+        if let Outcome::Ok(Reply::Listed(seen)) = &operation.outcome {
+            let mut results = vec![StepReply::Read(None); set.steps.len()];
+            for (value, place) in seen.iter().filter_map(|it| Some((it, set.places.get(it)?))) {
+                results[*place] = StepReply::Read(Some(*value));
+            }
+            operation.outcome = Outcome::Ok(Reply::Transacted { succeeded: true, results });
+        }
+        let transaction = Transaction { then: set.steps.clone(), ..Transaction::default() };
+        operation.op = Op::Transaction(Box::new(transaction));
+    }
+    let mut header = history.header.clone();
+    header.workload = crate::checker::rw_register::NAME.to_string();
+    Ok(History { header, operations: Operations::in_order(operations), complete: history.complete })
+}
+
+/// The elements of one set.
+#[derive(Default)]
+struct Elements {
+    keys: FxHashMap<Value, Key>,
+    /// How often the set was read.
+    reads: usize,
+    /// A read of each element, by their keys, and where that of a value is.
+    steps: Vec<Step>,
+    places: FxHashMap<Value, usize>,
+}
+
+impl Elements {
+    fn sort(&mut self) {
+        let mut sorted: Vec<(&Value, &Key)> = self.keys.iter().collect();
+        sorted.sort_unstable_by_key(|(_, key)| *key);
+        self.steps = sorted.iter().map(|(_, key)| Step::Read((*key).clone())).collect();
+        self.places = sorted.iter().zip(0..).map(|((value, _), place)| (**value, place)).collect();
+    }
+}

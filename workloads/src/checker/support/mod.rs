@@ -1,0 +1,10 @@
+//! Code that several checkers share.
+
+pub(crate) mod bugs;
+pub(crate) mod elements;
+pub(crate) mod explanation;
+pub(crate) mod findings;
+pub(crate) mod rows;
+pub(crate) mod search_adapter;
+pub(crate) mod truncated;
+pub(crate) mod versions;

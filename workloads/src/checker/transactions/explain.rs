@@ -1,0 +1,457 @@
+//! Tells what is wrong with transactions in sentences: who did what, and why each of them must come
+//! before the next.
+
+use super::graph::{Dependency, Step};
+use super::objects::{NO_TRANSACTION, Node, Proof, Transactions, Version};
+use crate::checker::support::explanation;
+use crate::checker::support::findings::Candidate;
+use crate::history::OperationId;
+use crate::operation::{Key, Value};
+use crate::verdict::level::Order;
+use crate::verdict::{Anomaly, AnomalyKind};
+
+/// A cycle under its name, with whoever else is needed to prove it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::checker) struct Cycle {
+    pub(in crate::checker) kind: AnomalyKind,
+    pub(in crate::checker) steps: Vec<Step>,
+    pub(in crate::checker) witnesses: Vec<OperationId>,
+    /// The steps that are only there if versions came in an order that nothing shows. In the other order they
+    /// close another cycle.
+    pub(in crate::checker) supposed: Vec<usize>,
+    /// For each [`Dependency::Superseded`], the path by which its first transaction is visible to the
+    /// reader.
+    pub(super) reasons: Vec<Vec<Step>>,
+    /// The transaction whose read shows it, if one does more than the others.
+    pub(super) reader: Option<Node>,
+    /// A second proof that is needed as well.
+    pub(super) also: Option<Box<Cycle>>,
+    /// A last sentence, which says what it proves.
+    pub(super) conclusion: Option<String>,
+}
+
+impl Cycle {
+    /// An anomaly of which only the name is known so far.
+    pub(super) fn named(kind: AnomalyKind) -> Cycle {
+        Cycle {
+            kind,
+            steps: Vec::new(),
+            witnesses: Vec::new(),
+            supposed: Vec::new(),
+            reasons: Vec::new(),
+            reader: None,
+            also: None,
+            conclusion: None,
+        }
+    }
+
+    /// A cycle that follows from what was read, without any assumed order of versions.
+    pub(super) fn of_reads(steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Cycle {
+        let all: Vec<Step> = steps.iter().chain(reasons.iter().flatten()).copied().collect();
+        let reader = steps.iter().filter_map(|step| match step.how {
+            Dependency::Superseded { reader, .. } => Some(reader),
+            Dependency::Rw(_) => Some(step.from),
+            _ => None,
+        });
+        let (reader, kind) = (reader.max(), super::kind(&all, Order::Dependencies));
+        Cycle { steps, reasons, reader, ..Cycle::named(kind) }
+    }
+
+    pub(super) fn all_steps(&self) -> impl Iterator<Item = &Step> {
+        self.steps.iter().chain(self.reasons.iter().flatten())
+    }
+
+    /// All operations of the proof, some of them several times.
+    pub(super) fn operations(&self) -> Vec<OperationId> {
+        let nodes = self.all_steps().flat_map(|step| [step.from, step.to]).map(OperationId);
+        let also = self.also.iter().flat_map(|also| also.operations());
+        nodes.chain(self.witnesses.iter().copied()).chain(also).collect()
+    }
+
+    /// Whether a transaction saw a write and missed what the client of that write had read before.
+    pub(super) fn breaks_writes_follow_reads(&self) -> bool {
+        let path = match (&self.steps[..], &self.reasons[..]) {
+            ([Step { how: Dependency::Rw(_), .. }, path @ ..], []) => path,
+            (_, [path]) => path,
+            _ => return false,
+        };
+        let hows: Vec<Dependency> = path.iter().map(|step| step.how).collect();
+        matches!(*hows, [Dependency::Wr(_), Dependency::Session, Dependency::Wr(_)])
+    }
+}
+
+impl Transactions<'_> {
+    fn key(&self, object: u32) -> &Key {
+        self.objects[object as usize].key
+    }
+
+    fn key_of(&self, version: Version) -> &Key {
+        self.key(self.versions[version as usize].object)
+    }
+
+    pub(super) fn tell(&self, cycles: &[Cycle], candidate: &Candidate<Proof>) -> Anomaly {
+        let whole = |id: OperationId| explanation::operation(self.history.operation(id));
+        let reader = candidate.culprit;
+        let (object, mut operations, explanation) = match candidate.proof {
+            Proof::Cycle(index) => {
+                let cycle = &cycles[index];
+                let superseded = cycle.steps.iter().find_map(|step| match step.how {
+                    Dependency::Superseded { read, .. } => Some(read),
+                    _ => None,
+                });
+                let version = superseded.or(cycle.steps.iter().find_map(|step| match step.how {
+                    Dependency::Ww(version)
+                    | Dependency::Wr(version)
+                    | Dependency::Rw(version)
+                    | Dependency::Overwritten(version) => Some(version),
+                    _ => None,
+                }));
+                let key = self.history.operation(reader).op.key();
+                let object = match version {
+                    Some(version) => self.versions[version as usize].object,
+                    None => {
+                        self.objects.iter().position(|object| object.key == key).unwrap_or(0) as u32
+                    }
+                };
+                (object, cycle.operations(), self.story(cycle))
+            }
+            Proof::Phantom { object, value } => {
+                let key = self.key(object);
+                let text = format!("{}, but nobody ever wrote {value} to {key}.", whole(reader));
+                (object, vec![reader], vec![text])
+            }
+            Proof::Twice { object, value, by } => {
+                let text = format!(
+                    "{}; {}, which includes {value} twice, although it was appended once.",
+                    whole(by),
+                    whole(reader)
+                );
+                (object, vec![by, reader], vec![text])
+            }
+            Proof::Forked { object, other, values: [one, two] } => {
+                let text = format!(
+                    "{}; {}: both begin alike, but then one continues with {one} and the other with \
+                     {two}. A list never loses or moves an element.",
+                    whole(other),
+                    whole(reader)
+                );
+                let writers = self.versions.iter().filter(|written| {
+                    written.object == object && [Some(one), Some(two)].contains(&written.value)
+                });
+                let writers =
+                    writers.filter(|it| it.by != NO_TRANSACTION).map(|it| OperationId(it.by));
+                (object, writers.chain([other, reader]).collect(), vec![text])
+            }
+            Proof::Aborted { object, value, by } => {
+                let text = format!("{}; {}, which includes {value}.", whole(by), whole(reader));
+                (object, vec![by, reader], vec![text])
+            }
+            Proof::Intermediate { object, value, then, by } => {
+                let is_list = self.objects[object as usize].is_list;
+                let text = format!(
+                    "{}; {}, with {value} but without {then}, which the same transaction {}.",
+                    whole(by),
+                    whole(reader),
+                    if is_list { "appended" } else { "wrote" }
+                );
+                (object, vec![by, reader], vec![text])
+            }
+            Proof::Swapped { object, values: [first, second], by, read } => {
+                let text = format!(
+                    "{}; {}, with {second} and without {first} before it, which the same transaction \
+                     appended first.",
+                    whole(by),
+                    whole(read)
+                );
+                (object, vec![by, read], vec![text])
+            }
+            Proof::Ahead { object, value } => {
+                let key = self.key(object);
+                let wrote = self.wrote(object);
+                let text = format!(
+                    "{}: it saw {value} in {key} before its own step had {wrote} {value}.",
+                    whole(reader)
+                );
+                (object, vec![reader], vec![text])
+            }
+            Proof::Internal { object, between, .. } => {
+                let text = format!(
+                    "{}: what it read of {} contradicts its own earlier steps.",
+                    whole(reader),
+                    self.key(object)
+                );
+                (object, between.into_iter().flatten().chain([reader]).collect(), vec![text])
+            }
+        };
+        operations.sort_unstable();
+        operations.dedup();
+        let (kind, key) = (candidate.kind, self.key(object).clone());
+        Anomaly { kind, key, culprit: reader, operations, swaps: Vec::new(), explanation }
+    }
+
+    fn wrote(&self, object: u32) -> &'static str {
+        if self.objects[object as usize].is_list { "appended" } else { "written" }
+    }
+
+    fn story(&self, cycle: &Cycle) -> Vec<String> {
+        let mut story = match cycle.steps.is_empty() {
+            true => self.without_order(&cycle.witnesses),
+            false => self.sentences(cycle),
+        };
+        story.extend(cycle.conclusion.clone());
+        story.extend(cycle.also.iter().flat_map(|also| self.story(also)));
+        story
+    }
+
+    /// The operations of a counterexample that a search found, client by client.
+    fn without_order(&self, operations: &[OperationId]) -> Vec<String> {
+        let mut operations: Vec<_> =
+            operations.iter().map(|id| self.history.operation(*id)).collect();
+        operations.sort_by_key(|operation| (operation.client, operation.id));
+        let told =
+            operations.iter().map(|operation| format!("{}.", explanation::operation(operation)));
+        let end = "No order of these operations that keeps the order of each client explains the reads, \
+                   whichever write of a repeated value they saw.";
+        told.chain([end.to_string()]).collect()
+    }
+
+    /// "T1: c3 appended ... T1 must come before T2, because ...", and the last one back to T1.
+    fn sentences(&self, cycle: &Cycle) -> Vec<String> {
+        let Cycle { steps, supposed, reasons, .. } = cycle;
+        let both_updated =
+            self.both_updated(steps).filter(|_| cycle.kind == AnomalyKind::LostUpdate);
+        let mut nodes: Vec<Node> = Vec::new();
+        for node in cycle.all_steps().flat_map(|step| [step.from, step.to]) {
+            if !nodes.contains(&node) {
+                nodes.push(node);
+            }
+        }
+        if both_updated.is_some() {
+            nodes.sort_unstable();
+        }
+        // Others than the transactions of the proof are called by their clients.
+        let name = |node: Node| match nodes.iter().position(|other| *other == node) {
+            Some(place) => format!("T{}", place + 1),
+            None => self.history.operation(OperationId(node)).client.to_string(),
+        };
+        let mut explanation: Vec<String> = Vec::new();
+        for node in &nodes {
+            let what = explanation::operation(self.history.operation(OperationId(*node)));
+            explanation.push(format!("{}: {what}.", name(*node)));
+        }
+        if let Some(read) = both_updated {
+            let value = explanation::value(self.versions[read as usize].value);
+            let key = self.key_of(read);
+            explanation.push(match self.is_list(read) {
+                true => format!("Both appended to {key}, and neither saw what the other appended."),
+                false => format!(
+                    "Both read {key}={value} and then wrote {key}, so one of the two updates is lost."
+                ),
+            });
+            return explanation;
+        }
+        for path in reasons {
+            let (Some(first), Some(last)) = (path.first(), path.last()) else { continue };
+            let why: Vec<String> = path.iter().map(|step| self.why(step, &name)).collect();
+            let (writer, reader, why) = (name(first.from), name(last.to), why.join(", and "));
+            explanation.push(format!("{reader} must see the writes of {writer}, because {why}."));
+        }
+        for (place, step) in steps.iter().enumerate() {
+            let (one, two) = (name(step.from), name(step.to));
+            let why = self.why(step, &name);
+            let end = if place + 1 == steps.len() { ": a contradiction" } else { "" };
+            explanation.push(match self.versions_of(step).filter(|_| supposed.contains(&place)) {
+                Some(versions) => {
+                    format!("If {versions}, {one} must come before {two}{end}.")
+                }
+                None => format!("{one} must come before {two}, because {why}{end}."),
+            });
+        }
+        if !supposed.is_empty() {
+            let text = "No answer shows directly in which order these values were written, but every other \
+                        order is a contradiction as well.";
+            explanation.push(text.to_string());
+        }
+        explanation
+    }
+
+    /// The version of an object that two transactions read before both wrote it, so that one missed the
+    /// other. Of a list, it is known who that was if somebody read it afterwards.
+    pub(super) fn both_updated(&self, steps: &[Step]) -> Option<Version> {
+        let [
+            Step { from: one, how: Dependency::Rw(written), .. },
+            Step { from: two, how: back, .. },
+        ] = steps
+        else {
+            return None;
+        };
+        let is_open = !self.is_list(*written) || matches!(back, Dependency::Rw(_));
+        let object = self.versions[*written as usize].object;
+        let is_of_it = |version: &&Version| self.versions[**version as usize].object == object;
+        let both = self.reads.get(*one).iter().filter(is_of_it);
+        let both = both.filter(|it| is_open && self.reads.get(*two).contains(it));
+        let has_written = |node: u32| self.writes.get(node).iter().any(|it| is_of_it(&it));
+        both.filter(|_| has_written(*one) && has_written(*two)).copied().next()
+    }
+
+    fn why(&self, step: &Step, name: &dyn Fn(Node) -> String) -> String {
+        let (one, two) = (name(step.from), name(step.to));
+        let value = |version: Version| explanation::value(self.versions[version as usize].value);
+        match step.how {
+            Dependency::Session => {
+                let client = self.history.operation(OperationId(step.from)).client;
+                format!("{client} made {one} before {two}")
+            }
+            Dependency::RealTime => {
+                let ended = self.history.operation(OperationId(step.from)).completed;
+                let ended = ended.map(|stamp| format!(" at {}", explanation::at(stamp.at)));
+                format!("it ended{}, before {two} began", ended.unwrap_or_default())
+            }
+            Dependency::Wr(version) => {
+                let (key, last) = (self.key_of(version), value(version));
+                let is_last = self.reads.get(step.to).contains(&version);
+                match self.is_list(version) {
+                    true if is_last => {
+                        format!("{two} read {key}, whose last element was {last} of {one}")
+                    }
+                    true => format!("{two} read {key}, which had {last} of {one}"),
+                    false => format!("{two} read {key}={last}, which {one} wrote"),
+                }
+            }
+            Dependency::Superseded { reader, read } => {
+                let (key, seen) = (self.key_of(read), value(read));
+                let other = value(self.version_beside(step.from, read));
+                format!(
+                    "{} read {key}={seen} of {two} and not {key}={other} of {one}",
+                    name(reader)
+                )
+            }
+            Dependency::Overwritten(version) => {
+                let (key, own) =
+                    (self.key_of(version), value(self.version_beside(step.from, version)));
+                let seen = match self.reads.get(step.from).contains(&version) {
+                    true => format!("{key}={}", value(version)),
+                    false => format!("a value of {key}"),
+                };
+                format!("{one} wrote {key}={own} and then read {seen}, which {two} wrote")
+            }
+            Dependency::Rw(version) => {
+                let (key, next) = (self.key_of(version), value(version));
+                if self.is_list(version) {
+                    return format!("{one} read {key} without {next}, which {two} appended");
+                }
+                let earlier =
+                    self.earlier(step, version).and_then(|it| self.versions[it as usize].value);
+                match earlier {
+                    None => format!("{one} found {key} absent, and {two} wrote {key}={next}"),
+                    Some(seen) => {
+                        format!("{one} read {key}={seen}, which is older than {next} of {two}")
+                    }
+                }
+            }
+            Dependency::Ww(version) => {
+                let (key, next) = (self.key_of(version), value(version));
+                let earlier = self.earlier(step, version);
+                let earlier = earlier.map_or_else(|| "a value".to_string(), value);
+                if !self.is_list(version) {
+                    return format!("{key}={earlier} of {one} is older than {next} of {two}");
+                }
+                let object = &self.objects[self.versions[version as usize].object as usize];
+                if !object.order[..object.known].contains(&version) {
+                    return format!(
+                        "{two} appended {next} to {key}, which no read contains, and the longest read \
+                         ends with {earlier} of {one}"
+                    );
+                }
+                // Who wrote first is known from whoever read both.
+                let by = object.read_by().expect("a read has the order");
+                let saw = name(by.0);
+                format!("{saw} read {key} with {earlier} of {one} directly before {next} of {two}")
+            }
+        }
+    }
+
+    /// What a transaction wrote to the object of a version.
+    fn version_beside(&self, node: Node, version: Version) -> Version {
+        let object = |version: Version| self.versions[version as usize].object;
+        let own = self.writes.get(node).iter().rfind(|own| object(**own) == object(version));
+        *own.expect("both transactions of the dependency wrote the object")
+    }
+
+    /// "x=1 is older than x=2", of the two versions of a dependency.
+    fn versions_of(&self, step: &Step) -> Option<String> {
+        let (Dependency::Rw(later) | Dependency::Ww(later)) = step.how else { return None };
+        let shown = |version: Version| {
+            let value = explanation::value(self.versions[version as usize].value);
+            format!("{}={value}", self.key_of(version))
+        };
+        let earlier = self.earlier(step, later)?;
+        Some(format!("{} is older than {}", shown(earlier), shown(later)))
+    }
+
+    fn is_list(&self, version: Version) -> bool {
+        self.objects[self.versions[version as usize].object as usize].is_list
+    }
+
+    /// The version before this one that the first transaction of a dependency wrote or read.
+    fn earlier(&self, step: &Step, later: Version) -> Option<Version> {
+        let order = &self.objects[self.versions[later as usize].object as usize].order;
+        let theirs = match step.how {
+            Dependency::Rw(_) => self.reads.get(step.from),
+            _ => self.writes.get(step.from),
+        };
+        order.iter().take_while(|it| **it != later).filter(|it| theirs.contains(it)).last().copied()
+    }
+
+    /// What a cycle is, in a few words: "c4 missed x=2 of c1, which had ended before".
+    pub(super) fn brief(&self, cycle: &Cycle) -> String {
+        let client = |node: u32| self.history.operation(OperationId(node)).client;
+        let supposed = cycle.supposed.first().and_then(|place| match cycle.steps[*place].how {
+            Dependency::Rw(version) | Dependency::Ww(version) => Some(version),
+            _ => None,
+        });
+        if let Some(version) = supposed {
+            let key = self.key_of(version);
+            return format!("the answers fit no order in which the values of {key} were written");
+        }
+        let missed = cycle.steps.iter().find_map(|step| match step.how {
+            Dependency::Rw(version) => Some((*step, version)),
+            Dependency::Superseded { reader, read } => {
+                let step = Step { from: reader, to: step.from, ..*step };
+                Some((step, self.version_beside(step.to, read)))
+            }
+            _ => None,
+        });
+        let Some((step, version)) = missed else {
+            let has = |how: fn(&Dependency) -> bool| cycle.steps.iter().any(|step| how(&step.how));
+            let kind = match has(|how| matches!(how, Dependency::Wr(_))) {
+                _ if cycle.steps.is_empty() => cycle.kind,
+                true => AnomalyKind::G1c,
+                false => AnomalyKind::G0,
+            };
+            let order = match () {
+                () if has(|how| *how == Dependency::RealTime) => ", with the order of time",
+                () if has(|how| *how == Dependency::Session) => ", with the order of a session",
+                () => "",
+            };
+            return format!("{}{order}", kind.meaning());
+        };
+        let value = self.versions[version as usize].value.unwrap_or(Value(0));
+        let key = self.key_of(version);
+        let [one, two] = [client(step.from), client(step.to)];
+        let (missed, wrote) = match self.is_list(version) {
+            true => (format!("{one} missed {value} in {key}"), "appended"),
+            false => (format!("{one} missed {key}={value}"), "written"),
+        };
+        let is_pair = cycle.steps.len() == 2 && cycle.reasons.is_empty();
+        let back = cycle.steps.iter().find(|back| back.from == step.to).map(|back| back.how);
+        match back.filter(|_| is_pair) {
+            Some(Dependency::RealTime) => {
+                format!("{missed}, which {two} had {wrote} before {one} began")
+            }
+            Some(Dependency::Session) => format!("{missed}, which it had {wrote} itself before"),
+            _ if one == two => format!("{missed}, which it had {wrote} itself"),
+            _ => format!("{missed}, which {two} had {wrote}"),
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! Recorded histories of other tools with known verdicts, read from a folder beside the project. The
+//! README of the folder has a table of files and verdicts; every file of it must be judged so.
+
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use bumpalo::Bump;
+
+use super::edn::{Edn, Parser};
+use crate::checker::search::{Budget, Decision};
+use crate::history::{Reading, open, read};
+use crate::judge::{self, Finding};
+use crate::verdict::Verdict;
+
+fn verdict(decision: &Decision) -> Verdict {
+    match decision {
+        Decision::Possible => Verdict::Pass,
+        Decision::Impossible(_) => Verdict::Fail,
+        Decision::Undecided(_) => Verdict::Unknown,
+    }
+}
+
+fn folder() -> PathBuf {
+    let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/histories");
+    PathBuf::from(std::env::var("SPLITBRAIN_HISTORIES").unwrap_or_else(|_| beside.to_string()))
+}
+
+fn skipped<T>(folder: &Path) -> Option<T> {
+    // Not by `eprintln!`, which the test runner would keep to itself.
+    let mut stderr = std::io::stderr();
+    writeln!(stderr, "SKIPPED: no {}; set SPLITBRAIN_HISTORIES", folder.display()).unwrap();
+    None
+}
+
+/// The files of the table and whether each is linearizable.
+fn known(folder: &Path) -> Option<Vec<(PathBuf, bool)>> {
+    let Ok(table) = fs::read_to_string(folder.join("README.md")) else {
+        return skipped(folder);
+    };
+    let row = |line: &str| {
+        let cells: Vec<&str> = line.split('|').map(str::trim).collect();
+        let is_possible = match *cells.get(cells.len().checked_sub(2)?)? {
+            "linearizable" => true,
+            "NOT-linearizable" => false,
+            _ => return None,
+        };
+        Some((folder.join(cells[1]), is_possible))
+    };
+    Some(table.lines().filter_map(row).collect())
+}
+
+#[test]
+fn every_recorded_history_of_another_tool_is_judged_as_is_known() {
+    let folder = folder();
+    let Some(known) = known(&folder) else { return };
+    assert!(known.len() >= 116, "only {} histories in the table", known.len());
+    let mut wrong = Vec::new();
+    for (path, is_possible) in known {
+        let bytes = fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        let again = |reading: &Reading| read(&mut &bytes[..], reading);
+        // The registers of this file begin at 0, which the file does not say.
+        let initial = path.ends_with("multi-register.edn").then(|| "0".to_string());
+        let reading = Reading { initial, ..Reading::default() };
+        let judged = again(&reading).and_then(|opened| judge::file(opened, &reading, None, again));
+        let finding = judged.unwrap_or_else(|error| panic!("{}: {error}", path.display())).finding;
+        let agrees = match (finding.verdict(), &finding) {
+            (Verdict::Pass, _) => is_possible,
+            (Verdict::Fail, Finding::Summary { explanation, .. }) => {
+                let mut calls = explanation.iter().flat_map(|explained| &explained.calls);
+                !is_possible && calls.any(|call| call.is_refused)
+            }
+            (Verdict::Fail, _) => !is_possible,
+            // Other tools pass a history in which nothing was answered.
+            (Verdict::Unknown, _) => {
+                is_possible && !String::from_utf8_lossy(&bytes).contains(":ok")
+            }
+        };
+        if !agrees {
+            wrong.push(format!("{}: {finding:?}", path.display()));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// What is said of a file: the verdict and why, or why it was refused.
+fn told(text: &str, initial: Option<&str>) -> String {
+    let reading = Reading { initial: initial.map(str::to_string), ..Reading::default() };
+    let recording = match open(&mut text.as_bytes(), &reading) {
+        Ok((recording, _)) => recording,
+        Err(error) => return format!("refused: {error}"),
+    };
+    let decision = recording.decide(Budget::default());
+    let mut told = verdict(&decision).to_string();
+    for judgement in recording.judge() {
+        // The program says what the judges say.
+        assert!(
+            decision != Decision::Possible || judgement.verdict == Verdict::Pass,
+            "{judgement:?}"
+        );
+        told += &format!("\n{}: {}", judgement.checker, judgement.summary);
+        for anomaly in judgement.anomalies {
+            told += &format!("\n{}: {}", anomaly.kind, anomaly.explanation.join(" "));
+        }
+    }
+    match &decision {
+        Decision::Impossible(refusal) => {
+            let explanation = recording.explain(refusal);
+            told += &explanation.map_or(String::new(), |it| it.sentences.join(" "));
+        }
+        Decision::Undecided(overrun) => told += &overrun.why,
+        Decision::Possible => {}
+    }
+    told
+}
+
+/// Small histories out of problems that people reported: the verdict, and a part of what is said.
+const CASES: [(&str, Option<&str>, &str, &str); 24] = [
+    ("1-named-clients.jsonl", None, "fail", "phantom"),
+    ("2-lost-message.edn", None, "fail", "a lost write: 1 was added"),
+    ("3-refused-connection.txt", None, "pass", ""),
+    ("3-the-same.edn", None, "pass", ""),
+    ("4-client-chose-value.edn", None, "pass", ""),
+    ("5-nothing-read.edn", None, "unknown", "nothing can be checked"),
+    ("6-console-log.txt", None, "pass", ""),
+    ("7-wide-writes.edn", None, "pass", ""),
+    ("8-lock-story.edn", None, "fail", ""),
+    ("9-answer-not-shown.edn", None, "refused", "line 4, column 1: expected a number"),
+    ("9-answer-not-shown.edn", None, "refused", "got :read [1]"),
+    ("no-process.edn", None, "fail", "stale-read"),
+    ("ring-over-a-session.edn", None, "fail", ""),
+    ("never-written.edn", None, "fail", ""),
+    ("dirty-order.edn", None, "fail", "\ng0: "),
+    ("excerpt.txt", Some("7"), "pass", ""),
+    ("goes-on-after-info.txt", None, "pass", ""),
+    ("long-fork.log", None, "fail", ""),
+    ("keyed-stale.edn", None, "fail", "stale-read"),
+    ("failed-add-counted.edn", None, "fail", ""),
+    ("timeout-called-fail.edn", None, "fail", "was told that it failed (timeout)"),
+    ("ids.edn", None, "fail", "duplicate"),
+    ("later-insert-alone.edn", None, "fail", "without 1"),
+    ("words-as-values.edn", None, "fail", "read register=\"b\""),
+];
+
+#[test]
+fn every_small_history_gets_its_right_verdict() {
+    let folder = folder().join("cases");
+    if !folder.is_dir() {
+        return skipped(&folder).unwrap_or_default();
+    }
+    let mut wrong = Vec::new();
+    for (file, initial, verdict, part) in CASES {
+        let told = told(&fs::read_to_string(folder.join(file)).unwrap(), initial);
+        if !told.starts_with(verdict) || !told.contains(part) {
+            wrong.push(format!("{file}: expected {verdict} with {part:?}, got {told}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+}
+
+/// The events of a file in EDN as lines of a log and as JSON, if those can hold them.
+fn in_other_formats(text: &str) -> Option<[String; 2]> {
+    let arena = Bump::new();
+    let mut parser = Parser::new(text.as_bytes(), &arena);
+    let mut events = Vec::new();
+    while parser.skip_space().unwrap().is_some() {
+        match parser.form().unwrap() {
+            Edn::Sequence(all) => events.extend(all),
+            event => events.push(event),
+        }
+    }
+    let (mut log, mut array) = (String::new(), Vec::new());
+    for event in events {
+        let part = |name: &str| event.get(name).map(Edn::to_string);
+        log += &format!("{}\t{}\t{}", part("process")?, part("type")?, part("f")?);
+        log += &format!("\t{}", part("value").unwrap_or("nil".to_string()));
+        log += &format!("\t{}\n", part("error").unwrap_or_default());
+        array.push(json(&event));
+    }
+    Some([log, serde_json::Value::from(array).to_string()])
+}
+
+fn json(edn: &Edn<'_>) -> serde_json::Value {
+    match edn {
+        Edn::Nil => serde_json::Value::Null,
+        Edn::Bool(is) => (*is).into(),
+        Edn::Int(number) => (*number).into(),
+        Edn::Text(word) | Edn::Keyword(word) | Edn::Symbol(word) => (*word).into(),
+        Edn::Sequence(items) => items.iter().map(json).collect(),
+        Edn::Map(entries) => {
+            let name = |key: &Edn<'_>| key.to_string().trim_matches([':', '"']).to_string();
+            entries.iter().map(|(key, value)| (name(key), json(value))).collect()
+        }
+    }
+}
+
+#[test]
+fn the_same_run_gets_the_same_verdict_in_every_format() {
+    let folder = folder().join("cases");
+    if !folder.is_dir() {
+        return skipped(&folder).unwrap_or_default();
+    }
+    let mut compared = 0;
+    for (file, initial, verdict, _) in CASES.iter().filter(|case| case.0.ends_with(".edn")) {
+        let text = fs::read_to_string(folder.join(file)).unwrap();
+        for other in in_other_formats(&text).into_iter().flatten() {
+            let told = told(&other, *initial);
+            assert!(told.starts_with(verdict), "{file}: expected {verdict}, got {told}\n{other}");
+            compared += 1;
+        }
+    }
+    assert!(compared > 20, "only {compared} files were compared");
+}

@@ -1,0 +1,171 @@
+//! Banks, as the tests around Jepsen write them: transfers, and reads of all accounts, as a history of
+//! ours.
+//!
+//! ```text
+//! {:process 0, :type :ok, :f :transfer, :value {:from 1, :to 0, :amount 5}}
+//! {:process 1, :type :ok, :f :read,     :value {0 97, 1 3}}
+//! ```
+//!
+//! No operation opens the accounts in these files. Their total is said by the caller, or it is that of most
+//! reads, so that one wrong read does not accuse all others. No account may be overdrawn, unless the caller
+//! says so. What a transfer made of two balances is not told; the checker looks at the
+//! reads. Called by [`super`] alone.
+
+use std::cmp::Reverse;
+
+use rustc_hash::FxHashMap;
+
+use super::{Keys, initial, no_answer};
+use crate::history::{History, HistoryError, Operation, Remark, SEQ_MAX};
+use crate::import::edn::Edn;
+use crate::import::events::{End, Told};
+use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
+use crate::recording::SOLVENT_BANK;
+
+/// An operation of a bank and how it ended.
+pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
+    let transaction =
+        |then| Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }));
+    match told.function {
+        // A read has the accounts that it lists; the checker knows which ones are missing.
+        "read" => {
+            let balances = match told.end {
+                End::Ok(Edn::Map(balances)) => balances,
+                End::Ok(Edn::Nil) => &[],
+                End::Ok(other) => {
+                    return Err(told.wrong("balances such as {0 97, 1 3} as what was read", &other));
+                }
+                _ => return Ok((transaction(Vec::new()), no_answer(told))),
+            };
+            let mut results = Vec::with_capacity(balances.len());
+            for (_, balance) in balances {
+                results.push(StepReply::Read(match balance {
+                    Edn::Int(amount) => Some(Value(*amount)),
+                    Edn::Nil => None,
+                    other => return Err(told.wrong("whole numbers as balances", other)),
+                }));
+            }
+            let steps =
+                balances.iter().map(|(account, _)| Step::Read(key(account, keys))).collect();
+            Ok((transaction(steps), Outcome::Ok(Reply::Transacted { succeeded: true, results })))
+        }
+        "transfer" => {
+            let part = |name: &str| told.asked.get(name);
+            let (Some(from), Some(to), Some(Edn::Int(amount))) =
+                (part("from"), part("to"), part("amount"))
+            else {
+                let what = "a transfer such as {:from 1, :to 0, :amount 5}";
+                return Err(told.wrong(what, &told.asked));
+            };
+            let steps = vec![
+                Step::Increment(key(from, keys), amount.wrapping_neg()),
+                Step::Increment(key(to, keys), *amount),
+            ];
+            let outcome = match &told.end {
+                End::Ok(_) => {
+                    let results = vec![StepReply::Done, StepReply::Done];
+                    Outcome::Ok(Reply::Transacted { succeeded: true, results })
+                }
+                _ => no_answer(told),
+            };
+            Ok((transaction(steps), outcome))
+        }
+        _ => Err(told.wrong("a function of a bank: transfer or read", &told.asked)),
+    }
+}
+
+/// The key of an account. In JSON, a read names by a string what a transfer names by a number.
+fn key(account: &Edn<'_>, keys: &mut Keys) -> Key {
+    match account {
+        Edn::Text(name) => keys.of(&name.parse().map_or(*account, Edn::Int)),
+        _ => keys.of(account),
+    }
+}
+
+/// The history with the opening of its accounts before everything, with a total or else with what the
+/// first read saw that has the total of most.
+pub(super) fn opened(
+    history: History,
+    total: Option<&str>,
+    remarks: &mut Vec<Remark>,
+) -> Result<History, HistoryError> {
+    let total = total.map(|text| {
+        text.parse::<i64>().map_err(|_| {
+            initial::unfit_value("a whole number, the total of all accounts of a bank", text)
+        })
+    });
+    let total = total.transpose()?;
+    let reads =
+        history.operations.iter().filter(|read| read.op.is_read() && !seen(read).is_empty());
+    // A read without any balance shows no total, unless all reads are such.
+    let has_balance =
+        |read: &&Operation| seen(read).iter().any(|seen| *seen != StepReply::Read(None));
+    let any_has_balance = reads.clone().any(|read| has_balance(&read));
+    let reads = reads.filter(|read| !any_has_balance || has_balance(read));
+    // Of each total, how many reads have it and which was the first.
+    let mut totals: FxHashMap<i128, (usize, Reverse<u64>, &Operation)> = FxHashMap::default();
+    for read in reads {
+        let ended = Reverse(read.ended().unwrap_or(SEQ_MAX));
+        let (count, first, by) = totals.entry(sum(read)).or_insert((0, ended, read));
+        *count += 1;
+        if ended > *first {
+            (*first, *by) = (ended, read);
+        }
+    }
+    let most =
+        totals.into_values().max_by_key(|(count, first, read)| (*count, seen(read).len(), *first));
+    if let (None, Some((count, _, read))) = (total, most) {
+        let help = "give it with --initial TOTAL";
+        remarks.push(match sum(read) {
+            _ if count == 1 => Remark::NoPass(format!(
+                "only one read shows the total of the bank, so there is nothing to compare it with; {help}"
+            )),
+            0 if history.header.workload == SOLVENT_BANK => Remark::NoPass(format!(
+                "the reads find no money, and the total with which the bank began is not known; {help}"
+            )),
+            sum => Remark::Initial(format!("a total of {sum}, as most reads have it")),
+        });
+    }
+    let first = most.map(|(.., read)| read);
+    let Some((Op::Transaction(read), Some(Reply::Transacted { results, .. }))) =
+        first.map(|it| (&it.op, it.reply()))
+    else {
+        return Ok(history);
+    };
+    // Reads of another total show no balances that can be trusted.
+    let total = total.filter(|total| first.map(sum) != Some(i128::from(*total)));
+    let balance = |(place, (step, seen)): (usize, (&Step, &StepReply))| {
+        let value = match (total, seen) {
+            (Some(total), _) => Value(if place == 0 { total } else { 0 }),
+            (None, StepReply::Read(Some(seen))) => *seen,
+            _ => Value(0),
+        };
+        Step::Write(step.key().clone(), value)
+    };
+    let then: Vec<Step> = read.then.iter().zip(results).enumerate().map(balance).collect();
+    let conditions = then.iter().map(|step| Condition(step.key().clone(), None)).collect();
+    let results = then.iter().map(|_| StepReply::Done).collect();
+    let transaction = Transaction { conditions, then, ..Transaction::default() };
+    let reply = Reply::Transacted { succeeded: true, results };
+    Ok(super::initial::behind(
+        [(Op::Transaction(Box::new(transaction)), reply)].into_iter(),
+        history,
+    ))
+}
+
+/// The balances that a read saw.
+fn seen(read: &Operation) -> &[StepReply] {
+    match read.reply() {
+        Some(Reply::Transacted { results, .. }) => results,
+        _ => &[],
+    }
+}
+
+/// What all accounts together held.
+fn sum(read: &Operation) -> i128 {
+    let held = seen(read).iter().map(|seen| match seen {
+        StepReply::Read(Some(value)) => i128::from(value.0),
+        _ => 0,
+    });
+    held.sum()
+}

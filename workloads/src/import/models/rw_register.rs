@@ -1,0 +1,146 @@
+//! Transactions that read and write registers, as Elle and Knossos and the tests around them write
+//! them, as a history of ours:
+//!
+//! ```text
+//! {:process 0, :type :invoke, :f :txn, :value [[:w :x 1] [:r :y nil]]}
+//! {:process 0, :type :ok,     :f :txn, :value [[:w :x 1] [:r :y 2]]}
+//! {:process 1, :type :ok,     :f :txn, :value [[:write :x 1] [:read :y nil]]}
+//! ```
+//!
+//! In the short names of Elle `nil` is what a register holds that was never written. In the long ones of
+//! Knossos it may also be an unknown result (`--nil-read`), and the step is then left out.
+//!
+//! Jepsen's test of write skew by a condition (`jepsen.tests.adya`) inserts a row into one of two tables, if
+//! neither has a row with this key. That is a transaction that finds both absent and writes one:
+//!
+//! ```text
+//! {:process 0, :type :ok, :f :insert, :value [7 [1 nil]]}      read 7/a, read 7/b, write 7/a=1
+//! ```
+//!
+//! Called by [`super`] alone.
+
+use rustc_hash::FxHashSet;
+
+use super::{Keys, initial, no_answer, value_of as value};
+pub(super) use crate::checker::rw_register::NAME;
+use crate::history::{History, HistoryError, NilRead};
+use crate::import::edn::Edn;
+use crate::import::events::{End, Told};
+use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
+
+const EXPECTED: &str = "a :txn of steps such as [[:read :x nil] [:write :y 1]]";
+
+/// Lets the registers begin with `initial`, which is `0` for all or `x=0,y=1` for these.
+pub(super) fn with_initial(
+    history: History,
+    initial: Option<&str>,
+) -> Result<History, HistoryError> {
+    let first = match initial {
+        None => Vec::new(),
+        Some(pairs) if pairs.contains('=') => {
+            let pair = |pair: &str| match pair.split_once('=') {
+                Some((key, value)) => {
+                    Ok((Key::new(key.trim()), initial::value(Some(value.trim()))))
+                }
+                None => Err(initial::unfit_value("values such as x=0,y=0", pair)),
+            };
+            pairs.split(',').map(pair).collect::<Result<Vec<_>, _>>()?
+        }
+        Some(value) => {
+            let value = initial::value(Some(value));
+            let steps = history.operations.iter().filter_map(|it| match &it.op {
+                Op::Transaction(transaction) => Some(&transaction.then),
+                _ => None,
+            });
+            let keys: FxHashSet<&Key> = steps.flatten().map(Step::key).collect();
+            let mut keys: Vec<Key> = keys.into_iter().cloned().collect();
+            keys.sort();
+            keys.into_iter().map(|key| (key, value)).collect()
+        }
+    };
+    let write = |(key, value): (Key, Option<Value>)| Some(Step::Write(key, value?));
+    let then: Vec<Step> = first.into_iter().filter_map(write).collect();
+    if then.is_empty() {
+        return Ok(history);
+    }
+    let results = then.iter().map(|_| StepReply::Done).collect();
+    let reply = Reply::Transacted { succeeded: true, results };
+    let opening = Transaction { then, ..Transaction::default() };
+    Ok(super::initial::behind([(Op::Transaction(Box::new(opening)), reply)].into_iter(), history))
+}
+
+/// An insert under the condition that there is no row with its key.
+fn insert(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
+    let wrong = || told.wrong("a key and a row of one of two tables, [7 [1 nil]]", &told.asked);
+    let Edn::Sequence([key, Edn::Sequence([first, second])]) = &told.asked else {
+        return Err(wrong());
+    };
+    let [a, b] = ["a", "b"].map(|table| {
+        let name = format!("{}/{table}", super::text(key));
+        keys.of(&Edn::Text(&name))
+    });
+    let write = match (value(first), value(second)) {
+        (Some(row), None) => Step::Write(a.clone(), row),
+        (None, Some(row)) => Step::Write(b.clone(), row),
+        _ => return Err(wrong()),
+    };
+    let then = vec![Step::Read(a), Step::Read(b), write];
+    let results = vec![StepReply::Read(None), StepReply::Read(None), StepReply::Done];
+    let outcome = match told.end {
+        End::Ok(_) => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
+        _ => no_answer(told),
+    };
+    Ok((Op::Transaction(Box::new(Transaction { then, ..Transaction::default() })), outcome))
+}
+
+/// A transaction and how it ended.
+pub(super) fn operation(
+    told: &Told<'_>,
+    keys: &mut Keys,
+    nil_read: NilRead,
+) -> Result<(Op, Outcome), HistoryError> {
+    if told.function == "insert" {
+        return insert(told, keys);
+    }
+    let Edn::Sequence(asked) = &told.asked else { return Err(told.wrong(EXPECTED, &told.asked)) };
+    let done = match &told.end {
+        End::Ok(Edn::Sequence(answered)) if answered.len() == asked.len() => answered,
+        End::Ok(other) => return Err(told.wrong(EXPECTED, other)),
+        _ => asked,
+    };
+    let is_ok = matches!(told.end, End::Ok(_));
+    let (mut then, mut results) = (Vec::with_capacity(done.len()), Vec::with_capacity(done.len()));
+    for step in done.iter() {
+        let Edn::Sequence(words) = step else { return Err(told.wrong(EXPECTED, step)) };
+        let (step, result) = match words {
+            [what, key] | [what, key, _] if what.is_named("r") || what.is_named("read") => {
+                let seen = value(words.get(2).unwrap_or(&Edn::Nil));
+                if is_ok && seen.is_none() && what.is_named("read") && nil_read == NilRead::Unknown
+                {
+                    continue;
+                }
+                (Step::Read(keys.of(key)), StepReply::Read(seen))
+            }
+            [what, key, written] if what.is_named("w") || what.is_named("write") => {
+                let key = keys.of(key);
+                let step = match value(written) {
+                    Some(value) => Step::Write(key, value),
+                    None => Step::Delete(key),
+                };
+                (step, StepReply::Done)
+            }
+            [what, key] | [what, key, Edn::Nil] if what.is_named("delete") => {
+                (Step::Delete(keys.of(key)), StepReply::Done)
+            }
+            _ => return Err(told.wrong(EXPECTED, step)),
+        };
+        then.push(step);
+        results.push(result);
+    }
+    let outcome = match is_ok {
+        true => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
+        false => no_answer(told),
+    };
+    let transaction = Transaction { then, ..Transaction::default() };
+    Ok((Op::Transaction(Box::new(transaction)), outcome))
+}

@@ -1,0 +1,195 @@
+//! The text format of Plume, PolySI and AWDIT: one read or write of a register on each line.
+//!
+//! ```text
+//! w(3,17,0,5)      write key 3, value 17, in session 0 and transaction 5
+//! r(3,17,1,6)      a read of it
+//! w(3,18,1,-1)     a write of a transaction that was aborted
+//! ```
+//!
+//! Every register begins with 0. The transactions of a session are in the order of their first lines.
+//! Nothing orders different sessions, so the history is marked with [`Header::lacks_real_time`].
+
+use std::io::{BufRead, Read as _};
+
+use rustc_hash::FxHashMap;
+
+use crate::checker::rw_register;
+use crate::history::{
+    Header, History, HistoryError, Micros, Operation, OperationId, Operations, Stamp,
+};
+use crate::operation::{
+    ClientId, Key, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value,
+};
+
+/// The transaction of all aborted writes.
+const ABORTED: i64 = -1;
+
+/// Four numbers of 64 bits fit several times.
+const LINE_MAX: u64 = 1024;
+
+/// Endless empty lines must be refused before the end of the input.
+const EMPTY_LINES_MAX: u32 = 1000;
+
+/// How many characters of a wrong line an error quotes.
+const QUOTED_MAX: usize = 32;
+
+const EXPECTED: &str = "r(key,value,session,transaction) or w(key,value,session,transaction)";
+
+/// Whether a file that begins so is in this format.
+pub(crate) fn is_start(text: &[u8]) -> bool {
+    matches!(text, [b'r' | b'w', b'(', ..])
+}
+
+struct Line {
+    is_write: bool,
+    key: i64,
+    value: i64,
+    session: i64,
+    transaction: i64,
+}
+
+fn parse(text: &[u8]) -> Option<Line> {
+    let [kind @ (b'r' | b'w'), b'(', inside @ .., b')'] = text else { return None };
+    let mut fields = std::str::from_utf8(inside).ok()?.split(',');
+    let mut number = || fields.next()?.trim_ascii().parse::<i64>().ok();
+    let (key, value, session, transaction) = (number()?, number()?, number()?, number()?);
+    let line = Line { is_write: *kind == b'w', key, value, session, transaction };
+    fields.next().is_none().then_some(line)
+}
+
+/// The lines of one transaction, or one aborted write.
+struct Recorded {
+    client: ClientId,
+    is_aborted: bool,
+    /// The first and the last one.
+    lines: [u64; 2],
+    steps: Vec<Step>,
+    results: Vec<StepReply>,
+}
+
+/// Reads a history. `initial` replaces 0 as the value that all registers begin with.
+///
+/// # Errors
+///
+/// The first line that is no read or write, or whose transaction is in another session as well.
+pub(crate) fn read(
+    input: &mut dyn BufRead,
+    initial: Option<&str>,
+) -> Result<History, HistoryError> {
+    let initial = Value::number(initial.map_or(Ok(0), |text| {
+        let what = format!("--initial: expected a number for a plume history, got \"{text}\"");
+        text.parse().map_err(|_| HistoryError::Unfit { what })
+    })?);
+    let mut keys: FxHashMap<i64, Key> = FxHashMap::default();
+    let mut places: FxHashMap<i64, usize> = FxHashMap::default();
+    let mut recorded: Vec<Recorded> = Vec::new();
+    let (mut text, mut empty_lines) = (Vec::new(), 0);
+    for number in 1.. {
+        text.clear();
+        if (&mut *input).take(LINE_MAX).read_until(b'\n', &mut text)? == 0 {
+            break;
+        }
+        let text = text.trim_ascii();
+        empty_lines = if text.is_empty() { empty_lines + 1 } else { 0 };
+        if (1..=EMPTY_LINES_MAX).contains(&empty_lines) {
+            continue;
+        }
+        let wrong = |expected: &str| {
+            let line = String::from_utf8_lossy(text);
+            let quoted: String = line.chars().take(QUOTED_MAX).collect();
+            let more = if quoted.len() < line.len() { "..." } else { "" };
+            let what = format!("expected {expected}, got \"{quoted}{more}\"");
+            HistoryError::at_column(number, 1, what)
+        };
+        let line = parse(text).ok_or_else(|| wrong(EXPECTED))?;
+        let client = u32::try_from(line.session).map(ClientId).ok();
+        let client = client.filter(|client| *client != ClientId::INITIAL);
+        let client = client.ok_or_else(|| wrong("a session from 0 to 4294967294"))?;
+        let is_aborted = line.transaction == ABORTED;
+        let place = match line.transaction {
+            ..ABORTED => return Err(wrong("a transaction from 0 on, or -1 for an aborted one")),
+            // No level says anything about what an aborted transaction read.
+            ABORTED if !line.is_write => continue,
+            ABORTED => recorded.len(),
+            transaction => *places.entry(transaction).or_insert(recorded.len()),
+        };
+        if place == recorded.len() {
+            let (lines, steps, results) = ([number; 2], Vec::new(), Vec::new());
+            recorded.push(Recorded { client, is_aborted, lines, steps, results });
+        }
+        let transaction = &mut recorded[place];
+        if transaction.client != client {
+            let (session, first) = (transaction.client.0, transaction.lines[0]);
+            return Err(wrong(&format!(
+                "session {session}, which this transaction has in line {first}"
+            )));
+        }
+        let key = keys.entry(line.key).or_insert_with(|| Key::new(line.key.to_string())).clone();
+        let value = Value::number(line.value);
+        let (step, result) = match line.is_write {
+            true => (Step::Write(key, value), StepReply::Done),
+            false => (Step::Read(key), StepReply::Read(Some(value))),
+        };
+        transaction.lines[1] = number;
+        transaction.steps.push(step);
+        transaction.results.push(result);
+    }
+    if recorded.is_empty() {
+        return Err(HistoryError::NoEvent);
+    }
+    let opening = opening(&recorded, initial);
+    let operations = opening.into_iter().chain(recorded).zip(0..).map(operation).collect();
+    let header = Header { lacks_real_time: true, ..Header::new(rw_register::NAME, 0) };
+    Ok(History { header, operations: Operations::in_order(operations), complete: true })
+}
+
+/// The transaction that writes the initial value of every register where it was read, unless the file has
+/// such a transaction itself: one that begins its session and writes nothing but this value.
+fn opening(recorded: &[Recorded], initial: Value) -> Option<Recorded> {
+    let mut is_needed: FxHashMap<&Key, bool> = FxHashMap::default();
+    let mut firsts: FxHashMap<ClientId, u64> = FxHashMap::default();
+    for transaction in recorded.iter().filter(|transaction| !transaction.is_aborted) {
+        let first = *firsts.entry(transaction.client).or_insert(transaction.lines[0]);
+        let is_opening = |step: &Step| matches!(step, Step::Write(_, value) if *value == initial);
+        if first == transaction.lines[0] && transaction.steps.iter().all(is_opening) {
+            is_needed.extend(transaction.steps.iter().map(|step| (step.key(), false)));
+        }
+        for (step, result) in transaction.steps.iter().zip(&transaction.results) {
+            if *result == StepReply::Read(Some(initial)) {
+                is_needed.entry(step.key()).or_insert(true);
+            }
+        }
+    }
+    let mut keys: Vec<&Key> =
+        is_needed.into_iter().filter_map(|(key, is)| is.then_some(key)).collect();
+    keys.sort_unstable();
+    let steps: Vec<Step> = keys.into_iter().map(|key| Step::Write(key.clone(), initial)).collect();
+    let (client, results) = (ClientId::INITIAL, vec![StepReply::Done; steps.len()]);
+    (!steps.is_empty()).then_some(Recorded {
+        client,
+        is_aborted: false,
+        lines: [0; 2],
+        steps,
+        results,
+    })
+}
+
+fn operation((recorded, id): (Recorded, u32)) -> Operation {
+    let Recorded { client, is_aborted, lines, steps, results } = recorded;
+    let stamp =
+        |end: usize| Stamp { seq: 2 * u64::from(id) + end as u64, at: Micros(1000 * lines[end]) };
+    Operation {
+        id: OperationId(id),
+        client,
+        node: None,
+        op: Op::Transaction(Box::new(Transaction { then: steps, ..Transaction::default() })),
+        is_final: false,
+        waited: Micros(0),
+        invoked: stamp(0),
+        completed: Some(stamp(1)),
+        outcome: match is_aborted {
+            true => Outcome::Fail(Reason::new("aborted")),
+            false => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
+        },
+    }
+}

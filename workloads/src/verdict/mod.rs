@@ -1,0 +1,218 @@
+//! What a checker may say about a history, and the names of what can be wrong with one.
+//!
+//! A verdict belongs to a history alone: it knows neither the faults nor what the run expected.
+//! Turning verdicts into results is the harness's work (`evidence`, `gate`).
+
+mod explain;
+pub mod level;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::history::OperationId;
+use crate::operation::Key;
+
+/// Three values, never two: what was not decided is not a pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Verdict {
+    /// The history keeps the promise, proven for all of it.
+    Pass,
+    /// The history breaks the promise, proven by at least one [`Anomaly`].
+    Fail,
+    /// Not decided: empty, cut off, outside what the checker can decide, or the checker crashed.
+    Unknown,
+}
+
+impl Verdict {
+    /// The verdict over two checkers: a proven violation is never masked, an undecided part is
+    /// never passed.
+    pub fn and(self, other: Verdict) -> Verdict {
+        match (self, other) {
+            (Verdict::Fail, _) | (_, Verdict::Fail) => Verdict::Fail,
+            (Verdict::Unknown, _) | (_, Verdict::Unknown) => Verdict::Unknown,
+            (Verdict::Pass, Verdict::Pass) => Verdict::Pass,
+        }
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Verdict::Pass => "pass",
+            Verdict::Fail => "fail",
+            Verdict::Unknown => "unknown",
+        })
+    }
+}
+
+/// Makes the kinds of anomalies of a table: variant, name, and what the name means.
+macro_rules! anomalies {
+    ($($kind:ident $name:literal $meaning:literal;)*) => {
+        /// The name of what is wrong. Suites expect them by these names, reports print them.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        pub enum AnomalyKind {
+            $(#[doc = $meaning] #[serde(rename = $name)] $kind,)*
+        }
+
+        impl AnomalyKind {
+            /// Every kind, in the order in which `list` prints them.
+            pub const ALL: [AnomalyKind; [$(AnomalyKind::$kind,)*].len()] = [$(AnomalyKind::$kind,)*];
+
+            /// The kebab-case name, as suites and reports write it.
+            pub fn name(self) -> &'static str {
+                match self { $(AnomalyKind::$kind => $name,)* }
+            }
+
+            /// One sentence on what the name means, for `list` and reports.
+            pub fn meaning(self) -> &'static str {
+                match self { $(AnomalyKind::$kind => $meaning,)* }
+            }
+        }
+    };
+}
+
+anomalies! {
+    LostWrite "lost-write"
+        "a write that was acknowledged or read is gone, and nothing overwrote it";
+    StaleRead "stale-read" "a read returned a value that was overwritten before the read began";
+    FlipFlop "flip-flop" "reads alternate between two values, although each was written only once";
+    FutureRead "future-read" "a read returned a value before its write began";
+    Phantom "phantom" "a client was given a value that nobody ever sent";
+    MalformedAnswer "malformed-answer"
+        "the store reported success, but its answer cannot be parsed or lacks a field";
+    AbortedRead "aborted-read" "a read returned a value whose write had certainly failed";
+    LostUpdate "lost-update" "two updates started from the same value, so one of them is lost";
+    ChainOrder "chain-order"
+        "an operation on a later version ended before one on an earlier version began";
+    CyclicCas "cyclic-cas"
+        "successful compare-and-sets each expected what another one wrote, in a cycle";
+    SpuriousMismatch "spurious-mismatch" "a request was refused, although its condition was met";
+    Duplicate "duplicate" "something that was added, taken or given out only once was seen twice";
+    Resurrected "resurrected" "an element was seen, then missing, then seen again";
+    NonLinearizable "non-linearizable" "no order of the operations explains every answer";
+    Divergence "divergence" "nodes hold different data after the heal";
+    OutOfOrder "out-of-order" "elements are in another order than the one in which they were added";
+    PollSkip "poll-skip"
+        "a consumer or a watcher missed something, but was given what came after it";
+    NonmonotonicPoll "nonmonotonic-poll"
+        "a consumer was given a message again, or one from before its last one";
+    InconsistentOffsets "inconsistent-offsets" "one offset of a log holds different messages";
+    IncompatibleOrder "incompatible-order" "two reads of one list begin alike and then differ";
+    WrongTotal "wrong-total" "a read of all accounts found another total than transfers allow";
+    Overdraft "overdraft"
+        "a read of all accounts found a negative balance, which this bank forbids";
+    ReadYourWrites "read-your-writes" "a session read a value older than its own write";
+    MonotonicReads "monotonic-reads" "a session read a value and later an older one";
+    MonotonicWrites "monotonic-writes"
+        "a session saw a later write of another session, but not an earlier one";
+    G0 "g0" "transactions overwrite each other in a cycle";
+    G1a "g1a" "a transaction read a value of a transaction that had certainly failed";
+    G1b "g1b" "a transaction read a value that its writer later replaced in the same transaction";
+    G1c "g1c" "transactions read and overwrite each other's values in a cycle";
+    GSingle "g-single" "a cycle of transactions in which one missed a write of another";
+    GNonadjacent "g-nonadjacent"
+        "a cycle of transactions in which several missed a write of another, but no two in a row";
+    G2 "g2" "a cycle of transactions in which several missed a write of another";
+    G0Process "g0-process" "like g0, in a cycle that also needs the order of a session";
+    G1cProcess "g1c-process" "like g1c, in a cycle that also needs the order of a session";
+    GSingleProcess "g-single-process"
+        "like g-single, in a cycle that also needs the order of a session";
+    GNonadjacentProcess "g-nonadjacent-process"
+        "like g-nonadjacent, in a cycle that also needs the order of a session";
+    G2Process "g2-process" "like g2, in a cycle that also needs the order of a session";
+    G0RealTime "g0-realtime" "like g0, in a cycle that also needs the order of real time";
+    G1cRealTime "g1c-realtime" "like g1c, in a cycle that also needs the order of real time";
+    GSingleRealTime "g-single-realtime"
+        "like g-single, in a cycle that also needs the order of real time";
+    GNonadjacentRealTime "g-nonadjacent-realtime"
+        "like g-nonadjacent, in a cycle that also needs the order of real time";
+    G2RealTime "g2-realtime" "like g2, in a cycle that also needs the order of real time";
+    Internal "internal" "a transaction read a value that its own earlier steps rule out";
+    TwoHolders "two-holders" "two clients held the same lock at the same time";
+    LockLost "lock-lost"
+        "a lock was lost before its time to live was over, and nobody had released it";
+    TokenOrder "token-order"
+        "a later grant of a lock has a smaller fencing token than an earlier one";
+    StaleToken "stale-token"
+        "a write with an older fencing token took effect after a write with a newer one";
+}
+
+impl fmt::Display for AnomalyKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+/// One proven violation, with the few operations that prove it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Anomaly {
+    /// Its name.
+    pub kind: AnomalyKind,
+    /// The key or set it happened to.
+    pub key: Key,
+    /// The operation that was violated or that shows the violation: the lost write, the stale
+    /// read, ... A canary compares its beginning with the first effect.
+    pub culprit: OperationId,
+    /// The operations that prove it, in order of invocation: at most six, and the swaps. Only
+    /// [`AnomalyKind::NonLinearizable`] may need more.
+    pub operations: Vec<OperationId>,
+    /// The successful compare-and-sets between two versions of one chain. They belong to the
+    /// proof, and are printed as "k swaps".
+    pub swaps: Vec<OperationId>,
+    /// The contradiction in one or two sentences, with times in seconds since the run's start.
+    pub explanation: Vec<String>,
+}
+
+/// What one checker says about one history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Judgement {
+    /// The checker's name, such as `linearizable`.
+    pub checker: String,
+    /// Its verdict.
+    pub verdict: Verdict,
+    /// One line: what was proven, or why it is unknown.
+    pub summary: String,
+    /// The clearest anomalies first, at least one of each kind that was found; at most
+    /// [`Judgement::ANOMALIES_MAX`] of them.
+    pub anomalies: Vec<Anomaly>,
+    /// How many anomalies were found of each kind, listed or not.
+    pub found: BTreeMap<AnomalyKind, u64>,
+    /// Of each kind every culprit in order of invocation, listed or not. `anomalies` holds the
+    /// clearest; whoever asks when anomalies happened asks here.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub culprits: BTreeMap<AnomalyKind, Vec<OperationId>>,
+    /// What was counted on the way, such as `acknowledged` or `lost`, by kebab-case name.
+    pub counts: BTreeMap<String, u64>,
+}
+
+impl Judgement {
+    /// How many anomalies a judgement carries. A broken store yields one for every operation, and
+    /// nobody reads the second hundred; `found` counts them all.
+    pub const ANOMALIES_MAX: usize = 100;
+
+    /// Counts one more anomaly.
+    pub(crate) fn count(&mut self, kind: AnomalyKind, culprit: OperationId) {
+        *self.found.entry(kind).or_insert(0) += 1;
+        // Ids are given in the order of invocation.
+        let culprits = self.culprits.entry(kind).or_default();
+        culprits.insert(culprits.partition_point(|other| *other <= culprit), culprit);
+    }
+
+    /// An undecided judgement and why.
+    pub fn unknown(checker: &str, summary: impl Into<String>) -> Self {
+        Judgement {
+            checker: checker.to_string(),
+            verdict: Verdict::Unknown,
+            summary: summary.into(),
+            anomalies: Vec::new(),
+            found: BTreeMap::new(),
+            culprits: BTreeMap::new(),
+            counts: BTreeMap::new(),
+        }
+    }
+}
