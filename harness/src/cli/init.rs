@@ -172,7 +172,7 @@ async fn look(
         nodes.iter().find(|node| node.leads).or(nodes.first()).context("there is no node")?;
     let base = format!("http://{}", node.address);
     let ask = async |request: &Json, key: &str| -> anyhow::Result<Answered> {
-        let request: Request = suite::from_json(request).map_err(anyhow::Error::msg)?;
+        let request: Request = crate::config::from_json(request).map_err(anyhow::Error::msg)?;
         let values =
             |name: &str| Some(if name == "key" { json!(key) } else { json!(PROBE.to_string()) });
         let built = request.build(&client, (&base, &Default::default()), &values, LIMIT);

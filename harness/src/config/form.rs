@@ -12,8 +12,8 @@ use serde::{Deserializer, de, forward_to_deserialize_any};
 use serde_json::Value as Json;
 
 use super::tree::{Entry, Nested, Node, Place, Scalar, Value};
+use super::{Problem, Step};
 use crate::suite::advice::{self, Advice};
-use crate::suite::validate::{Finding, Step};
 
 /// More mistakes than a person mends before reading them again.
 const MISTAKES_MAX: usize = 50;
@@ -30,8 +30,8 @@ pub(crate) struct Mistake {
 
 impl Mistake {
     /// What makes no sense in a suite that was read from a tree.
-    pub(crate) fn found(finding: Finding, tree: &Node) -> Mistake {
-        let Finding { path, message, label, help } = finding;
+    pub(crate) fn found(finding: Problem, tree: &Node) -> Mistake {
+        let Problem { path, message, label, help } = finding;
         let help = help.unwrap_or_default();
         Mistake {
             advice: Advice { message, label, help, meant: None },

@@ -13,9 +13,9 @@ use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value as Json;
 use splitbrain_workloads::workload::WORKLOADS;
 
+use super::Step;
 use crate::suite::advice::is_fault;
 use crate::suite::limits;
-use crate::suite::validate::Step;
 
 /// Line and column, both from one; columns count characters.
 pub(crate) type Place = (usize, usize);

@@ -38,6 +38,7 @@ use splitbrain_reports::record::OnLinks;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
+pub use crate::config::{Check, Problem};
 
 pub use crate::testbed::interface::{
     DataChange, DataDirectory, Program, Replacement, TargetFailed, Testbed,
@@ -214,35 +215,6 @@ pub trait Fault: Aimed {
     ///
     /// [`Skip`] when the fault cannot be injected as the cluster stands.
     fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip>;
-}
-
-/// Something in a fault's parameters that makes no sense.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
-    /// The keys that lead to it inside the fault, such as `["one-way", "node"]`; empty for the
-    /// fault as a whole.
-    pub keys: Vec<&'static str>,
-    /// What is wrong, what was expected and what was got.
-    pub message: String,
-    /// What to do about it.
-    pub help: Option<String>,
-}
-
-/// A look at parameters: whether something is wrong, the keys that lead to it, what is wrong, and
-/// what to do about it; empty when there is nothing to say.
-type Check<'a> = (bool, &'a [&'static str], &'a str, &'a str);
-
-impl Problem {
-    /// What some checks found.
-    fn found(checks: &[Check<'_>]) -> Vec<Problem> {
-        let wrong = checks.iter().filter(|(is_wrong, ..)| *is_wrong);
-        let problem = |(_, keys, message, help): &Check<'_>| Problem {
-            keys: keys.to_vec(),
-            message: message.to_string(),
-            help: (!help.is_empty()).then(|| help.to_string()),
-        };
-        wrong.map(problem).collect()
-    }
 }
 
 /// What `list` and `explain` know of a kind of fault.

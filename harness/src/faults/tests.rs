@@ -321,7 +321,11 @@ fn nonsense_is_refused_with_the_key_where_it_stands() {
     for (kind, keys, place) in cases {
         let problems = any(kind, keys.clone()).problems(3);
         assert_eq!(problems.len(), 1, "{kind} {keys}: {problems:?}");
-        assert_eq!(problems[0].keys.first(), Some(&place), "{kind} {keys}");
+        assert_eq!(
+            problems[0].path[0],
+            crate::config::Step::Key(place.to_string()),
+            "{kind} {keys}"
+        );
     }
     let limit = AnyFault::read("bandwidth", serde_json::json!({ "node": "n1", "limit": "3" }));
     assert!(limit.unwrap().unwrap_err().to_string().contains("`1kB` to `1000MB`"));

@@ -18,7 +18,7 @@ use crate::suite::target::{TargetKind, TargetSpec};
 /// The descriptions of the targets that suites may name without bringing them along.
 fn known() -> impl Iterator<Item = Description> {
     embedded::files("workloads/targets").map(|(file, text)| {
-        crate::suite::description(text).unwrap_or_else(|error| panic!("{file}: {error}"))
+        Description::parse(text).unwrap_or_else(|error| panic!("{file}: {error}"))
     })
 }
 

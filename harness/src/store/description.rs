@@ -19,9 +19,9 @@ use super::keys::{self, Scope};
 use super::merge::merge;
 use super::request::{self, Check, Request};
 use super::{Beside, template};
+use crate::config::from_json;
 use crate::config::units::Time;
 use crate::faults::{FilePattern, FileRole};
-use crate::suite::from_json;
 
 /// A store under test. Every text is a template; see docs/targets.md for the names in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -248,6 +248,11 @@ pub struct Shared {
 }
 
 impl Description {
+    /// Reads a description without following `like`.
+    pub fn parse(text: &str) -> Result<Description, crate::config::DocumentError> {
+        crate::config::parse("target", text).map(|(description, _)| description)
+    }
+
     /// What its clients can do.
     pub fn capabilities(&self) -> Vec<Capability> {
         if self.driver.is_some() {
@@ -443,7 +448,7 @@ mod tests {
     #[test]
     fn an_empty_create_is_the_compare_and_set_itself() {
         let text = "http: { compare-and-set: { POST: /swap, create: {} } }";
-        let description = crate::suite::description(text).unwrap().with(&BTreeMap::new()).unwrap();
+        let description = Description::parse(text).unwrap().with(&BTreeMap::new()).unwrap();
         let create = description.http[&OpKind::CompareAndSet].create.as_ref();
         assert_eq!(create.and_then(|create| create.post.as_deref()), Some("/swap"));
     }

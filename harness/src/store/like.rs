@@ -3,25 +3,18 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::config::form::Mistake;
-use crate::config::problem::{SuiteError, similar};
-use crate::config::tree::Node;
+use crate::config::{self, Document, DocumentError, Problem, from_json, similar};
 use crate::store::description::{Description, to_json};
 use crate::store::keys::anchor_files;
 use crate::store::merge::merge;
-use crate::suite::advice::Advice;
 use crate::suite::target::TargetKind;
-use crate::suite::validate::Step;
-use crate::suite::{error_of, from_json, read};
 
 /// A description as it is written.
 pub(crate) struct Written<'a> {
-    /// The file that it is in.
-    pub file: &'a Path,
-    /// The whole text of that file.
-    pub text: &'a str,
-    /// Its keys.
-    pub tree: &'a Node,
+    /// The file that contains it.
+    pub document: &'a Document,
+    /// Its path in that file.
+    pub at: config::Path,
     /// What was read from them.
     pub own: &'a Description,
 }
@@ -33,8 +26,8 @@ impl Written<'_> {
         &self,
         kinds: &[TargetKind],
         including: &[PathBuf],
-    ) -> Result<Description, SuiteError> {
-        let directory = self.file.parent().unwrap_or(Path::new(""));
+    ) -> Result<Description, DocumentError> {
+        let directory = Path::new(&self.document.file).parent().unwrap_or(Path::new(""));
         let anchored = |mut json| {
             anchor_files(&mut json, directory);
             json
@@ -43,7 +36,8 @@ impl Written<'_> {
             Some(like) => {
                 let mut whole = to_json(&self.base(like, directory, kinds, including)?);
                 let own = serde_json::to_value(Description { like: None, ..self.own.clone() });
-                merge(&mut whole, &anchored(self.tree.written_in(&own.expect("plain data"))));
+                let written = self.document.root.follow(&self.at);
+                merge(&mut whole, &anchored(written.written_in(&own.expect("plain data"))));
                 whole
             }
             None => anchored(to_json(self.own)),
@@ -57,12 +51,13 @@ impl Written<'_> {
         directory: &Path,
         kinds: &[TargetKind],
         including: &[PathBuf],
-    ) -> Result<Description, SuiteError> {
+    ) -> Result<Description, DocumentError> {
         if let Some(kind) = kinds.iter().find(|kind| kind.name == like) {
             return Ok(Description::clone(&kind.description));
         }
         let file = directory.join(like);
-        let including = [including, self.file.canonicalize().ok().as_slice()].concat();
+        let including =
+            [including, Path::new(&self.document.file).canonicalize().ok().as_slice()].concat();
         if file.canonicalize().is_ok_and(|file| including.contains(&file)) {
             let message = format!("`like: {like}` leads back to this description");
             return Err(self.error(message, "remove one `like` of the cycle".into()));
@@ -78,11 +73,9 @@ impl Written<'_> {
         })
     }
 
-    fn error(&self, message: String, help: String) -> SuiteError {
-        let at = self.tree.place(&[Step::Key("like".to_string())]);
-        let advice = Advice { message, help, ..Advice::default() };
-        let file = self.file.display().to_string();
-        error_of(&file, self.text, vec![Mistake { advice, at, before: None }])
+    fn error(&self, message: String, help: String) -> DocumentError {
+        let problem = Problem::new(self.at.key("like"), message);
+        self.document.error(Problem { help: Some(help), ..problem })
     }
 }
 
@@ -91,21 +84,14 @@ pub(crate) fn in_file(
     file: &Path,
     kinds: &[TargetKind],
     including: &[PathBuf],
-) -> Result<Option<Description>, SuiteError> {
+) -> Result<Option<Description>, DocumentError> {
     if file.extension().is_none_or(|extension| extension != "yaml") || !file.is_file() {
         return Ok(None);
     }
     let text = std::fs::read_to_string(file).unwrap_or_default();
-    let (own, tree) = parse(&file.display().to_string(), &text)?;
-    let whole = Written { file, text: &text, tree: &tree, own: &own }.whole(kinds, including)?;
+    let (own, document) = config::parse::<Description>(&file.display().to_string(), &text)?;
+    let whole = Written { document: &document, at: config::Path::root(), own: &own }
+        .whole(kinds, including)?;
     let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
     Ok(Some(Description { name: own.name.or(stem), ..whole }))
-}
-
-/// Reads a text that is one description, without following `like`.
-pub(crate) fn parse(file: &str, text: &str) -> Result<(Description, Node), SuiteError> {
-    match read(file, text)? {
-        (Some(description), tree, mistakes) if mistakes.is_empty() => Ok((description, tree)),
-        (_, _, mistakes) => Err(error_of(file, text, mistakes)),
-    }
 }

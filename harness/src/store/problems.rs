@@ -9,8 +9,8 @@ use super::description::{Description, Links, to_json};
 use super::keys::{self, Scope};
 use super::request::Request;
 use super::template;
+use crate::config::nearest;
 use crate::results::nofollow;
-use crate::suite::nearest;
 use crate::suite::target::TargetSpec;
 
 /// A mistake: the keys that lead to it, and what is wrong.

@@ -24,8 +24,8 @@ use splitbrain_workloads::operation::{Outcome, Reason};
 use super::answer::malformed;
 use super::description::strip;
 use super::template::{self, Values};
+use crate::config::from_json;
 use crate::results::secret;
-use crate::suite::from_json;
 
 /// The keys that say what a request is. It has at most one of them.
 pub(super) const KINDS: [&str; 8] =

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, forward_to_deseria
 use serde_json::{Value as Json, json};
 
 use super::schedule::{Condition, Schedule};
-use crate::config::form::from_json;
+use crate::config::from_json;
 use crate::config::tagged::{self, text};
 use crate::faults::{AnyFault, KINDS};
 

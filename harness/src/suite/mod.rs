@@ -30,13 +30,11 @@ pub mod target;
 pub(crate) mod tests;
 pub(crate) mod validate;
 
-use crate::config::form;
+use crate::config::document::{error_of, read};
 use crate::config::tagged;
-use crate::config::yaml;
+use crate::config::{Document, DocumentError, Path, is_default};
 use crate::store::like;
-use std::path::Path;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use splitbrain_reports::record::Expectation;
@@ -55,11 +53,7 @@ use regions::Regions;
 use require::Requirement;
 use stop::Stop;
 use target::{TargetKind, TargetSpec};
-use validate::Step;
 
-pub use crate::config::form::from_json;
-pub(crate) use crate::config::problem::nearest;
-pub use crate::config::problem::{Problem, SuiteError};
 pub use crate::config::yaml::write;
 
 use crate::config::embedded;
@@ -130,11 +124,6 @@ impl Default for Defaults {
             timeout: limits::TIMEOUT,
         }
     }
-}
-
-/// Whether a key can be left out where a suite is written.
-pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 /// One run of a suite as it is written.
@@ -249,20 +238,21 @@ pub(crate) const A_SUITE: &str = "a suite: `suite`, `target`, `runs`";
 ///
 /// # Errors
 ///
-/// [`SuiteError`] with every problem found and its place. Where the text is no YAML, only the first.
-pub fn parse(file: &str, text: &str, kinds: &[TargetKind]) -> Result<Suite, SuiteError> {
+/// [`DocumentError`] with every problem found and its place. Where the text is no YAML, only the first.
+pub fn parse(file: &str, text: &str, kinds: &[TargetKind]) -> Result<Suite, DocumentError> {
     // Some editors put a byte order mark in front; YAML allows it.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let (suite, tree, mut mistakes) = read::<Suite>(file, text)?;
+    let (suite, document, mut mistakes) = read::<Suite>(file, text)?;
+    let tree = &document.root;
     let is_cut_short = suite.is_none() || tree.is_partial;
     if let Some(mut suite) = suite {
-        match complete_targets(&mut suite, (file, text, &tree), kinds) {
+        match complete_targets(&mut suite, &document, kinds) {
             Err(error) if mistakes.is_empty() => return Err(error),
             Err(_) => {}
             Ok(()) => {
                 let findings = validate::validate(&suite, kinds);
                 let certain = findings.into_iter().filter(|it| tree.is_whole_around(&it.path));
-                mistakes.extend(certain.map(|finding| Mistake::found(finding, &tree)));
+                mistakes.extend(certain.map(|finding| Mistake::found(finding, tree)));
             }
         }
         if mistakes.is_empty() {
@@ -270,23 +260,6 @@ pub fn parse(file: &str, text: &str, kinds: &[TargetKind]) -> Result<Suite, Suit
         }
     }
     Err(error_of(file, text, mistakes).cut_short(is_cut_short))
-}
-
-/// Reads as much of a value as can be read.
-pub(crate) fn read<T: DeserializeOwned>(
-    file: &str,
-    text: &str,
-) -> Result<(Option<T>, Node, Vec<Mistake>), SuiteError> {
-    let (mut tree, mut mistakes) =
-        yaml::read(text).map_err(|mistake| error_of(file, text, vec![*mistake]).cut_short(true))?;
-    let (value, more) = form::read(&mut tree);
-    mistakes.extend(more);
-    Ok((value, tree, mistakes))
-}
-
-pub(crate) fn error_of(file: &str, text: &str, mistakes: Vec<Mistake>) -> SuiteError {
-    let problems = mistakes.into_iter().map(|mistake| Problem::new(text, mistake));
-    SuiteError::new(file, text, problems.collect())
 }
 
 /// Reads a workload from JSON, as suites have it.
@@ -298,29 +271,19 @@ pub fn workload(json: &Json) -> Result<WorkloadSpec, String> {
     tagged::read(&Node::from(json)).map_err(|error| error.to_string())
 }
 
-/// Reads the description of a target.
-///
-/// # Errors
-///
-/// Everything that is wrong with its form.
-pub fn description(text: &str) -> Result<Description, SuiteError> {
-    like::parse("target", text).map(|(description, _)| description)
-}
-
 /// Makes whole targets of those that a suite describes in another file, like another one, or only
 /// changes.
 fn complete_targets(
     suite: &mut Suite,
-    (file, text, tree): (&str, &str, &Node),
+    document: &Document,
     kinds: &[TargetKind],
-) -> Result<(), SuiteError> {
-    let file = Path::new(file);
-    let complete = |target: &mut Option<TargetSpec>, at: &[Step]| -> Result<(), SuiteError> {
+) -> Result<(), DocumentError> {
+    let file = std::path::Path::new(&document.file);
+    let complete = |target: &mut Option<TargetSpec>, at: Path| -> Result<(), DocumentError> {
         let Some(spec) = target else { return Ok(()) };
         let whole = match &spec.own {
             Some(own) => {
-                let written =
-                    like::Written { file, text, tree: tree.follow(at), own: &own.description };
+                let written = like::Written { document, at, own: &own.description };
                 Some(written.whole(kinds, &[])?)
             }
             None => like::in_file(&file.with_file_name(&spec.kind), kinds, &[])?,
@@ -335,11 +298,10 @@ fn complete_targets(
         }
         Ok(())
     };
-    let key = |key: &str| Step::Key(key.to_string());
-    complete(&mut suite.target, &[key("target")])?;
+    complete(&mut suite.target, Path::of(&["target"]))?;
     for (index, run) in suite.runs.iter_mut().enumerate() {
-        complete(&mut run.target, &[key("runs"), Step::Index(index), key("target")])?;
-        complete(&mut run.control, &[key("runs"), Step::Index(index), key("control")])?;
+        complete(&mut run.target, Path::of(&["runs"]).index(index).key("target"))?;
+        complete(&mut run.control, Path::of(&["runs"]).index(index).key("control"))?;
         let over = |target: TargetSpec, base: Option<&TargetSpec>| match base {
             Some(base) => target.over(base, kinds),
             None => target,

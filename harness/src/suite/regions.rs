@@ -85,7 +85,7 @@ impl Regions {
     pub fn problems(&self, nodes: u16, last: u16) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut add = |key, message: String, help: &str| {
-            problems.push(Problem { keys: vec![key], message, help: Some(help.to_string()) });
+            problems.extend(Problem::found(&[(true, &[key], &message, help)]));
         };
         if self.nodes.len() < 2 {
             let help = "name two regions or more, such as `{ eu: [n1, n2], us: [n3] }`";
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     fn regions(text: &str) -> Regions {
-        crate::suite::read("regions", text).unwrap().0.unwrap()
+        crate::config::parse("regions", text).unwrap().0
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::Suite;
 use super::advice::quoted;
 use super::gates::Metric;
 use super::target::TargetKind;
-use super::validate::Step;
+use crate::config::Step;
 use crate::config::form;
 use crate::config::tree::{Entry, Node, Scalar, Value};
 use crate::faults::KINDS;

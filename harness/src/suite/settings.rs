@@ -11,8 +11,9 @@ use splitbrain_reports::record::Expectation;
 
 use super::fault::FaultSpec;
 use super::target::{TargetKind, TargetSpec};
-use super::validate::{Finding, Step, validate};
+use super::validate::validate;
 use super::{Run, Suite, limits};
+use crate::config::{Problem, Step};
 
 /// A setting of a target and its value, written `NAME=VALUE`. The name `nodes` is the size of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,7 +93,7 @@ pub fn apply(
 pub fn check(suite: &Suite, kinds: &[TargetKind]) -> Result<(), String> {
     // By message, because every run with a target of its own repeats what is wrong with the suite's.
     let mut errors = BTreeMap::new();
-    for Finding { path, message, label, help } in validate(suite, kinds) {
+    for Problem { path, message, label, help } in validate(suite, kinds) {
         let what = if label.is_empty() { message.clone() } else { format!("{message}; {label}") };
         errors.entry(message).or_insert(match path[..] {
             [_, Step::Index(run), ..] => format!(

@@ -4,11 +4,11 @@ use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
+use crate::config::is_default;
 use crate::faults::support::damage::{self, Damage, Damaging};
 use crate::faults::support::files::{FileRole, Files};
 use crate::faults::support::stored_byte::Bytes;
 use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
-use crate::suite::is_default;
 
 /// Parameters of a `disk-flip`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

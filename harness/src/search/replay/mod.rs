@@ -21,10 +21,11 @@ pub use again::Again;
 pub use by_name::by_name;
 pub use by_role::by_role;
 
+use crate::config::DocumentError;
 use crate::results::directory::{RunDirectory, SuiteDirectory};
+use crate::suite;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::target::TargetKind;
-use crate::suite::{self, SuiteError};
 
 /// A recorded run.
 #[derive(Clone, Debug)]
@@ -47,7 +48,7 @@ pub enum Unopened {
     Folder(String),
     /// Its plan is no suite of this version, or makes no sense any more.
     #[error(transparent)]
-    Plan(#[from] SuiteError),
+    Plan(#[from] DocumentError),
 }
 
 /// What to do instead of naming something else.

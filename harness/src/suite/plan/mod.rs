@@ -28,7 +28,7 @@ use super::schedule::{Condition, Follow, Keep, Schedule};
 use super::stop::Stop;
 use super::target::{TargetKind, TargetSpec};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
-use crate::config::problem::nearest;
+use crate::config::nearest;
 use crate::config::units::{Rate, Time};
 use crate::faults::{AnyFault, Instrument};
 

@@ -11,7 +11,8 @@ use super::{Suite, parse};
 
 /// Two kinds of target as the harness might have them.
 pub(crate) fn kinds() -> Vec<TargetKind> {
-    let described = |text: &str| TargetKind::of(crate::suite::description(text).unwrap());
+    let described =
+        |text: &str| TargetKind::of(crate::store::description::Description::parse(text).unwrap());
     let store = r#"
         name: store
         run: kv {node}

@@ -1,14 +1,14 @@
 //! Whether a mix makes sense: every fault of it can be drawn, and every one fits into the run and
 //! between the quiet windows.
 
-use super::finding::{Findings, Path};
 use super::schedule;
 use crate::config::units::Time;
+use crate::config::{Path, Problems};
 use crate::suite::mix::{Mix, weight};
 use crate::suite::{Run, limits, plan};
 
 pub(super) fn check(
-    findings: &mut Findings,
+    problems: &mut Problems,
     run_path: &Path,
     run: &Run,
     nodes: u16,
@@ -17,22 +17,22 @@ pub(super) fn check(
     let Some(mix) = &run.mix else { return };
     let path = run_path.key("mix");
     let many = format!("`at_most` of {} faults is out of range", mix.at_most);
-    findings.range(path.key("at_most"), many, usize::from(mix.at_most), 1..=limits::FAULTS_MAX);
+    problems.range(path.key("at_most"), many, usize::from(mix.at_most), 1..=limits::FAULTS_MAX);
     if mix.pause > duration {
-        findings
+        problems
             .add(path.key("pause"), format!("a `pause` of {} is longer than the run", mix.pause))
             .label(format!("expected at most the duration of the load, {duration}"))
             .help("make the pause shorter, or the `duration` of the run longer");
     }
     if mix.faults.is_empty() {
-        findings
+        problems
             .add(path.key("faults"), "the `mix` has no faults")
             .help("add one, such as `- kill: { node: leader, for: 1s, weight: 3 }`");
     }
     for (index, spec) in mix.faults.iter().enumerate() {
         let kind = spec.fault.kind();
         let path = path.key("faults").index(index).key(kind);
-        schedule::check_parameters(findings, &path, spec, nodes);
+        schedule::check_parameters(problems, &path, spec, nodes);
         let times = [
             ("at", spec.schedule.at.is_some()),
             ("every", spec.schedule.every.is_some()),
@@ -43,26 +43,26 @@ pub(super) fn check(
             ("drawn", spec.schedule.drawn),
         ];
         for (key, _) in times.iter().filter(|(_, given)| *given) {
-            findings
+            problems
                 .add(path.name(key), format!("a fault in a `mix` cannot have `{key}`"))
                 .label("the mix chooses its faults and their times at random")
                 .help("remove it, or move the fault to `faults`");
         }
         let heavy = "`weight` is out of range";
-        findings.range(path.key("weight"), heavy, weight(spec), 1..=limits::WEIGHT_MAX);
-        schedule::check_end(findings, &path, spec, duration);
-        schedule::check_length(findings, &path, spec, nodes);
-        schedule::check_conditions(findings, &path, spec, nodes);
-        fits(findings, &path, mix, plan::longest(&spec.schedule), duration);
+        problems.range(path.key("weight"), heavy, weight(spec), 1..=limits::WEIGHT_MAX);
+        schedule::check_end(problems, &path, spec, duration);
+        schedule::check_length(problems, &path, spec, nodes);
+        schedule::check_conditions(problems, &path, spec, nodes);
+        fits(problems, &path, mix, plan::longest(&spec.schedule), duration);
     }
-    check_quiet(findings, &path, mix, run);
+    check_quiet(problems, &path, mix, run);
 }
 
 /// Whether a fault that lasts so long can be placed at all.
-fn fits(findings: &mut Findings, path: &Path, mix: &Mix, span: Time, duration: Time) {
+fn fits(problems: &mut Problems, path: &Path, mix: &Mix, span: Time, duration: Time) {
     let room = duration.minus(limits::LEAD_IN).minus(limits::TAIL);
     if span > room {
-        findings
+        problems
             .add(path.clone(), format!("a fault of {span} does not fit into the run"))
             .label(format!(
                 "expected at most {room}: the duration without the first and last seconds"
@@ -73,17 +73,17 @@ fn fits(findings: &mut Findings, path: &Path, mix: &Mix, span: Time, duration: T
     let Some(quiet) = mix.quiet else { return };
     let room = quiet.every.minus(quiet.lasts).minus(limits::QUIET_HEAL);
     if span > room && quiet.lasts < quiet.every {
-        findings
+        problems
             .add(path.clone(), format!("a fault of {span} does not fit between quiet windows"))
             .label(format!("expected at most {room}, so that it is healed before the next window"))
             .help("make the fault shorter, or `every` of `quiet` longer");
     }
 }
 
-fn check_quiet(findings: &mut Findings, path: &Path, mix: &Mix, run: &Run) {
+fn check_quiet(problems: &mut Problems, path: &Path, mix: &Mix, run: &Run) {
     let Some(quiet) = mix.quiet else { return };
     if quiet.lasts.is_zero() || quiet.lasts >= quiet.every {
-        findings
+        problems
             .add(
                 path.key("quiet"),
                 "the `quiet` windows leave no time for faults, or have no length",
@@ -92,7 +92,7 @@ fn check_quiet(findings: &mut Findings, path: &Path, mix: &Mix, run: &Run) {
             .help("write for example `quiet: { every: 10s, for: 3s }`");
     }
     if !run.faults.is_empty() {
-        findings
+        problems
             .add(path.name("quiet"), "`quiet` works only if all faults of the run are in the `mix`")
             .label("the run has faults of its own under `faults`, with their own times")
             .help("move them into the `mix`, or remove `quiet`");

@@ -1,7 +1,6 @@
-//! Whether a suite makes sense: everything that its form alone does not guarantee. All findings are
+//! Whether a suite makes sense: everything that its form alone does not guarantee. All problems are
 //! made at once; the `tree` of the document gives them their places.
 
-mod finding;
 mod mix;
 mod regions;
 mod require;
@@ -16,8 +15,7 @@ use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WorkloadSpec;
 
-pub(crate) use finding::{Finding, Step};
-use finding::{Findings, Path};
+use crate::config::{Path, Problem, Problems};
 
 use super::gates::{Bound, Gate, Metric};
 use super::stop::{Stop, shows_early};
@@ -28,46 +26,46 @@ use crate::run::backup;
 use crate::store::problems::Known;
 
 /// Everything that makes no sense in a suite for these kinds of target; empty when all is well.
-pub(super) fn validate(suite: &Suite, kinds: &[TargetKind]) -> Vec<Finding> {
-    let mut findings = Findings::default();
+pub(super) fn validate(suite: &Suite, kinds: &[TargetKind]) -> Vec<Problem> {
+    let mut problems = Problems::default();
     let root = Path::root();
     if suite.version != FORMAT_VERSION {
         let version = suite.version;
         let unknown =
             format!("the suite has version {version}, which this splitbrain does not know");
-        findings
+        problems
             .add(root.key("version"), unknown)
             .label(format!("expected {FORMAT_VERSION}"))
             .help("use the release of splitbrain that the suite was written for");
     }
-    name(&mut findings, root.key("suite"), "suite", &suite.suite);
+    name(&mut problems, root.key("suite"), "suite", &suite.suite);
     if let Some(spec) = &suite.target {
-        target::check(&mut findings, &root.key("target"), spec, kinds);
+        target::check(&mut problems, &root.key("target"), spec, kinds);
     }
     let Defaults { clients, rate, duration, timeout } = suite.defaults;
     let (clients, rate, path) = (Some(clients), Some(rate), root.key("defaults"));
-    check_load(&mut findings, &path, clients, rate, Some(duration), Some(timeout));
+    check_load(&mut problems, &path, clients, rate, Some(duration), Some(timeout));
     if suite.runs.is_empty() {
-        findings
+        problems
             .add(root.key("runs"), "a suite needs at least one run")
             .help("a run is `- name: first`, `workload: register`, and its `faults`");
     }
     if suite.runs.len() > limits::RUNS_MAX {
         let message =
             format!("a suite has at most {} runs, got {}", limits::RUNS_MAX, suite.runs.len());
-        findings.add(root.key("runs"), message).help("split it into several suites");
+        problems.add(root.key("runs"), message).help("split it into several suites");
     }
     let mut names = BTreeSet::new();
     for (index, run) in suite.runs.iter().enumerate() {
         let path = root.key("runs").index(index);
-        unique(&mut findings, &path, run, &mut names);
-        check_run(&mut findings, &path, suite, run, kinds);
+        unique(&mut problems, &path, run, &mut names);
+        check_run(&mut problems, &path, suite, run, kinds);
     }
-    findings.into_list()
+    problems.0
 }
 
 /// Names become folders, and those of controls and fault-free runs are made from their canary's.
-fn unique(findings: &mut Findings, path: &Path, run: &Run, names: &mut BTreeSet<String>) {
+fn unique(problems: &mut Problems, path: &Path, run: &Run, names: &mut BTreeSet<String>) {
     let mut taken = vec![run.name.clone()];
     if run.expect != Expectation::Pass {
         taken.extend([plan::control_name(&run.name), plan::calm_name(&run.name)]);
@@ -81,16 +79,16 @@ fn unique(findings: &mut Findings, path: &Path, run: &Run, names: &mut BTreeSet<
                      another run has it"
                 ),
             };
-            findings
+            problems
                 .add(path.key("name"), message)
                 .help("each run gets a directory with its name, so give every run another name");
         }
     }
 }
 
-fn check_run(findings: &mut Findings, path: &Path, suite: &Suite, run: &Run, kinds: &[TargetKind]) {
-    name(findings, path.key("name"), "run", &run.name);
-    check_load(findings, path, run.clients, run.rate, run.duration, run.timeout);
+fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kinds: &[TargetKind]) {
+    name(problems, path.key("name"), "run", &run.name);
+    check_load(problems, path, run.clients, run.rate, run.duration, run.timeout);
     let load = run.load(suite);
     if load.timeout > load.duration {
         let message =
@@ -100,26 +98,26 @@ fn check_run(findings: &mut Findings, path: &Path, suite: &Suite, run: &Run, kin
             (None, Some(_)) => path.key("duration"),
             (None, None) => Path::root().key("defaults").key("timeout"),
         };
-        findings
+        problems
             .add(place, message)
             .help("make the timeout shorter than the run, or no operation can ever time out");
     }
-    check_workload(findings, &path.key("workload"), &run.workload);
+    check_workload(problems, &path.key("workload"), &run.workload);
     let level = run.consistency.or(suite.consistency);
     if let Some(level) = level
         && !run.workload.can_be_held_against(level)
     {
         let key = if run.consistency.is_some() { "consistency" } else { "workload" };
         let workload = run.workload.name();
-        findings
+        problems
             .add(path.key(key), format!("a history of `{workload}` says nothing about `{level}`"))
             .help("choose one of the workloads register, deletes and append");
     }
     if let Some(spec) = &run.target {
-        target::check(findings, &path.key("target"), spec, kinds);
+        target::check(problems, &path.key("target"), spec, kinds);
     }
     let Some(spec) = run.target.as_ref().or(suite.target.as_ref()) else {
-        findings
+        problems
             .add(path.clone(), format!("run `{}` has no target", run.name))
             .label("expected `target` here, or at the top of the suite")
             .help("add for example `target: store`; `splitbrain list targets` prints all");
@@ -131,7 +129,7 @@ fn check_run(findings: &mut Findings, path: &Path, suite: &Suite, run: &Run, kin
             run.workload.name(),
             spec.kind
         );
-        findings.add(path.key("workload"), message).help(match (run.workload.name(), &spec.own) {
+        problems.add(path.key("workload"), message).help(match (run.workload.name(), &spec.own) {
             ("register", Some(_)) => {
                 "describe it in the target, or set `register: { compare-and-sets: 0 }`"
             }
@@ -141,23 +139,23 @@ fn check_run(findings: &mut Findings, path: &Path, suite: &Suite, run: &Run, kin
     }
     let kind = spec.kind_in(kinds);
     if let Some(kind) = kind {
-        target::check_faults(findings, path, run, kind);
-        target::check_spares(findings, path, run, spec);
+        target::check_faults(problems, path, run, kind);
+        target::check_spares(problems, path, run, spec);
     }
     let description = kind.map(|kind| kind.description.with(&spec.all_settings()));
     let description = description.and_then(Result::ok).unwrap_or_default();
     if let Some(kind) = kind {
-        target::check_files(findings, path, run, &description);
+        target::check_files(problems, path, run, &description);
         let switches = kind.switches.as_deref().unwrap_or_default();
         let known = Known { description: &description, spec, switches };
-        target::check_commands(findings, path, run, &known);
+        target::check_commands(problems, path, run, &known);
     }
-    regions::check(findings, path, suite, run, (spec, &description));
-    schedule::check(findings, path, run, (spec, &description), load.duration);
-    mix::check(findings, path, run, spec.nodes, load.duration);
-    require::check(findings, path, run, load.duration);
+    regions::check(problems, path, suite, run, (spec, &description));
+    schedule::check(problems, path, run, (spec, &description), load.duration);
+    mix::check(problems, path, run, spec.nodes, load.duration);
+    require::check(problems, path, run, load.duration);
     if let Some(bound) = run.liveness.filter(|bound| bound.is_zero() || *bound >= load.duration) {
-        findings
+        problems
             .add(path.key("liveness"), format!("a `liveness` of {bound} can never be checked"))
             .label(format!("expected more than 0s and less than the load of {}", load.duration))
             .help("make it shorter, or make the `duration` of the run longer");
@@ -177,13 +175,13 @@ fn check_run(findings: &mut Findings, path: &Path, suite: &Suite, run: &Run, kin
         };
         if let Some((label, help)) = problem {
             let what = "the store cannot be backed up in this run";
-            findings.add(path.key("backup"), what.to_string()).label(label).help(help);
+            problems.add(path.key("backup"), what.to_string()).label(label).help(help);
         }
     }
     if let Stop::Proven(kind) = run.stop
         && !shows_early(kind)
     {
-        findings
+        problems
             .add(
                 path.key("stop"),
                 format!("{kind} can only be proven after the run, by the final reads"),
@@ -214,7 +212,7 @@ fn check_run(findings: &mut Findings, path: &Path, suite: &Suite, run: &Run, kin
         } else {
             continue;
         };
-        findings
+        problems
             .add(
                 path.key("gates").name(metric.name()),
                 format!("the gate `{metric}` has nothing to measure"),
@@ -222,25 +220,25 @@ fn check_run(findings: &mut Findings, path: &Path, suite: &Suite, run: &Run, kin
             .label(label)
             .help(help);
     }
-    check_canary(findings, path, run, (spec, level), kinds);
+    check_canary(problems, path, run, (spec, level), kinds);
 }
 
 /// An expected failure proves the harness only with a control that differs in one switch.
 fn check_canary(
-    findings: &mut Findings,
+    problems: &mut Problems,
     path: &Path,
     run: &Run,
     (spec, level): (&TargetSpec, Option<Level>),
     kinds: &[TargetKind],
 ) {
     if let Some(control) = &run.control {
-        target::check(findings, &path.key("control"), control, kinds);
+        target::check(problems, &path.key("control"), control, kinds);
     }
     let is_found =
         |kind| can_find(&run.workload, kind) || level.is_some() && FOUND_BY_LEVELS.contains(&kind);
     if let Some(kind) = run.expect.anomaly().filter(|kind| !is_found(*kind)) {
         let workload = run.workload.name();
-        findings
+        problems
             .add(
                 path.key("expect"),
                 format!("no checker of the workload `{workload}` can find {kind}"),
@@ -253,20 +251,20 @@ fn check_canary(
     let forbids_loss =
         |gate: &Gate| gate.metric == Metric::LostWrites && gate.bound == Bound::Count(0);
     if run.expect.anomaly() == Some(AnomalyKind::LostWrite) && run.gates.iter().any(forbids_loss) {
-        findings
+        problems
             .add(path.key("gates"), "the gate `lost-writes` forbids what the canary must show")
             .help("allow some, for example `lost-writes: \"<= 100\"`, or remove the gate");
     }
     match (&run.expect, &run.control) {
         (Expectation::Pass, None) => {}
         (Expectation::Pass, Some(_)) => {
-            findings
+            problems
                 .add(path.name("control"), "a run that must pass cannot have a control")
                 .label("expected only beside `expect: { fail: ... }`")
                 .help("add `expect` with the anomaly that must be found, or remove `control`");
         }
         (Expectation::Fail(kind) | Expectation::FailWithoutFaults(kind), None) => {
-            findings
+            problems
                 .add(path.key("expect"), format!("the canary `{}` has no control", run.name))
                 .label("a run with `expect: { fail: ... }` needs `control: <target>`")
                 .help(format!(
@@ -275,11 +273,11 @@ fn check_canary(
                 ));
         }
         (Expectation::Fail(_) | Expectation::FailWithoutFaults(_), Some(control)) => {
-            target::check_control(findings, &path.key("control"), spec, control, kinds);
+            target::check_control(problems, &path.key("control"), spec, control, kinds);
         }
     }
     if matches!(run.expect, Expectation::Fail(_)) && run.is_fault_free() {
-        findings
+        problems
             .add(path.key("expect"), format!("the canary `{}` has no faults", run.name))
             .label("expected a fault, because of `fail`")
             .help(
@@ -349,7 +347,7 @@ fn lacking(spec: &TargetSpec, kinds: &[TargetKind], workload: &WorkloadSpec) -> 
     needs
 }
 
-fn name(findings: &mut Findings, path: Path, what: &str, name: &str) {
+fn name(problems: &mut Problems, path: Path, what: &str, name: &str) {
     let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let starts = name.chars().next().is_some_and(|c| c.is_ascii_alphanumeric());
     let valid: String = name.chars().map(|c| if fits(c) { c } else { '-' }).collect();
@@ -357,7 +355,7 @@ fn name(findings: &mut Findings, path: Path, what: &str, name: &str) {
         valid.trim_start_matches(['-', '_', '.']).chars().take(limits::NAME_MAX).collect();
     let valid = if valid.is_empty() { "first" } else { &valid };
     if !starts || !name.chars().all(fits) || name.len() > limits::NAME_MAX {
-        findings
+        problems
             .add(path, format!("`{name}` is not a valid name for a {what}"))
             .label(format!(
                 "expected 1 to {} characters a-z, A-Z, 0-9, `-`, `_` or `.`, starting with a \
@@ -370,7 +368,7 @@ fn name(findings: &mut Findings, path: Path, what: &str, name: &str) {
 
 /// Checks what is given of a load.
 fn check_load(
-    findings: &mut Findings,
+    problems: &mut Problems,
     path: &Path,
     clients: Option<u16>,
     rate: Option<Rate>,
@@ -379,11 +377,11 @@ fn check_load(
 ) {
     if let Some(clients) = clients {
         let message = format!("{clients} clients is out of range");
-        findings.range(path.key("clients"), message, clients, 1..=limits::CLIENTS_MAX);
+        problems.range(path.key("clients"), message, clients, 1..=limits::CLIENTS_MAX);
     }
     if let Some(Rate::PerSecond(rate)) = rate {
         let message = format!("{rate} operations per second is out of range");
-        findings.range(path.key("rate"), message, rate, 1..=limits::RATE_MAX);
+        problems.range(path.key("rate"), message, rate, 1..=limits::RATE_MAX);
     }
     for (key, time, range) in [
         ("duration", duration, limits::DURATION_MIN..=limits::DURATION_MAX),
@@ -391,29 +389,29 @@ fn check_load(
     ] {
         let Some(time) = time else { continue };
         let message = format!("a {key} of {time} is out of range");
-        findings.range(path.key(key), message, time, range);
+        problems.range(path.key(key), message, time, range);
     }
 }
 
-fn check_workload(findings: &mut Findings, path: &Path, spec: &WorkloadSpec) {
+fn check_workload(problems: &mut Problems, path: &Path, spec: &WorkloadSpec) {
     match spec {
         WorkloadSpec::Register(register) => {
             let path = path.key("register");
             let keys = format!("{} keys is out of range", register.keys);
-            findings.range(path.key("keys"), keys, register.keys, 1..=limits::KEYS_MAX);
+            problems.range(path.key("keys"), keys, register.keys, 1..=limits::KEYS_MAX);
             let (reads, swaps) = (register.reads, register.compare_and_sets);
             if u32::from(reads) + u32::from(swaps) > 100 {
                 let message = format!(
                     "{reads} % reads and {swaps} % compare-and-sets are more than 100 % of the \
                      operations"
                 );
-                findings.add(path.clone(), message).label("expected at most 100 together").help(
+                problems.add(path.clone(), message).label("expected at most 100 together").help(
                     "both are percentages of all operations; the remaining operations are \
                          writes",
                 );
             }
             if register.hot > 100 {
-                findings
+                problems
                     .add(path.key("hot"), format!("hot: {} is out of range", register.hot))
                     .label("expected 0 to 100: the percentage of operations on one key")
                     .help("write for example `hot: 50`");
@@ -422,16 +420,16 @@ fn check_workload(findings: &mut Findings, path: &Path, spec: &WorkloadSpec) {
         WorkloadSpec::Set(set) => {
             let path = path.key("set");
             let lists = format!("{} lists is out of range", set.lists);
-            findings.range(path.key("lists"), lists, set.lists, 0..=limits::LISTS_MAX);
+            problems.range(path.key("lists"), lists, set.lists, 0..=limits::LISTS_MAX);
             let elements = format!("{} elements is out of range", set.elements);
             let range = 1..=limits::ELEMENTS_MAX;
-            findings.range(path.key("elements"), elements, set.elements, range);
+            problems.range(path.key("elements"), elements, set.elements, range);
         }
         other => {
             let Err(error) = other.validate() else { return };
             // Errors of workloads begin with the field.
             let (field, what) = error.split_once(": ").unwrap_or(("", &error));
-            findings
+            problems
                 .add(path.key(other.name()).key(field), format!("{field} is out of range"))
                 .label(what.to_string())
                 .help(format!("`splitbrain explain {}` explains its keys", other.name()));

@@ -1,14 +1,14 @@
 //! Whether the regions of a run make sense, and the faults that name one.
 
-use super::finding::{Findings, Path};
 use super::target::placed;
+use crate::config::{Path, Problems};
 use crate::faults::Selector;
 use crate::store::description::Description;
 use crate::suite::target::TargetSpec;
 use crate::suite::{Run, Suite};
 
 pub(super) fn check(
-    findings: &mut Findings,
+    problems: &mut Problems,
     run_path: &Path,
     suite: &Suite,
     run: &Run,
@@ -22,13 +22,10 @@ pub(super) fn check(
         };
         let members = target.nodes + target.spares();
         let all = members + description.shared.len() as u16;
-        for problem in regions.problems(target.nodes, all) {
-            let place = problem.keys.iter().fold(path.clone(), |path, key| path.key(key));
-            findings.add(place, problem.message).help = problem.help;
-        }
+        problems.add_under(&path, regions.problems(target.nodes, all));
         if !description.addresses.is_empty() {
             let message = "the nodes of this target cannot be put into regions";
-            findings
+            problems
                 .add(path, message)
                 .label("somebody else starts them and connects them to each other")
                 .help("let splitbrain start them, with `run`");
@@ -43,7 +40,7 @@ pub(super) fn check(
                 true => "the run has no `regions`".to_string(),
                 false => format!("expected one of {}", known.join(", ")),
             };
-            findings
+            problems
                 .add(path, format!("there is no region `{region}`"))
                 .label(label)
                 .help("`regions` of a run or a suite names its regions and their nodes");

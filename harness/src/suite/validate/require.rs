@@ -6,21 +6,21 @@ use std::collections::BTreeSet;
 use splitbrain_reports::record::{ClusterState, Expectation, VictimRole};
 use splitbrain_reports::units;
 
-use super::finding::{Findings, Path};
-use crate::config::problem::similar;
+use crate::config::similar;
 use crate::config::units::Time;
+use crate::config::{Path, Problems};
 use crate::faults::{AnyFault, Selector};
 use crate::suite::fault::FaultSpec;
 use crate::suite::require::Requirement;
 use crate::suite::{Run, limits, plan};
 
-pub(super) fn check(findings: &mut Findings, run_path: &Path, run: &Run, duration: Time) {
+pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run, duration: Time) {
     let planned = |spec: &FaultSpec| plan::repetitions(&spec.schedule, duration) as u64;
     // Chance may draw any of a mix each time.
     let drawn = run.mix.as_ref().map_or(0, |mix| u64::from(mix.at_most));
     let all: u64 = run.faults.iter().map(planned).sum::<u64>() + drawn;
     if !run.require.is_empty() && run.expect != Expectation::Pass {
-        findings
+        problems
             .add(run_path.name("require"), "a canary cannot have `require`")
             .label("expected only in a run that must pass")
             .help("remove it: the expected anomaly already proves that the faults took effect");
@@ -28,8 +28,8 @@ pub(super) fn check(findings: &mut Findings, run_path: &Path, run: &Run, duratio
     for (index, required) in run.require.iter().enumerate() {
         let path = run_path.key("require").index(index);
         let (many, range) = ("`at_least` is out of range", 1..=limits::FAULTS_MAX as u64);
-        if findings.range(path.key("at_least"), many, required.at_least, range).is_some()
-            || !is_planned(findings, &path, run, required)
+        if problems.range(path.key("at_least"), many, required.at_least, range).is_some()
+            || !is_planned(problems, &path, run, required)
         {
             continue;
         }
@@ -49,12 +49,12 @@ pub(super) fn check(findings: &mut Findings, run_path: &Path, run: &Run, duratio
                     "plan more faults of this kind, or require fewer",
                 ),
             };
-            findings.add(path.key("at_least"), message).label(label).help(help);
+            problems.add(path.key("at_least"), message).label(label).help(help);
         }
         let needs_another =
             matches!(required.cluster, Some(ClusterState::OtherFault | ClusterState::Recovering));
         if needs_another && all < 2 {
-            findings
+            problems
                 .add(path.key("while"), format!("`{required}` can never be reached"))
                 .label("the run has only one fault, but this needs a second one")
                 .help("plan a second fault, or remove `while`");
@@ -63,10 +63,10 @@ pub(super) fn check(findings: &mut Findings, run_path: &Path, run: &Run, duratio
 }
 
 /// Whether a fault of the kind and form is planned, told if not.
-fn is_planned(findings: &mut Findings, path: &Path, run: &Run, required: &Requirement) -> bool {
+fn is_planned(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
     let kinds: BTreeSet<&str> = run.possible_faults().map(|spec| spec.fault.kind()).collect();
     if !kinds.contains(required.fault.as_str()) {
-        findings
+        problems
             .add(path.key("fault"), format!("this run has no fault `{}`", required.fault))
             .label(match kinds.is_empty() {
                 true => "it has no faults".to_string(),
@@ -85,7 +85,7 @@ fn is_planned(findings: &mut Findings, path: &Path, run: &Run, required: &Requir
         of_kind.map(|spec| spec.fault.form()).filter(|form| !form.is_empty()).collect();
     let known = forms.contains(form.as_str());
     if !known {
-        findings
+        problems
             .add(
                 path.key("form"),
                 format!("no {} of this run has the form `{form}`", required.fault),

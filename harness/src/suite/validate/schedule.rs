@@ -4,8 +4,8 @@
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 
-use super::finding::{Findings, Path};
 use crate::config::units::Time;
+use crate::config::{Path, Problems};
 use crate::faults::{Selector, View};
 use crate::store::description::Description;
 use crate::suite::fault::FaultSpec;
@@ -17,7 +17,7 @@ use crate::suite::{Run, limits, plan};
 const ON_PROCESSES: [&str; 5] = ["kill", "stop", "pause", "slow", "command"];
 
 pub(super) fn check(
-    findings: &mut Findings,
+    problems: &mut Problems,
     run_path: &Path,
     run: &Run,
     (target, description): (&TargetSpec, &Description),
@@ -42,47 +42,44 @@ pub(super) fn check(
             _ if spec.fault.form() == "links" => members + description.shared.len() as u16,
             _ => nodes,
         };
-        check_parameters(findings, &path, spec, beside);
-        check_before(findings, &path, spec);
+        check_parameters(problems, &path, spec, beside);
+        check_before(problems, &path, spec);
         if spec.schedule.weight.is_some() {
-            findings
+            problems
                 .add(path.name("weight"), "`weight` has no meaning here")
                 .label("expected only in the faults of a `mix`")
                 .help("remove it, or move the fault into the `mix`");
         }
-        check_start(findings, &path, spec, duration);
-        check_end(findings, &path, spec, duration);
-        check_length(findings, &path, spec, nodes);
-        check_conditions(findings, &path, spec, nodes);
+        check_start(problems, &path, spec, duration);
+        check_end(problems, &path, spec, duration);
+        check_length(problems, &path, spec, nodes);
+        check_conditions(problems, &path, spec, nodes);
         planned = planned.saturating_add(plan::repetitions(&spec.schedule, duration));
     }
     planned += run.mix.as_ref().map_or(0, |mix| usize::from(mix.at_most));
     if planned > limits::FAULTS_MAX {
         let message = format!("{planned} faults are planned");
-        findings
+        problems
             .add(run_path.key("faults"), message)
             .label(format!("expected at most {} faults in one run", limits::FAULTS_MAX))
             .help("make `every` longer");
     }
 }
 
-pub(super) fn check_parameters(findings: &mut Findings, path: &Path, spec: &FaultSpec, nodes: u16) {
-    check_follow(findings, path, spec);
-    check_keep(findings, path, spec, nodes);
-    check_otherwise(findings, path, spec, nodes);
-    for problem in spec.fault.problems(nodes) {
-        let place = problem.keys.iter().fold(path.clone(), |path, key| path.key(key));
-        findings.add(place, problem.message).help = problem.help;
-    }
+pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    check_follow(problems, path, spec);
+    check_keep(problems, path, spec, nodes);
+    check_otherwise(problems, path, spec, nodes);
+    problems.add_under(path, spec.fault.problems(nodes));
 }
 
 /// Only what is aimed at a leader can go after the next one.
-fn check_follow(findings: &mut Findings, path: &Path, spec: &FaultSpec) {
+fn check_follow(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     if spec.schedule.follow.is_some() && !spec.fault.is_aimed_at_the_leader() {
         let kind = spec.fault.kind();
         let others =
             format!("`follow` needs a fault on the leader, but this {kind} selects other nodes");
-        findings
+        problems
             .add(path.name("follow"), others)
             .label("expected `follow` only if the fault selects `leader`")
             .help("select `leader`, or remove `follow`");
@@ -90,23 +87,23 @@ fn check_follow(findings: &mut Findings, path: &Path, spec: &FaultSpec) {
 }
 
 /// Only what is aimed at one role can have a stand-in, and it must be a node.
-fn check_otherwise(findings: &mut Findings, path: &Path, spec: &FaultSpec, nodes: u16) {
+fn check_otherwise(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let Some(node) = spec.schedule.otherwise else { return };
     if !matches!(spec.fault.aimed_at(), Some(Selector::Leader | Selector::Follower)) {
         let kind = spec.fault.kind();
         let no_role = format!("`otherwise` needs a fault on a role, but this {kind} selects none");
-        findings
+        problems
             .add(path.name("otherwise"), no_role)
             .label("expected `otherwise` only if the fault selects `leader` or `follower`")
             .help("select `leader` or `follower`, or remove `otherwise`");
     } else {
-        check_node(findings, path.key("otherwise"), node, nodes);
+        check_node(problems, path.key("otherwise"), node, nodes);
     }
 }
 
-fn check_node(findings: &mut Findings, path: Path, node: NodeId, nodes: u16) {
+fn check_node(problems: &mut Problems, path: Path, node: NodeId, nodes: u16) {
     if node.0 > nodes {
-        findings
+        problems
             .add(path, format!("the cluster has no node `{node}`"))
             .label(format!("expected a node from `n1` to `n{nodes}`"))
             .help("name one of them, or raise `nodes` of the target");
@@ -118,7 +115,7 @@ fn check_node(findings: &mut Findings, path: Path, node: NodeId, nodes: u16) {
 const TRIALS: u64 = 16;
 
 /// Whether the fault by itself could ever leave a majority.
-fn check_keep(findings: &mut Findings, path: &Path, spec: &FaultSpec, nodes: u16) {
+fn check_keep(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let whole = View::whole(nodes);
     let leaves_one = |trial| {
         let mut rng = Seed(trial).stream("validate");
@@ -128,17 +125,17 @@ fn check_keep(findings: &mut Findings, path: &Path, spec: &FaultSpec, nodes: u16
     if spec.schedule.keep == Some(Keep::Majority) && !(0..TRIALS).any(leaves_one) {
         let kind = spec.fault.kind();
         let none = format!("this {kind} can never leave a majority of {nodes} nodes");
-        findings
+        problems
             .add(path.name("keep"), none)
             .label("because of `keep: majority` it would always be skipped")
             .help("select fewer nodes, or remove `keep`");
     }
 }
 
-fn check_before(findings: &mut Findings, path: &Path, spec: &FaultSpec) {
+fn check_before(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     let Some(before) = spec.schedule.before else { return };
     if spec.schedule.every.is_some() {
-        findings
+        problems
             .add(path.name("before"), "`before` and `every` cannot be combined")
             .label("expected only beside `at` or `when`")
             .help("remove one of them");
@@ -146,18 +143,18 @@ fn check_before(findings: &mut Findings, path: &Path, spec: &FaultSpec) {
         let kind = spec.fault.kind();
         let later =
             "expected a `before` later than `at`, or later than the first seconds of the run";
-        findings
+        problems
             .add(path.key("before"), format!("this {kind} must begin before it is allowed to"))
             .label(later)
             .help("make `before` later, or `at` earlier");
     }
 }
 
-fn check_start(findings: &mut Findings, path: &Path, spec: &FaultSpec, duration: Time) {
+fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
     if schedule.at.is_none() && schedule.every.is_none() && schedule.when.is_none() {
-        findings
+        problems
             .add(path.clone(), format!("this {kind} has no beginning"))
             .label("expected one of `at`, `every`, `when`")
             .help("for example `at: 2s`");
@@ -171,38 +168,38 @@ fn check_start(findings: &mut Findings, path: &Path, spec: &FaultSpec, duration:
                  the end of the run"
             ),
         };
-        findings
+        problems
             .add(path.key("at"), late)
             .label(format!("expected less than the duration of the run, {duration}"))
             .help("begin it earlier, or make the `duration` of the run longer");
     }
     if schedule.every.is_some() && schedule.when.is_some() {
-        findings
+        problems
             .add(path.name("when"), "`when` and `every` cannot be combined")
             .label("`every` repeats a fault at fixed times, `when` waits for a condition")
             .help("write the fault several times, each with its own `when`");
     }
     if let (Some(_), None) = (schedule.jitter, schedule.every) {
-        findings
+        problems
             .add(path.name("jitter"), "`jitter` has no effect without `every`")
             .label("expected only beside `every`")
             .help("remove it, or write `every` in place of `at`");
     }
     let Some(every) = schedule.every else { return };
     if every.is_zero() {
-        zero(findings, path, "every");
+        zero(problems, path, "every");
         return;
     }
     let span = plan::longest(schedule);
     let busy = span.plus(schedule.jitter.unwrap_or(Time::ZERO));
     if every <= busy {
-        findings
+        problems
             .add(path.key("every"), format!("this {kind} would begin again before it has ended"))
             .label(format!("expected more than {busy}, the length of the fault and its jitter"))
             .help("make `every` longer, or the fault shorter");
     } else if plan::repetitions(schedule, duration) == 0 && schedule.when.is_none() {
         let first = schedule.at.unwrap_or(limits::LEAD_IN);
-        findings
+        problems
             .add(path.key("every"), format!("this {kind} does not fit into the run even once"))
             .label(format!(
                 "the first one begins at {first} and takes {span}; it must end {} before the end \
@@ -216,30 +213,30 @@ fn check_start(findings: &mut Findings, path: &Path, spec: &FaultSpec, duration:
 }
 
 /// Whether the fault is in force for long enough to show an effect at all.
-pub(super) fn check_length(findings: &mut Findings, path: &Path, spec: &FaultSpec, nodes: u16) {
+pub(super) fn check_length(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let (longest, shortest) = (plan::longest(&spec.schedule), spec.fault.shortest(nodes));
     if !longest.is_zero() && longest < shortest {
         let key = if spec.schedule.lasts.is_some() { "for" } else { "at_most" };
         let kind = spec.fault.kind();
-        findings
+        problems
             .add(path.key(key), format!("{longest} is too short for this {kind} to take effect"))
             .label(format!("expected {shortest} or more, enough for all its phases"))
             .help("make the fault longer, or its phases shorter");
     }
 }
 
-pub(super) fn check_end(findings: &mut Findings, path: &Path, spec: &FaultSpec, duration: Time) {
+pub(super) fn check_end(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
     match (schedule.lasts, &schedule.until) {
         (None, None) => {
-            findings
+            problems
                 .add(path.clone(), format!("this {kind} has no end"))
                 .label("expected `for`, or `until` with `at_most`")
                 .help("add for example `for: 1s`");
         }
         (Some(_), Some(_)) => {
-            findings
+            problems
                 .add(path.name("until"), "`for` and `until` cannot be combined")
                 .label("expected only one of them")
                 .help("to limit the time of `until`, use `at_most`");
@@ -250,13 +247,13 @@ pub(super) fn check_end(findings: &mut Findings, path: &Path, spec: &FaultSpec, 
     match (schedule.at_most, conditional) {
         (None, true) => {
             let key = if schedule.until.is_some() { "until" } else { "when" };
-            findings
+            problems
                 .add(path.name(key), format!("`{key}` needs a time limit"))
                 .label("expected `at_most` beside it")
                 .help("the condition may never become true; add for example `at_most: 10s`");
         }
         (Some(_), false) => {
-            findings
+            problems
                 .add(path.name("at_most"), "`at_most` has no effect here")
                 .label("expected only beside `when` or `until`")
                 .help("remove it; `for` says how long the fault lasts");
@@ -265,9 +262,9 @@ pub(super) fn check_end(findings: &mut Findings, path: &Path, spec: &FaultSpec, 
     }
     for (key, time) in [("for", schedule.lasts), ("at_most", schedule.at_most)] {
         match time {
-            Some(Time::ZERO) => zero(findings, path, key),
+            Some(Time::ZERO) => zero(problems, path, key),
             Some(time) if time > duration => {
-                findings
+                problems
                     .add(path.key(key), format!("`{key}` of {time} is longer than the run"))
                     .label(format!("expected at most the duration of the run, {duration}"))
                     .help("make it shorter, or make the `duration` of the run longer");
@@ -277,19 +274,19 @@ pub(super) fn check_end(findings: &mut Findings, path: &Path, spec: &FaultSpec, 
     }
 }
 
-pub(super) fn check_conditions(findings: &mut Findings, path: &Path, spec: &FaultSpec, nodes: u16) {
+pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let conditions = [("when", &spec.schedule.when), ("until", &spec.schedule.until)];
     for (key, condition) in conditions {
         let Some(condition) = condition else { continue };
         let path = path.key(key);
-        check_condition(findings, &path, condition, nodes);
+        check_condition(problems, &path, condition, nodes);
         if key == "when" {
             let victim = [
                 ("acknowledged_by_victim", condition.acknowledged_by_victim.is_some()),
                 ("other_leader", condition.other_leader),
             ];
             for (name, _) in victim.iter().filter(|(_, given)| *given) {
-                findings
+                problems
                     .add(path.name(name), format!("`{name}` cannot be used in `when`"))
                     .label("the fault has no victim before it begins")
                     .help("use it with `until`");
@@ -299,7 +296,7 @@ pub(super) fn check_conditions(findings: &mut Findings, path: &Path, spec: &Faul
         if acknowledges && !spec.fault.victim_serves() {
             let kind = spec.fault.kind();
             let silent = format!("no client gets answers from the victim of this {kind}");
-            findings
+            problems
                 .add(path.name("acknowledged_by_victim"), silent)
                 .label("this condition can never become true")
                 .help("use a partition with `scope: peers`, where clients still reach the victim");
@@ -307,18 +304,18 @@ pub(super) fn check_conditions(findings: &mut Findings, path: &Path, spec: &Faul
     }
 }
 
-fn check_condition(findings: &mut Findings, path: &Path, condition: &Condition, nodes: u16) {
+fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, nodes: u16) {
     if condition.is_empty() {
-        findings
+        problems
             .add(path.clone(), "the condition is empty")
             .label("expected for example `{ other_leader: true }`")
             .help("say what must become true, or remove the condition");
     }
     if let Some(node) = condition.leader_is {
-        check_node(findings, path.key("leader_is"), node, nodes);
+        check_node(problems, path.key("leader_is"), node, nodes);
     }
     if condition.other_leader && nodes == 1 {
-        findings
+        problems
             .add(path.name("other_leader"), "a cluster of one node has no other leader")
             .help("raise `nodes` of the target");
     }
@@ -328,12 +325,12 @@ fn check_condition(findings: &mut Findings, path: &Path, condition: &Condition, 
     ];
     for (key, count) in counts {
         let many = format!("`{key}` is out of range");
-        findings.range(path.key(key), many, count.unwrap_or(1), 1..=limits::ACKNOWLEDGED_MAX);
+        problems.range(path.key(key), many, count.unwrap_or(1), 1..=limits::ACKNOWLEDGED_MAX);
     }
 }
 
-fn zero(findings: &mut Findings, path: &Path, key: &str) {
-    findings
+fn zero(problems: &mut Problems, path: &Path, key: &str) {
+    problems
         .add(path.key(key), format!("`{key}` is zero"))
         .label("expected more than 0s")
         .help(format!("write for example `{key}: 1s`"));

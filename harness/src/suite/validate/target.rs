@@ -2,19 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Findings, Path};
-use crate::config::problem::similar;
+use crate::config::similar;
+use crate::config::{Path, Problems};
 use crate::faults::KINDS;
 use crate::store::described;
 use crate::store::description::{Counted, Description, Setting};
 use crate::store::keys::{self, Scope};
-use crate::store::problems::{Known, problems};
+use crate::store::problems::{self, Known};
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
 use crate::suite::target::{SPARES, TargetKind, TargetSpec};
 
-pub(super) fn check(findings: &mut Findings, path: &Path, spec: &TargetSpec, kinds: &[TargetKind]) {
+pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &[TargetKind]) {
     let Some(kind) = spec.kind_in(kinds) else {
         if spec.kind.is_empty() || spec.kind.ends_with(".yaml") {
             let (message, help) = match spec.kind.as_str() {
@@ -27,10 +27,10 @@ pub(super) fn check(findings: &mut Findings, path: &Path, spec: &TargetSpec, kin
                     "its path begins at the folder of the suite; `splitbrain init` writes one",
                 ),
             };
-            findings.add(path.name(&spec.kind), message).help(help);
+            problems.add(path.name(&spec.kind), message).help(help);
             return;
         }
-        let finding = findings
+        let finding = problems
             .add(path.name(&spec.kind), format!("unknown target `{}`", spec.kind))
             .label(one_of(kinds.iter().map(|kind| kind.name.as_str())));
         finding.help = similar(
@@ -48,36 +48,38 @@ pub(super) fn check(findings: &mut Findings, path: &Path, spec: &TargetSpec, kin
     // A description has its keys here; a target that is only named has settings one level below.
     let target = path;
     let path = if spec.own.is_some() { path.clone() } else { path.key(&spec.kind) };
-    let before = findings.len();
+    let before = problems.0.len();
     let size = format!("a cluster of {} nodes is out of range", spec.nodes);
     let range = 1..=limits::NODES_MAX;
-    if let Some(finding) = findings.range(path.key("nodes"), size, spec.nodes, range) {
+    if let Some(finding) = problems.range(path.key("nodes"), size, spec.nodes, range) {
         finding.help("each node is a process on this machine");
     }
     let switches = kind.switches.as_deref().unwrap_or_default();
-    if spec.own.is_some() && findings.len() == before {
-        for (keys, problem) in problems(&spec.with_defaults(kinds), &kind.description, switches) {
+    if spec.own.is_some() && problems.0.len() == before {
+        for (keys, problem) in
+            problems::problems(&spec.with_defaults(kinds), &kind.description, switches)
+        {
             let place = keys.iter().fold(target.clone(), |place, key| match key.parse() {
                 Ok(index) if ["before", "after"].contains(&keys[0].as_str()) => place.index(index),
                 _ => place.key(key),
             });
-            findings.add(place, problem).help("docs/targets.md explains every key");
+            problems.add(place, problem).help("docs/targets.md explains every key");
         }
     }
     let known = Known { description: &kind.description, spec, switches };
     for (name, value) in spec.all_settings() {
         for problem in known.unknown_in(&value, Scope::Setting) {
-            findings.add(path.key(&name), problem).help("docs/targets.md explains settings");
+            problems.add(path.key(&name), problem).help("docs/targets.md explains settings");
         }
     }
     for (name, value) in &spec.settings {
         let Some(setting) = kind.settings.get(name) else {
-            add_unknown_setting(findings, path.name(name), name, kind);
+            add_unknown_setting(problems, path.name(name), name, kind);
             continue;
         };
         let values: Vec<&str> = setting.values.iter().map(String::as_str).collect();
         if !values.is_empty() && !value.is_empty() && !values.contains(&value.as_str()) {
-            findings
+            problems
                 .add(path.key(name), format!("unknown {name} `{value}`"))
                 .label(one_of(values.iter().copied()))
                 .help =
@@ -86,18 +88,18 @@ pub(super) fn check(findings: &mut Findings, path: &Path, spec: &TargetSpec, kin
         // Whoever reads a number as its default expects one.
         let is_number = |text: &str| text.parse::<u64>().is_ok();
         if values.is_empty() && is_number(&setting.default) && !is_number(value) {
-            findings
+            problems
                 .add(path.key(name), format!("`{name}` is no number: `{value}`"))
                 .label(format!("expected a whole number, such as {}", setting.default))
                 .help(meaning(name, setting));
         }
-        check_nodes(findings, &path.key(name), (name, value), setting, spec);
+        check_nodes(problems, &path.key(name), (name, value), setting, spec);
     }
-    check_switches(findings, &path, spec, kind);
+    check_switches(problems, &path, spec, kind);
     // A suite may come from a stranger, so only a `check` that comes with the program runs here.
     let is_ours = kinds.iter().any(|ours| ours.description.check == kind.description.check);
-    if findings.len() == before && is_ours {
-        check_sense(findings, &path, &spec.with_defaults(kinds), kind);
+    if problems.0.len() == before && is_ours {
+        check_sense(problems, &path, &spec.with_defaults(kinds), kind);
     }
 }
 
@@ -110,7 +112,7 @@ fn meaning(name: &str, setting: &Setting) -> String {
 
 /// Whether the cluster has the nodes that a setting counts or names.
 fn check_nodes(
-    findings: &mut Findings,
+    problems: &mut Problems,
     path: &Path,
     (name, value): (&str, &str),
     setting: &Setting,
@@ -123,7 +125,7 @@ fn check_nodes(
         None => u64::MAX,
     };
     if value.parse::<u64>().is_ok_and(|number| number > most) {
-        findings
+        problems
             .add(
                 path.clone(),
                 format!("a cluster of {nodes} nodes is too small for `{name}: {value}`"),
@@ -138,7 +140,7 @@ fn check_nodes(
     };
     let mut words = value.split([' ', ',', ';', '(', ')', '"']);
     if let Some(node) = words.find(is_missing) {
-        findings
+        problems
             .add(path.clone(), format!("`{name}` names the node {node}, which does not exist"))
             .label(format!("expected `n1` to `n{last}`"))
             .help("name another node, or add `nodes`");
@@ -146,38 +148,38 @@ fn check_nodes(
 }
 
 /// Whether the target itself would start so: it knows its values, and which do not go together.
-fn check_sense(findings: &mut Findings, path: &Path, spec: &TargetSpec, kind: &TargetKind) {
+fn check_sense(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &TargetKind) {
     let Err(why) = described::check(spec, &kind.description) else { return };
     let (why, help) = match why.split_once("; help: ") {
         Some((why, help)) => (why, help),
         None => (why.as_str(), "`splitbrain list switches` explains each"),
     };
     let at = if spec.set.is_empty() { path.clone() } else { path.key("set") };
-    let finding = findings.add(at, format!("the target `{}` refuses these settings", kind.name));
+    let finding = problems.add(at, format!("the target `{}` refuses these settings", kind.name));
     finding.label(why.to_string()).help(help);
 }
 
-fn add_unknown_setting(findings: &mut Findings, path: Path, name: &str, kind: &TargetKind) {
+fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &TargetKind) {
     let mut known = vec!["nodes"];
     known.extend(kind.settings.keys().map(String::as_str));
     known.extend(kind.switches.is_some().then_some("set"));
-    findings
+    problems
         .add(path, format!("the target `{}` has no setting `{name}`", kind.name))
         .label(one_of(known.iter().copied()))
         .help = similar(name, known.iter().copied(), "`splitbrain list targets` explains each");
 }
 
-fn check_switches(findings: &mut Findings, path: &Path, spec: &TargetSpec, kind: &TargetKind) {
+fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &TargetKind) {
     let Some(switches) = &kind.switches else {
         // `set` of a run changes settings, too.
         for name in spec.set.keys() {
-            add_unknown_setting(findings, path.key("set").name(name), name, kind);
+            add_unknown_setting(problems, path.key("set").name(name), name, kind);
         }
         return;
     };
     let known: Vec<&str> = switches.iter().map(String::as_str).collect();
     for name in spec.set.keys().filter(|name| !known.contains(&name.as_str())) {
-        let finding = findings.add(
+        let finding = problems.add(
             path.key("set").name(name),
             format!("the target `{}` has no switch `{name}`", kind.name),
         );
@@ -199,7 +201,7 @@ pub(super) fn placed<'r>(path: &Path, run: &'r Run) -> impl Iterator<Item = (Pat
 }
 
 /// Whether the target can be put under the faults of a run.
-pub(super) fn check_faults(findings: &mut Findings, path: &Path, run: &Run, kind: &TargetKind) {
+pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind: &TargetKind) {
     for (path, spec) in placed(path, run) {
         let (name, form) = (spec.fault.kind(), spec.fault.form());
         let needs_a_leader = spec.needs_a_leader() && !kind.description.tells_leader();
@@ -212,7 +214,7 @@ pub(super) fn check_faults(findings: &mut Findings, path: &Path, run: &Run, kind
             None => continue,
         };
         let can = KINDS.iter().map(|it| it.name).filter(|it| kind.refusal(it, "").is_none());
-        findings
+        problems
             .add(path, format!("the target `{}` does not support this {name}", kind.name))
             .label(why)
             .help(match needs_a_leader && kind.refusal(name, form).is_none() {
@@ -223,18 +225,18 @@ pub(super) fn check_faults(findings: &mut Findings, path: &Path, run: &Run, kind
 }
 
 /// Whether the names in the command lines of faults have a meaning.
-pub(super) fn check_commands(findings: &mut Findings, path: &Path, run: &Run, known: &Known<'_>) {
+pub(super) fn check_commands(problems: &mut Problems, path: &Path, run: &Run, known: &Known<'_>) {
     for (path, spec) in placed(path, run) {
         for (key, line) in spec.fault.command_lines() {
             for problem in known.unknown_in(line, keys::FAULT) {
-                findings.add(path.key(key), problem).help("docs/targets.md lists the names");
+                problems.add(path.key(key), problem).help("docs/targets.md lists the names");
             }
         }
     }
 }
 
 /// Whether the target says where the files are that faults damage.
-pub(super) fn check_files(findings: &mut Findings, path: &Path, run: &Run, it: &Description) {
+pub(super) fn check_files(problems: &mut Problems, path: &Path, run: &Run, it: &Description) {
     for (path, spec) in placed(path, run) {
         let Some(role) = spec.fault.role_of_files().filter(|role| !it.on_disk.contains_key(role))
         else {
@@ -243,7 +245,7 @@ pub(super) fn check_files(findings: &mut Findings, path: &Path, run: &Run, it: &
         let (name, known) = (role.name(), one_of(it.on_disk.keys().map(|role| role.name())));
         let message =
             format!("the target `{}` does not say which files its {name} is in", it.name());
-        findings
+        problems
             .add(path.key("files"), message)
             .label(known)
             .help("give a pattern of their names, such as `\"wal/*\"`, or add `on-disk` to the description");
@@ -251,7 +253,7 @@ pub(super) fn check_files(findings: &mut Findings, path: &Path, run: &Run, it: &
 }
 
 /// Whether there is a spare for every fault that needs one.
-pub(super) fn check_spares(findings: &mut Findings, path: &Path, run: &Run, spec: &TargetSpec) {
+pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec: &TargetSpec) {
     // A target that cannot start one is refused the fault itself.
     let can_have = spec.own.as_ref().is_none_or(|own| own.description.spare.is_some());
     if spec.settings.contains_key(SPARES) || !can_have {
@@ -260,7 +262,7 @@ pub(super) fn check_spares(findings: &mut Findings, path: &Path, run: &Run, spec
     for (path, FaultSpec { fault, .. }) in
         placed(path, run).filter(|(_, it)| it.fault.needs_spare())
     {
-        findings
+        problems
             .add(path, format!("`{}: {}` needs a spare node", fault.kind(), fault.shape()))
             .label("expected a target with a spare")
             .help(format!(
@@ -272,7 +274,7 @@ pub(super) fn check_spares(findings: &mut Findings, path: &Path, run: &Run, spec
 
 /// A control is its canary with one setting or switch different.
 pub(super) fn check_control(
-    findings: &mut Findings,
+    problems: &mut Problems,
     path: &Path,
     canary: &TargetSpec,
     control: &TargetSpec,
@@ -280,7 +282,7 @@ pub(super) fn check_control(
 ) {
     let (canary, control) = (canary.with_defaults(kinds), control.with_defaults(kinds));
     if canary.kind != control.kind {
-        findings
+        problems
             .add(path.clone(), format!("the control differs too much from its canary: {control}"))
             .label(format!("expected exactly one setting different from {canary}"));
         return;
@@ -294,13 +296,13 @@ pub(super) fn check_control(
     different.extend(differ(&canary.set, &control.set));
     different.extend((canary.nodes != control.nodes).then(|| "`nodes`".to_string()));
     if different.is_empty() {
-        findings
+        problems
             .add(path.clone(), "the control has the same settings as its canary")
             .label(format!("expected exactly one setting different from {canary}"))
             .help("turn on the protection that the canary lacks");
     } else if different.len() > 1 {
         let (count, names) = (different.len(), different.join(", "));
-        findings
+        problems
             .add(path.clone(), format!("the control differs in {count} settings: {names}"))
             .label(format!("expected exactly one setting different from {canary}"))
             .help("with several differences, the run cannot show which protection was missing");

@@ -23,10 +23,10 @@ use self::keys::Keys;
 use self::listed::{group_problems, link_problems, ring_problems, side_problems};
 use self::random::{all_but_the_largest, ends_of, half_of, random_groups, random_links, shuffled};
 use self::topology::Shape;
+use crate::config::is_default;
 use crate::config::units::Time;
 use crate::faults::selector::{minority, some_free};
 use crate::faults::{Aimed, Check, Fault, Problem, Resolved, Selector, Skip, View};
-use crate::suite::is_default;
 use crate::testbed::network::Dials;
 use crate::testbed::network::link::{Link, Party};
 
