@@ -74,7 +74,7 @@ pub use process::slow::Slow;
 pub use process::stop::Stop;
 pub use process::upgrade::Upgrade;
 pub use selector::Selector;
-pub use support::files::{FilePattern, FileRole, Files};
+pub use crate::store::files::{FilePattern, FileRole, Files};
 pub use support::stored_byte::Bytes;
 pub use view::{Skip, View};
 

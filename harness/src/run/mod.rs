@@ -18,7 +18,6 @@ mod final_write;
 pub mod gate;
 pub mod interactive;
 pub mod job;
-pub(crate) mod lag;
 mod live_check;
 pub mod liveness;
 pub mod machine;
@@ -28,7 +27,6 @@ pub mod result;
 mod settle;
 mod silent_nodes;
 mod starvation;
-pub mod states;
 pub mod trials;
 pub mod unproxied;
 

@@ -5,6 +5,7 @@
 //! workload and no checker, and it starts nothing by itself: `run` asks it for command lines and hands
 //! them to the reaper.
 
+pub(crate) mod files;
 mod answer;
 pub(crate) mod catalog;
 pub mod clock;

@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use splitbrain_workloads::operation::NodeId;
 use thiserror::Error;
 
-use crate::faults::support::files::{FilePattern, FileRole};
+use crate::store::files::{FilePattern, FileRole};
 use crate::store::clock::ClockReading;
 use crate::store::disk::{DiskOrders, DiskReport};
 use crate::store::{MemberChange, NodeStatus};

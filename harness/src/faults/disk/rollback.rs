@@ -6,7 +6,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::damage::{self, Damage, Damaging};
-use crate::faults::support::files::{FileRole, Files};
+use crate::store::files::{FileRole, Files};
 use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
 
 /// The greatest age: the end of a run waits for it.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::damage::{self, Damage, Damaging};
-use crate::faults::support::files::{FileRole, Files};
+use crate::store::files::{FileRole, Files};
 use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
 
 /// Parameters of a `disk-truncate`.

@@ -17,7 +17,7 @@ use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
 
 use super::disk_counters::DiskWatch;
-use super::files::{FilePattern, FileRole, Files, files_of};
+use crate::store::files::{FilePattern, FileRole, Files, files_of};
 use super::replaced::Replaced;
 use super::stored_byte::{Bytes, LEAST, StoredByte};
 use crate::faults::{Action, Evidence, Problem, Selector, Site};

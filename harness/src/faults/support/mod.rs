@@ -2,7 +2,6 @@
 
 pub(crate) mod damage;
 pub(crate) mod disk_counters;
-pub(crate) mod files;
 pub(crate) mod links;
 pub(crate) mod power_cut;
 pub(crate) mod replaced;

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::files::{FilePattern, files_of};
+use crate::store::files::{FilePattern, files_of};
 use crate::results::nofollow::Dir;
 use crate::results::sparse::open_unshared;
 

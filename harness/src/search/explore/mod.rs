@@ -8,7 +8,7 @@
 //!
 //! What a fuzzer does with the branches of a program (Zalewski's AFL is the best known), done with
 //! the states of a cluster: roles, epochs, elections, positions in the log and what was cut from
-//! it, as [`states`](crate::run::states) puts them in words. The search is pure: it runs nothing,
+//! it, as [`states`](crate::testbed::status::states) puts them in words. The search is pure: it runs nothing,
 //! and the same answers lead it to the same plans. Carrying plans out is the work of the command.
 
 mod candidates;
@@ -122,7 +122,7 @@ impl Search {
     pub fn summary(&self) -> BTreeMap<String, usize> {
         let mut summary = BTreeMap::new();
         for state in self.reached.keys() {
-            *summary.entry(crate::run::states::roles_of(state)).or_default() += 1;
+            *summary.entry(crate::testbed::status::states::roles_of(state)).or_default() += 1;
         }
         summary
     }

@@ -3,6 +3,9 @@
 //! One task a node, so that a paused node delays nobody else's sample. Faults aim by the picture
 //! it holds, conditions wait on it, and the journal gets every change.
 
+pub mod states;
+pub(crate) mod lag;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,8 +16,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::events::Journal;
-use crate::run::lag::Lags;
-use crate::run::states::States;
+use crate::testbed::status::lag::Lags;
+use crate::testbed::status::states::States;
 use crate::store::{NodeStatus, Position, Target, Wiring};
 
 /// Time between two samples of a node. Ten samples fit into the shortest election time-out that
