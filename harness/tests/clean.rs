@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain::testbed::host::local::process_table::Census;
+use splitbrain::testbed::host::local::process_table::ProcessTable;
 
 /// Whatever must happen happens within this time, on a machine however busy. That nothing is left
 /// within the second that users are promised is shown by `scripts/prove-clean.sh`.
@@ -44,7 +44,7 @@ fn start(folder: &Path, target: &str) -> Child {
 
 /// Every process that descends from the harness, by pid and start.
 fn family(root: u32) -> BTreeSet<(u32, u64)> {
-    let family = Census::take().family(root);
+    let family = ProcessTable::read().family(root);
     family.into_iter().filter(|entry| entry.pid != root).map(|e| (e.pid, e.started)).collect()
 }
 

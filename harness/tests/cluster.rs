@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain::testbed::host::local::process_table::{Census, Entry};
+use splitbrain::testbed::host::local::process_table::{Entry, ProcessTable};
 use splitbrain::testbed::host::local::{
     Cause, ClusterError, ExitStatus, Owner, Process, ProcessSpec, Processes, Reaper,
 };
@@ -360,7 +360,7 @@ fn a_killed_harness_leaves_nothing() {
         let mut left = written_pids(&dir.path().join("roots"), 3);
         left.extend(written_pids(&dir.path().join("reaper"), 1));
         left.extend(written_pids(&dir.path().join("pids"), 4));
-        left.extend(left.clone().iter().flat_map(|entry| Census::take().family(entry.pid)));
+        left.extend(left.clone().iter().flat_map(|entry| ProcessTable::read().family(entry.pid)));
         harness.kill().unwrap();
         harness.wait().unwrap();
         until("nothing is left", || !left.iter().any(lives));

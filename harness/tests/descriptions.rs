@@ -312,7 +312,7 @@ done"#;
 #[tokio::test(flavor = "multi_thread")]
 async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
     use splitbrain::store::driver::Driver;
-    use splitbrain::store::{Endpoints, Wiring};
+    use splitbrain::store::{Endpoints, Topology};
     use splitbrain::testbed::host::local::process::Reaper;
     use splitbrain_workloads::operation::NodeId;
 
@@ -324,9 +324,9 @@ async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
     let driver = driver.await.unwrap();
     let address = "127.0.0.1:1".parse().unwrap();
     let nodes = [(NodeId(1), Endpoints::at(address, address))].into();
-    let wiring = Wiring { nodes, driver: Some(driver.clone()), ..Wiring::default() };
+    let topology = Topology { nodes, driver: Some(driver.clone()), ..Topology::default() };
     let limit = std::time::Duration::from_secs(30);
-    let why = target.ready(&wiring, NodeId(1), limit).await.unwrap_err();
+    let why = target.ready(&topology, NodeId(1), limit).await.unwrap_err();
     assert_says(&why, &["driver: status", "unknown variable"]);
 
     let holds_a_pipe = || {
@@ -337,7 +337,7 @@ async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
     };
     assert!(holds_a_pipe());
     driver.stop().await;
-    drop((driver, wiring));
+    drop((driver, topology));
     let closed = async {
         while holds_a_pipe() {
             tokio::time::sleep(limit / 1000).await;

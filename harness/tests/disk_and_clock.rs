@@ -11,14 +11,13 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use splitbrain::faults::{
-    DataChange, Evidence, FilePattern, FileRole, InForce, Program, Replacement, Testbed, View,
-};
+use splitbrain::faults::{Evidence, InForce, View};
 use splitbrain::results::sparse;
 use splitbrain::store::NodeStatus;
 use splitbrain::store::clock::{ClockControl, ClockReading, NodeClock};
 use splitbrain::store::description::Description;
 use splitbrain::store::disk::{DiskOrders, DiskReport};
+use splitbrain::store::files::{FilePattern, FileRole};
 use splitbrain::suite;
 use splitbrain::suite::plan;
 use splitbrain::suite::target::TargetKind;
@@ -28,6 +27,7 @@ use splitbrain::testbed::host::local::process_table::Entry;
 use splitbrain::testbed::host::local::{ExitStatus, limits};
 use splitbrain::testbed::network::link::Link;
 use splitbrain::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
+use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
 use splitbrain_workloads::operation::{Capability, NodeId};
 use splitbrain_workloads::seed::Seed;
 

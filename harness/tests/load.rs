@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use splitbrain::results::directory::SuiteDirectory;
 use splitbrain::run::evaluate::examine;
 use splitbrain::run::{Surroundings, conduct};
-use splitbrain::store::{Client, NodeStatus, Target, Wiring};
+use splitbrain::store::{Client, NodeStatus, Target, Topology};
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain::suite::target::TargetKind;
@@ -52,11 +52,11 @@ impl Target for Memory {
         "1"
     }
 
-    fn command(&self, _: NodeId, _: &Wiring, _: bool) -> anyhow::Result<Vec<String>> {
+    fn command(&self, _: NodeId, _: &Topology, _: bool) -> anyhow::Result<Vec<String>> {
         Ok(vec!["sleep".to_string(), "600".to_string()])
     }
 
-    async fn status(&self, _: &Wiring, node: NodeId, _: Duration) -> Option<NodeStatus> {
+    async fn status(&self, _: &Topology, node: NodeId, _: Duration) -> Option<NodeStatus> {
         Some(NodeStatus {
             leader: Some(NodeId(1)),
             ..NodeStatus::new(if node == NodeId(1) { Role::Leader } else { Role::Follower })
@@ -65,7 +65,7 @@ impl Target for Memory {
 
     fn client(
         &self,
-        _wiring: &Arc<Wiring>,
+        _wiring: &Arc<Topology>,
         _address: SocketAddr,
         _others: &BTreeMap<NodeId, SocketAddr>,
         limit: Duration,

@@ -6,23 +6,23 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use splitbrain::results::directory::SuiteDirectory;
-use splitbrain::run::recorder::{Clock, Recorder};
+use splitbrain::run::recording::Listener;
 use splitbrain::run::{Surroundings, Traces, conduct};
-use splitbrain::store::{Client, NodeStatus, Target, Unanswered, Wiring};
+use splitbrain::store::{Client, NodeStatus, Target, Topology, Unanswered};
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain::suite::target::TargetKind;
+use splitbrain::testbed::clock::Clock;
 use splitbrain::testbed::cluster::Cluster;
-use splitbrain::testbed::events::{Journal, Listener};
+use splitbrain::testbed::events::EventLog;
 use splitbrain::testbed::host::local::process::Reaper;
 use splitbrain::testbed::host::local::process_table::Entry;
 use splitbrain_reports::record::{Event, ProcessChange};
-use splitbrain_workloads::history::Header;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 use tokio::sync::watch::{self, Receiver};
@@ -50,21 +50,26 @@ impl Target for Sleeper {
         "1"
     }
 
-    fn command(&self, _: NodeId, _: &Wiring, _: bool) -> anyhow::Result<Vec<String>> {
+    fn command(&self, _: NodeId, _: &Topology, _: bool) -> anyhow::Result<Vec<String>> {
         Ok(["sh", "-c", self.script].map(str::to_string).to_vec())
     }
 
-    async fn status(&self, _: &Wiring, _: NodeId, _: Duration) -> Option<NodeStatus> {
+    async fn status(&self, _: &Topology, _: NodeId, _: Duration) -> Option<NodeStatus> {
         None
     }
 
-    async fn join(&self, _: &Wiring, _: usize, _: Duration) -> Option<Result<String, Unanswered>> {
+    async fn join(
+        &self,
+        _: &Topology,
+        _: usize,
+        _: Duration,
+    ) -> Option<Result<String, Unanswered>> {
         Some(Err(Unanswered::NotYet("not yet".to_string())))
     }
 
     fn client(
         &self,
-        _wiring: &Arc<Wiring>,
+        _wiring: &Arc<Topology>,
         _address: SocketAddr,
         _others: &BTreeMap<NodeId, SocketAddr>,
         _limit: Duration,
@@ -81,39 +86,32 @@ async fn a_cluster_of_which_one_node_cannot_start_leaves_no_process() {
     let directory = SuiteDirectory::at(folder.path()).run("it");
     // The third node has no folder to work in.
     directory.create(2).unwrap();
-    let clock = Clock::start();
-    let header = Header::new("set", 3);
-    let recorder = Recorder::create(&directory.history(), &header, clock).unwrap();
-    let started = Arc::new(Mutex::new(Vec::new()));
-    let listener = {
-        let started = started.clone();
-        Box::new(move |_, event: Option<&Event>, _| {
-            if let Some(Event::Process { pid, change: ProcessChange::Started, .. }) = event {
-                started.lock().unwrap().extend(Entry::of(*pid));
-            }
-        })
-    };
-    let journal =
-        Journal::create(&directory.events(), clock, Arc::new(recorder), listener).unwrap();
+    let events = EventLog::create(&directory.events(), Clock::start()).unwrap();
+    let mut subscription = events.subscribe();
     let token = "start".to_string();
     let (_stop, interrupt) = watch::channel(false);
     let cluster = Cluster::start(
         Arc::new(Sleeper { script: "sleep 60" }),
-        &planned(),
+        planned().cluster_spec(),
         processes.clone(),
         directory,
-        Arc::new(journal),
+        Arc::new(events),
         token,
         interrupt,
     )
     .await;
     let error = cluster.err().expect("a node without a folder does not start");
     assert!(format!("{error:#}").contains("n3: start: open "), "{error:#}");
-    let started = started.lock().unwrap().clone();
+    let started = std::iter::from_fn(|| subscription.try_recv().ok()).filter_map(|record| {
+        match record.event {
+            Event::Process { pid, change: ProcessChange::Started, .. } => Some(pid),
+            _ => None,
+        }
+    });
+    let started: Vec<u32> = started.collect();
     assert_eq!(started.len(), 2, "two nodes could start");
-    for process in started {
-        let now = Entry::of(process.pid).filter(|now| now.started == process.started);
-        assert!(now.is_none_or(|now| now.is_dead()), "{} still runs", process.pid);
+    for pid in started {
+        assert!(Entry::of(pid).is_none_or(|process| process.is_dead()), "{pid} still runs");
     }
     processes.shutdown().await.unwrap();
 }

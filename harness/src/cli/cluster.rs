@@ -10,13 +10,13 @@ use super::{
 use crate::run::Surroundings;
 use crate::run::batch::Targets;
 use crate::run::interactive::{Endpoint, stand};
+use crate::run::recording::Listener;
 use crate::run::result::ExitCode;
 use crate::store;
 use crate::store::description::Description;
 use crate::suite::Suite;
 use crate::suite::plan::PlannedRun;
 use crate::suite::target::TargetKind;
-use crate::testbed::events::Listener;
 
 pub(super) fn main(command: ClusterCommand) -> Ended {
     match command {

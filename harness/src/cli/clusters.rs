@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use super::{Ended, Failure, say};
 use crate::run::result::ExitCode;
 use crate::testbed::host::local::process::{Processes, Reaper};
-use crate::testbed::host::local::process_table::Census;
+use crate::testbed::host::local::process_table::ProcessTable;
 
 /// Does some work with so many lanes, each with processes of its own, and cleans up after it.
 ///
@@ -143,7 +143,7 @@ impl Stop {
 /// Ends the command while it is being prepared. The programs that it has asked what they are, and the
 /// reapers, which have nothing to do yet, are ended with it.
 fn end_at_once(code: ExitCode) -> ! {
-    for child in Census::take().children(std::process::id()) {
+    for child in ProcessTable::read().children(std::process::id()) {
         // One that has ended by itself is as good.
         kill(Pid::from_raw(child.pid as i32), Signal::SIGKILL).ok();
     }

@@ -30,7 +30,6 @@ use crate::results::directory::SuiteDirectory;
 use crate::run::batch::{Series, Targets, summary, write_summary};
 use crate::run::evaluate::read_events;
 use crate::run::job::Origin;
-use crate::run::recorder::micros;
 use crate::run::result::ExitCode;
 use crate::search::explore::checkpoint::{self, Entry};
 use crate::search::explore::{Search, palette};
@@ -39,6 +38,7 @@ use crate::suite::limits;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop;
 use crate::suite::target::TargetKind;
+use crate::testbed::clock::micros;
 use crate::testbed::host::local::process::Processes;
 use crate::{store, suite};
 

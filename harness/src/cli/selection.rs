@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use splitbrain_reports::record::ShardRecord;
 use splitbrain_workloads::seed::Seed;
 
-use crate::run::batch::{hash, hexadecimal};
+use crate::results::hash::{hash, hexadecimal};
 use crate::suite::plan::PlannedRun;
 use crate::suite::target::TargetSpec;
 use crate::suite::{self, Suite, limits};

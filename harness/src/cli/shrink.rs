@@ -15,7 +15,6 @@ use super::{Ended, Failure, ShrinkArgs, print, style};
 use crate::results::directory::{self, RunDirectory, SuiteDirectory};
 use crate::run::batch::Targets;
 use crate::run::evaluate::read_history;
-use crate::run::recorder::micros;
 use crate::run::result::ExitCode;
 use crate::run::trials::Bench;
 use crate::search::replay::{self, Recorded};
@@ -28,6 +27,7 @@ use crate::suite::gates::Gates;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop as RunStop;
 use crate::suite::target::TargetKind;
+use crate::testbed::clock::micros;
 
 /// The diary of the search in its folder.
 const DIARY: &str = "shrink.jsonl";

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest, Sha256};
 use splitbrain_workloads::seed::Seed;
 
-use crate::run::batch::hexadecimal;
+use crate::results::hash::hexadecimal;
 use crate::run::result::ExitCode;
 use crate::store;
 use crate::suite::{self, Suite};

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
-use super::Testbed;
+use crate::testbed::Testbed;
 use crate::testbed::network::link::Link;
 
 /// A fault as it is to be injected now.
@@ -94,7 +94,7 @@ pub trait Action: Send {
     ///
     /// # Errors
     ///
-    /// [`TargetFailed`](super::TargetFailed) when the target does not come back; the run goes on,
+    /// [`TargetFailed`](crate::testbed::TargetFailed) when the target does not come back; the run goes on,
     /// and has not met its expectation. After any other error it ends as `environment`.
     async fn undo(&mut self, _site: &Site<'_>) -> anyhow::Result<()> {
         Ok(())

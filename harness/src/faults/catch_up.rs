@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::view::leading;
 use crate::store::{NodeStatus, Position};
-use crate::testbed::events::Journal;
+use crate::testbed::events::EventLog;
 use crate::testbed::status::Picture;
 
 /// Reports each node as soon as it has applied everything that is committed by now. It reads the
@@ -24,7 +24,7 @@ use crate::testbed::status::Picture;
 pub(super) fn report(
     fault: FaultId,
     before: Picture,
-    journal: Arc<Journal>,
+    events: Arc<EventLog>,
     mut picture: watch::Receiver<Picture>,
 ) {
     let healed = Instant::now();
@@ -52,7 +52,7 @@ pub(super) fn report(
                     (position, _) => position.has_reached(goal),
                 };
                 if follows && has_all && caught_up.insert(*node) {
-                    journal.report(Event::CaughtUp { fault, node: *node });
+                    events.emit(Event::CaughtUp { fault, node: *node });
                 }
             }
             if now.keys().all(|node| caught_up.contains(node)) {

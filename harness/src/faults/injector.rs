@@ -19,15 +19,14 @@ use splitbrain_workloads::seed::Stream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::{
-    Action, Evidence, InForce, Lane, Resolved, Site, Skip, TargetFailed, Testbed, View,
-    WAIT_AT_MOST, catch_up,
-};
-use crate::run::recorder::{Clock, Recorder};
+use super::{Action, Evidence, InForce, Lane, Resolved, Site, Skip, View, WAIT_AT_MOST, catch_up};
+use crate::run::recorder::Recorder;
 use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
 use crate::suite::schedule::{Condition, Follow};
-use crate::testbed::events::Journal;
+use crate::testbed::clock::{Clock, micros};
+use crate::testbed::events::EventLog;
 use crate::testbed::status::{self, Picture};
+use crate::testbed::{TargetFailed, Testbed};
 
 /// Time between two looks at a condition that counts acknowledged writes. Roles are waited for
 /// without polling; counters have no bell.
@@ -47,7 +46,7 @@ pub struct Injector {
     /// Counts acknowledged writes.
     pub recorder: Arc<Recorder>,
     /// Takes every step.
-    pub journal: Arc<Journal>,
+    pub events: Arc<EventLog>,
     /// The clock of the run.
     pub clock: Clock,
 }
@@ -504,10 +503,10 @@ impl Task {
         undone: anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         if undone.is_ok() {
-            let Injector { clock, journal, picture, .. } = &self.shared.injector;
+            let Injector { clock, events, picture, .. } = &self.shared.injector;
             record.healed = Some(clock.now());
             self.report(FaultStep::Healed);
-            catch_up::report(record.id, self.before.clone(), journal.clone(), picture.clone());
+            catch_up::report(record.id, self.before.clone(), events.clone(), picture.clone());
         }
         // It may have been aimed several times: each time it must have taken hold.
         record.effect = match effects.into_iter().collect::<Result<Vec<String>, String>>() {
@@ -523,7 +522,7 @@ impl Task {
 
     fn note(&self, what: String) {
         let (id, kind) = (self.fault.id.0, self.fault.fault.kind());
-        self.shared.injector.journal.report(Event::Note(format!("fault {id} {kind} {what}")));
+        self.shared.injector.events.emit(Event::Note(format!("fault {id} {kind} {what}")));
     }
 
     /// Waits while the fault is in force: for its time, its condition or the end of the load.
@@ -600,7 +599,7 @@ impl Task {
     }
 
     fn report(&self, step: FaultStep) {
-        self.shared.injector.journal.report(Event::Fault { fault: self.fault.id, step });
+        self.shared.injector.events.emit(Event::Fault { fault: self.fault.id, step });
     }
 }
 
@@ -610,8 +609,4 @@ async fn until(limit: Option<tokio::time::Instant>) {
         Some(limit) => tokio::time::sleep_until(limit).await,
         None => std::future::pending().await,
     }
-}
-
-fn micros(duration: Duration) -> Micros {
-    Micros(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }

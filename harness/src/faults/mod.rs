@@ -40,9 +40,8 @@ use splitbrain_workloads::seed::Stream;
 use crate::config::units::Time;
 pub use crate::config::{Check, Problem};
 
-pub use crate::testbed::interface::{
-    DataChange, DataDirectory, Program, Replacement, TargetFailed, Testbed,
-};
+use crate::store::files::FileRole;
+use crate::testbed::{Instrument, Replacement};
 pub use action::{Action, Evidence, InForce, Resolved, Site};
 pub use admin::command::Command;
 pub use admin::membership::{Change, Membership};
@@ -74,7 +73,6 @@ pub use process::slow::Slow;
 pub use process::stop::Stop;
 pub use process::upgrade::Upgrade;
 pub use selector::Selector;
-pub use crate::store::files::{FilePattern, FileRole, Files};
 pub use support::stored_byte::Bytes;
 pub use view::{Skip, View};
 
@@ -83,15 +81,6 @@ pub use view::{Skip, View};
 /// election of any target with default timeouts and than a restart on a busy machine, short enough
 /// that a fault is not taken for one of a later moment.
 pub const WAIT_AT_MOST: Duration = Duration::from_secs(5);
-
-/// What a node must be started with so that a fault can reach it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Instrument {
-    /// A file layer that takes orders.
-    Disk,
-    /// Clocks that can be made wrong.
-    Clock,
-}
 
 /// What of a node a fault takes for itself: two faults of one lane never hit one node at a time,
 /// since nobody could tell whose effect was seen.

@@ -44,11 +44,11 @@ impl Run<'_> {
 
     /// What a restored backup holds.
     async fn restored(&self) -> anyhow::Result<BTreeMap<Key, Value>> {
-        let wiring = self.cluster.wiring();
+        let topology = self.cluster.topology();
         let line = self.target.description().backup.as_deref();
         let line = line.context("the description of the target has no `backup`")?;
-        let words = self.target.words(line, OPERATOR, &wiring)?;
-        let commands = wiring.commands.as_ref().context("no command can be run")?;
+        let words = self.target.words(line, OPERATOR, &topology)?;
+        let commands = topology.commands.as_ref().context("no command can be run")?;
         let (status, text) = commands.run(&words, BOUND).await?;
         if status != 0 {
             bail!("the backup failed with exit code {status}: {text}");

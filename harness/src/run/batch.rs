@@ -5,14 +5,11 @@
 //! twins at the end, when all have been run.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
-use sha2::{Digest, Sha256};
 use splitbrain_reports::record::{
     Event, HostRecord, Part, RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
 };
@@ -23,15 +20,16 @@ use tokio::task::JoinSet;
 use super::evaluate;
 use super::job::{Attempt, Origin};
 use super::machine;
-use super::recorder::micros;
-use crate::faults::Replacement;
 use crate::results::directory::SuiteDirectory;
+use crate::results::hash::hash;
+use crate::run::recording::Listener;
 use crate::run::result::{self, ExitCode};
 use crate::store::{self, Target, Unusable};
 use crate::suite::limits::NAME_MAX;
 use crate::suite::plan::PlannedRun;
 use crate::suite::target::TargetSpec;
-use crate::testbed::events::Listener;
+use crate::testbed::Replacement;
+use crate::testbed::clock::micros;
 use crate::testbed::host::local::limits;
 use crate::testbed::host::local::process::Processes;
 
@@ -243,18 +241,6 @@ fn describe(
         version: target.version().to_string(),
         binary: hashes[program].clone(),
     })
-}
-
-/// SHA-256 of a file, in hexadecimal.
-pub(crate) fn hash(program: &Path) -> io::Result<String> {
-    let mut hasher = Sha256::new();
-    io::copy(&mut File::open(program)?, &mut hasher)?;
-    Ok(hexadecimal(&hasher.finalize()))
-}
-
-/// Bytes in hexadecimal.
-pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 impl Series {

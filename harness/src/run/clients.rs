@@ -22,8 +22,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::recorder::{Clock, Recorder, micros};
-use crate::store::{Client, Target, Wiring};
+use super::recorder::Recorder;
+use crate::store::{Client, Target, Topology};
+use crate::testbed::clock::{Clock, micros};
 use crate::testbed::network::{Bypass, Lane};
 
 /// What all clients of a run share.
@@ -31,7 +32,7 @@ pub struct Callers {
     /// Who is called.
     pub target: Arc<dyn Target>,
     /// Where its nodes are.
-    pub wiring: Arc<Wiring>,
+    pub topology: Arc<Topology>,
     /// Where every operation is recorded.
     pub recorder: Arc<Recorder>,
     /// When an operation is given up.
@@ -45,13 +46,13 @@ impl Callers {
     /// Nobody has called yet.
     pub fn new(
         target: Arc<dyn Target>,
-        wiring: Arc<Wiring>,
+        topology: Arc<Topology>,
         recorder: Arc<Recorder>,
         timeout: Duration,
     ) -> Callers {
         Callers {
             target,
-            wiring,
+            topology,
             recorder,
             timeout,
             next: AtomicU32::new(0),
@@ -74,7 +75,7 @@ impl Callers {
 
     fn connect(&self, lane: &Lane, others: &[Lane]) -> Box<dyn Client> {
         let others = others.iter().map(|other| (other.node(), other.addr())).collect();
-        self.target.client(&self.wiring, lane.addr(), &others, self.timeout)
+        self.target.client(&self.topology, lane.addr(), &others, self.timeout)
     }
 
     /// The id of a new client.
@@ -127,7 +128,7 @@ impl Caller {
             recorder.complete(self.id, node, op, &outcome);
             return outcome;
         };
-        let not_sent = match self.callers.wiring.driver {
+        let not_sent = match self.callers.topology.driver {
             // The lane ends its connections first, so its count of bytes is final.
             None => self.lane.settle(before).await.is_ok_and(|forwarded| forwarded == 0),
             // The library of a driver can keep a request and send it later, so no count is final.

@@ -23,13 +23,13 @@ use splitbrain_workloads::verdict::Verdict;
 use splitbrain_workloads::workload;
 
 use super::Traces;
-use super::recorder::micros;
 use crate::results::compressed;
 use crate::results::directory::{RunDirectory, write};
 use crate::run::result::{self, Facts};
 use crate::run::{evidence, gate, liveness};
 use crate::suite::known::Day;
 use crate::suite::plan::PlannedRun;
+use crate::testbed::clock::micros;
 
 /// Makes the record of a run from what it left.
 pub fn examine(

@@ -79,7 +79,7 @@ impl Run<'_> {
             && matches!(settling, Settling::After(_))
             && let again @ Settling::Never { .. } = self.settle().await
         {
-            self.journal.report(Event::Settling(again));
+            self.events.emit(Event::Settling(again));
         }
         let deadline = Instant::now() + patience;
         let mut pause = PAUSE;

@@ -11,8 +11,8 @@ use splitbrain_reports::record::FinalWrite;
 use splitbrain_workloads::operation::{NodeId, Outcome};
 use tokio::time::Instant;
 
-use super::recorder::micros;
 use super::{Run, SETTLE_BOUND};
+use crate::testbed::clock::micros;
 use crate::testbed::status;
 
 /// The shortest timeout of an attempt. A suite may test a shorter one; this write does not.
@@ -29,7 +29,7 @@ impl Run<'_> {
         let generator = || self.generator.lock().expect("a generator does not panic");
         let bound = self.plan.liveness.map_or(SETTLE_BOUND, |bound| bound.duration());
         let timeout = self.plan.timeout.duration().max(TIMEOUT_MIN);
-        let wiring = self.cluster.wiring();
+        let topology = self.cluster.topology();
         let leader = status::leader(&self.sampler.picture().borrow());
         let mut nodes: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
         nodes.sort_by_key(|node| Some(*node) != leader);
@@ -47,8 +47,8 @@ impl Run<'_> {
                 return FinalWrite::Skipped("the workload has no operation left".to_string());
             };
             let node = nodes[turn % nodes.len()];
-            let address = wiring.nodes[&node].client;
-            let mut client = self.target.client(&wiring, address, &BTreeMap::new(), timeout);
+            let address = topology.nodes[&node].client;
+            let mut client = self.target.client(&topology, address, &BTreeMap::new(), timeout);
             let outcome = client.call(&op).await;
             generator().completed(id, &op, &outcome);
             if let Some((_, text)) = outcome.as_invalid() {

@@ -13,9 +13,9 @@ use splitbrain_reports::units;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::{Judgement, Verdict};
 
-use crate::run::recorder::micros;
 use crate::run::{SETTLE_BOUND, Traces};
 use crate::suite::gates::{Bound, Comparison, Gate, Gates, Metric};
+use crate::testbed::clock::micros;
 use crate::testbed::log_tail::complains;
 
 /// Starvation for this long within a second can cause an election: it is about the shortest election

@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Value};
 
 use super::{Clock, Run, Surroundings, begin};
 use crate::store::description::Description;
-use crate::store::{Endpoints, Wiring};
+use crate::store::{Endpoints, Topology};
 use crate::suite::plan::PlannedRun;
 use crate::testbed::status;
 
@@ -41,12 +41,12 @@ pub async fn stand(
     surroundings: Surroundings,
     open: impl FnOnce(&[Endpoint]),
 ) -> anyhow::Result<()> {
-    let (journal, started) = begin(plan, surroundings, Clock::start()).await?;
+    let (recording, started) = begin(plan, surroundings, Clock::start()).await?;
     let mut run = started?;
     let result = run.until_interrupted(open).await;
     run.sampler.stop().await;
     let stopped = run.cluster.stop().await;
-    journal.finish().await?;
+    recording.finish().await?;
     // Without nodes there is no data.
     run.directory.shrink_data().ok();
     result.and(stopped)
@@ -70,20 +70,20 @@ impl Run<'_> {
             endpoints.push(Endpoint { name: node.to_string(), address, leads, to_try });
             lanes.push(lane);
         }
-        let (wiring, description) = (self.cluster.wiring(), self.target.description());
-        let listening = wiring.beside.iter().filter(|(_, it)| description.listens(&it.name));
+        let (topology, description) = (self.cluster.topology(), self.target.description());
+        let listening = topology.beside.iter().filter(|(_, it)| description.listens(&it.name));
         endpoints.extend(listening.map(|(process, it)| Endpoint {
             name: it.to_string(),
-            address: wiring.nodes[process].client,
+            address: topology.nodes[process].client,
             leads: false,
             to_try: Vec::new(),
         }));
-        self.journal.report(Event::Phase(Phase::Load));
+        self.events.emit(Event::Phase(Phase::Load));
         let injection = self.inject();
         open(&endpoints);
         // Its sender lives as long as the command.
         interrupt.wait_for(|stop| *stop).await.ok();
-        self.journal.report(Event::Phase(Phase::Heal));
+        self.events.emit(Event::Phase(Phase::Heal));
         let (faults, healed) = injection.finish().await;
         healed?;
         if let Some(failure) = faults.into_iter().find_map(|fault| fault.failure) {
@@ -97,8 +97,9 @@ impl Run<'_> {
     fn to_try(&self, node: NodeId, address: SocketAddr) -> Vec<String> {
         // Through the proxy, like everybody.
         let nodes = BTreeMap::from([(node, Endpoints::at(address, address))]);
-        let wiring = self.cluster.wiring();
-        let through = Wiring { nodes, password: wiring.password.clone(), ..Wiring::default() };
+        let topology = self.cluster.topology();
+        let through =
+            Topology { nodes, password: topology.password.clone(), ..Topology::default() };
         let line = |line: &Option<String>| {
             let words = self.target.words(line.as_ref()?, node, &through).ok()?;
             let words: Vec<String> =
@@ -107,11 +108,12 @@ impl Run<'_> {
         };
         let Description { console, driver, .. } = self.target.description();
         let driver = line(driver);
-        let variables = wiring.environment().into_iter();
+        let variables = topology.environment().into_iter();
         let login: String = variables.map(|(name, value)| format!("{name}={value} ")).collect();
         let driver =
             driver.map(|line| format!("{login}splitbrain driver test --node {address} -- {line}"));
-        let client = self.target.client(&wiring, address, &BTreeMap::new(), Duration::from_secs(1));
+        let client =
+            self.target.client(&topology, address, &BTreeMap::new(), Duration::from_secs(1));
         let key = Key::new("k");
         let write = Op::Write { key: key.clone(), value: Value(7) };
         let read = Op::Read { key, consistency: Consistency::Linearizable };

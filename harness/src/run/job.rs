@@ -15,14 +15,14 @@ use splitbrain_workloads::seed::Seed;
 use tokio::sync::watch;
 
 use super::evaluate::examine;
-use super::recorder::micros;
 use super::{Surroundings, conduct};
 use crate::results::compressed;
 use crate::results::directory::{RunDirectory, write};
+use crate::run::recording::Listener;
 use crate::store::Target;
 use crate::suite;
 use crate::suite::plan::PlannedRun;
-use crate::testbed::events::Listener;
+use crate::testbed::clock::micros;
 use crate::testbed::host::local::process::Processes;
 
 /// Where runs come from: what `plan.yaml` and the summary say of it.

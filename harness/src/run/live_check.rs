@@ -21,7 +21,7 @@ use std::{fs, io};
 
 use anyhow::ensure;
 use rustix::process::setpriority_process;
-use splitbrain_reports::record::{EarlyViolation, Event, WatchRecord};
+use splitbrain_reports::record::{EarlyViolation, Event, FaultStep, WatchRecord};
 use splitbrain_workloads::history::{History, Micros, OperationId, Stamp};
 use splitbrain_workloads::operation::ClientId;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
@@ -30,7 +30,7 @@ use tokio::sync::watch;
 
 use super::evaluate::read_history;
 use crate::suite::stop::{Wanted, shows_early};
-use crate::testbed::events::Journal;
+use crate::testbed::events::EventLog;
 
 /// The shortest rest between two checks. The recorder writes to the file about as often.
 const REST_MIN: Duration = Duration::from_millis(250);
@@ -65,11 +65,11 @@ impl LiveCheck {
         history: PathBuf,
         workload: WorkloadSpec,
         wanted: Option<Wanted>,
-        journal: Arc<Journal>,
+        events: Arc<EventLog>,
     ) -> LiveCheck {
         let state = Arc::new(Mutex::new(State::default()));
         let (tell, proven) = watch::channel(None);
-        let checker = Checker { history, workload, wanted, journal, state: state.clone(), tell };
+        let checker = Checker { history, workload, wanted, events, state: state.clone(), tell };
         let thread = thread::Builder::new().name("live-check".to_string());
         let thread = thread.spawn(move || checker.work());
         LiveCheck { state, proven, thread }
@@ -115,12 +115,22 @@ struct Checker {
     history: PathBuf,
     workload: WorkloadSpec,
     wanted: Option<Wanted>,
-    journal: Arc<Journal>,
+    events: Arc<EventLog>,
     state: Arc<Mutex<State>>,
     tell: watch::Sender<Option<AnomalyKind>>,
 }
 
 impl Checker {
+    /// Returns when the first fault came into force.
+    fn first_in_force(&self) -> Option<Micros> {
+        let mut subscription = self.events.subscribe();
+        let is_in_force =
+            |event: &Event| matches!(event, Event::Fault { step: FaultStep::InForce, .. });
+        std::iter::from_fn(|| subscription.try_recv().ok())
+            .find(|record| is_in_force(&record.event))
+            .map(|record| record.us)
+    }
+
     fn work(&self) {
         // On Linux this is the priority of the calling thread. Without it the rests must be enough.
         setpriority_process(None, NICEST).ok();
@@ -165,12 +175,12 @@ impl Checker {
             }
             if state.record.violation.is_none() {
                 let EarlyViolation { kind, key, what, .. } = violation.clone();
-                self.journal.report(Event::ViolationFound { kind, key, client, what });
+                self.events.emit(Event::ViolationFound { kind, key, client, what });
                 state.record.violation = Some(violation);
             }
         }
         let Some(wanted) = self.wanted else { return Ok(true) };
-        let found = found(&judgements, &history, wanted, self.journal.first_in_force());
+        let found = found(&judgements, &history, wanted, self.first_in_force());
         self.tell.send_replace(found);
         Ok(found.is_some())
     }
@@ -219,10 +229,8 @@ fn found(
 mod tests {
     use std::fs::File;
 
-    use splitbrain_workloads::history::Header;
-
     use super::*;
-    use crate::run::recorder::{Clock, Recorder};
+    use crate::testbed::clock::Clock;
 
     /// A stale read that begins at 50 ms, of a run that goes on.
     const STALE: &str = r#"{"history":1,"workload":"register","nodes":3}
@@ -238,26 +246,21 @@ mod tests {
 
     struct Run {
         folder: tempfile::TempDir,
-        journal: Arc<Journal>,
+        events: Arc<EventLog>,
     }
 
     impl Run {
         fn with_history(text: &str) -> Run {
             let folder = tempfile::tempdir().unwrap();
             fs::write(folder.path().join("history"), text).unwrap();
-            let header = Header::new("register", 3);
-            let clock = Clock::start();
-            let recorder = Recorder::create(&folder.path().join("recorded"), &header, clock);
-            let (events, listener) =
-                (folder.path().join("events"), Box::new(|_, _: Option<&_>, _| {}));
-            let journal = Journal::create(&events, clock, recorder.unwrap().into(), listener);
-            Run { folder, journal: Arc::new(journal.unwrap()) }
+            let events = EventLog::create(&folder.path().join("events"), Clock::start());
+            Run { folder, events: Arc::new(events.unwrap()) }
         }
 
         fn check(&self, wanted: Option<Wanted>) -> LiveCheck {
             let workload = WorkloadSpec::Register(Default::default());
             let history = self.folder.path().join("history");
-            LiveCheck::start(history, workload, wanted, self.journal.clone())
+            LiveCheck::start(history, workload, wanted, self.events.clone())
         }
     }
 
@@ -271,7 +274,7 @@ mod tests {
             format!("{} {}: {}", violation.at.0, violation.kind, violation.what),
             @"60000 stale-read: c1 wrote r1=2 at n1, acknowledged at 0.040 s; c2 read r1=1 at n2 from 0.050 s to 0.060 s, although 1 was there before 2 was sent, so 2 overwrote it."
         );
-        let events = run.journal.events().unwrap();
+        let events = run.events.flush().unwrap();
         assert!(matches!(events[..], [ref it] if matches!(it.event, Event::ViolationFound { .. })));
     }
 

@@ -14,8 +14,8 @@ use splitbrain_workloads::operation::NodeId;
 
 use crate::config::units::Time;
 use crate::run::gate;
-use crate::run::recorder::micros;
 use crate::run::{SETTLE_BOUND, Traces};
+use crate::testbed::clock::micros;
 
 /// How many stalls are listed one by one.
 const STALLS_MAX: usize = 3;

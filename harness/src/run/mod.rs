@@ -23,6 +23,7 @@ pub mod liveness;
 pub mod machine;
 mod preflight;
 pub mod recorder;
+pub mod recording;
 pub mod result;
 mod settle;
 mod silent_nodes;
@@ -51,13 +52,15 @@ use tokio::sync::watch;
 
 use self::clients::{Caller, Callers, Load};
 use self::live_check::LiveCheck;
-use self::recorder::{Clock, Recorder};
-use crate::faults::{Injection, Injector, Replacement};
+use self::recording::{Listener, Recording};
+use crate::faults::{Injection, Injector};
 use crate::results::directory::RunDirectory;
 use crate::store::Target;
 use crate::suite::plan::PlannedRun;
+use crate::testbed::Replacement;
+use crate::testbed::clock::Clock;
 use crate::testbed::cluster::{Cluster, Frozen};
-use crate::testbed::events::{Journal, Listener};
+use crate::testbed::events::EventLog;
 use crate::testbed::host::local::cpu_time::ProcessorTime;
 use crate::testbed::host::local::process::{Cause, Exit, Processes};
 use crate::testbed::status::Sampler;
@@ -184,7 +187,7 @@ async fn phases(
     let clock = Clock::start();
     traces.began = Some(chrono::Local::now().to_rfc3339_opts(SecondsFormat::Millis, false));
     let interrupt = surroundings.interrupt.clone();
-    let (journal, started) = begin(plan, surroundings, clock).await?;
+    let (recording, started) = begin(plan, surroundings, clock).await?;
     let result = match started {
         Ok(run) => run.on_cluster(traces).await,
         Err(_) if *interrupt.borrow() => {
@@ -193,7 +196,7 @@ async fn phases(
         }
         Err(error) => Err(error),
     };
-    traces.events = journal.finish().await?;
+    traces.events = recording.finish().await?;
     result
 }
 
@@ -202,7 +205,7 @@ async fn begin(
     plan: &PlannedRun,
     surroundings: Surroundings,
     clock: Clock,
-) -> anyhow::Result<(Arc<Journal>, anyhow::Result<Run<'_>>)> {
+) -> anyhow::Result<(Recording, anyhow::Result<Run<'_>>)> {
     let Surroundings { target, processes, directory, listener, interrupt } = surroundings;
     space::enough(directory.path(), target.nodes())?;
     directory
@@ -222,38 +225,32 @@ async fn begin(
         consistency: plan.consistency,
         ..Header::new(plan.workload.name(), target.nodes())
     };
-    let unwritable = |path: std::path::PathBuf| move || format!("cannot write {}", path.display());
-    let recorder = Recorder::create(&directory.history(), &header, clock)
-        .with_context(unwritable(directory.history()))?;
-    let recorder = Arc::new(recorder);
-    let journal = Journal::create(&directory.events(), clock, recorder.clone(), listener)
-        .with_context(unwritable(directory.events()))?;
-    let journal = Arc::new(journal);
-
-    journal.report(Event::Phase(Phase::Start));
+    let recording = Recording::start(&directory, &header, clock, listener)?;
+    let (recorder, events) = (recording.recorder.clone(), recording.events.clone());
+    events.emit(Event::Phase(Phase::Start));
     // Process ids come round, times do not.
     let born = chrono::Utc::now().timestamp_micros();
     let token = format!("splitbrain-{}-{born}", std::process::id());
     let started = Cluster::start(
         target.clone(),
-        plan,
+        plan.cluster_spec(),
         processes,
         directory.clone(),
-        journal.clone(),
+        events.clone(),
         token,
         interrupt.clone(),
     );
     let run = started.await.map(|cluster| {
-        let sampler = Sampler::start(target.clone(), cluster.wiring(), journal.clone());
+        let sampler = Sampler::start(target.clone(), cluster.topology(), events.clone());
         let timeout = plan.timeout.duration();
-        let callers = Callers::new(target.clone(), cluster.wiring(), recorder, timeout);
-        let (cluster, callers, journal) = (Arc::new(cluster), Arc::new(callers), journal.clone());
+        let callers = Callers::new(target.clone(), cluster.topology(), recorder, timeout);
+        let (cluster, callers, events) = (Arc::new(cluster), Arc::new(callers), events.clone());
         let generator = Arc::new(Mutex::new(plan.workload.generator(plan.seed)));
         Run {
             plan,
             target,
             clock,
-            journal,
+            events,
             directory,
             interrupt,
             cluster,
@@ -262,7 +259,7 @@ async fn begin(
             generator,
         }
     });
-    Ok((journal, run))
+    Ok((recording, run))
 }
 
 /// One run at work.
@@ -270,7 +267,7 @@ struct Run<'a> {
     plan: &'a PlannedRun,
     target: Arc<dyn Target>,
     clock: Clock,
-    journal: Arc<Journal>,
+    events: Arc<EventLog>,
     directory: RunDirectory,
     interrupt: watch::Receiver<bool>,
     cluster: Arc<Cluster>,
@@ -284,9 +281,8 @@ impl Run<'_> {
         let mut injection = None;
         let result = tokio::select! {
             result = self.with_leader(&mut injection, traces) => result,
-            never = starvation::watch(&self.journal) => match never {},
+            never = starvation::watch(&self.events) => match never {},
             full = space::runs_out(self.directory.path()) => Err(full),
-            never = self.journal.keep_telling() => match never {},
         };
         // An error ended the load. What was proven until then still needs its faults in the report.
         if let Some(injection) = injection {
@@ -296,7 +292,8 @@ impl Run<'_> {
         let watched = self.note_unproxied(traces).await;
         self.sampler.stop().await;
         let fetched = self.cluster.fetch_logs().await;
-        traces.regions = self.plan.regions.as_ref().map(|it| self.cluster.distances(it));
+        let delay = |links: &[_]| self.cluster.measured_delay(links);
+        traces.regions = self.plan.regions.as_ref().map(|regions| regions.record(&delay));
         let stopped = self.cluster.stop().await;
         // Only now all ends are known; those that are our doing are not among them.
         traces.ends = self.cluster.unasked_ends();
@@ -313,7 +310,7 @@ impl Run<'_> {
         let members = NodeId::first(self.target.nodes() + self.target.spares()).collect();
         let has_regions = self.plan.regions.is_some();
         let found = unproxied::apply(found, &members, has_regions, &mut traces.faults);
-        found.iter().for_each(|bypass| self.journal.report(Event::Note(bypass.to_string())));
+        found.iter().for_each(|bypass| self.events.emit(Event::Note(bypass.to_string())));
         traces.unproxied.bypasses = Some(found);
         Ok(())
     }
@@ -334,7 +331,7 @@ impl Run<'_> {
         let history = self.directory.history();
         let wanted = self.plan.stop.wanted(&self.plan.expect);
         let workload = self.plan.workload.clone();
-        let live_check = LiveCheck::start(history, workload, wanted, self.journal.clone());
+        let live_check = LiveCheck::start(history, workload, wanted, self.events.clone());
         let mut stopped = None;
         let result = self.load_and_heal(&live_check, &mut stopped, injection, traces).await;
         traces.watch = live_check.finish();
@@ -352,10 +349,10 @@ impl Run<'_> {
         traces: &mut Traces,
     ) -> anyhow::Result<()> {
         self.load(live_check, stopped, injection, traces).await?;
-        self.journal.report(Event::Phase(Phase::CloseClients));
+        self.events.emit(Event::Phase(Phase::CloseClients));
         self.cluster.close_clients().await?;
 
-        self.journal.report(Event::Phase(Phase::Heal));
+        self.events.emit(Event::Phase(Phase::Heal));
         let (faults, healed) = injection.take().expect("the load began it").finish().await;
         traces.faults = faults;
         healed?;
@@ -369,11 +366,11 @@ impl Run<'_> {
     }
 
     async fn after_the_heal(&self, traces: &mut Traces) -> anyhow::Result<()> {
-        self.journal.report(Event::Phase(Phase::Quiesce));
+        self.events.emit(Event::Phase(Phase::Quiesce));
         let settling = self.settle().await;
-        self.journal.report(Event::Settling(settling.clone()));
+        self.events.emit(Event::Settling(settling.clone()));
 
-        self.journal.report(Event::Phase(Phase::FinalReads));
+        self.events.emit(Event::Phase(Phase::FinalReads));
         self.final_reads(&settling).await?;
         self.cluster.close_clients().await?;
         let write = match settling {
@@ -384,7 +381,7 @@ impl Run<'_> {
             Settling::After(_) | Settling::NoPositions => self.final_write().await,
         };
         let is_serving = matches!(write, FinalWrite::Accepted { .. });
-        self.journal.report(Event::FinalWrite(write));
+        self.events.emit(Event::FinalWrite(write));
         // With local reads, the final reads have already asked every node. A control may stop serving.
         let is_unasked = traces.incomparable && self.target.nodes() > 1;
         if is_serving && is_unasked && self.plan.part == Part::Test {
@@ -417,11 +414,11 @@ impl Run<'_> {
                     "= help: see the logs in nodes/ of the run".to_string(),
                 ),
             };
-            let misread = self.target.misread(&self.cluster.wiring(), true, bound).await;
+            let misread = self.target.misread(&self.cluster.topology(), true, bound).await;
             let misread = misread.map_or_else(String::new, |misread| format!("; {misread}"));
             anyhow::bail!("{what} within {} s of the start{misread}\n  {cause}", bound.as_secs());
         }
-        self.journal.report(Event::Phase(Phase::Ready));
+        self.events.emit(Event::Phase(Phase::Ready));
         Ok(())
     }
 
@@ -447,7 +444,7 @@ impl Run<'_> {
         if unproxied::needs_proxies(self.plan) {
             self.cluster.watch_traffic()?;
         }
-        self.journal.report(Event::Phase(Phase::Load));
+        self.events.emit(Event::Phase(Phase::Load));
         let began = self.clock.now();
         let processors = ProcessorTime::now();
         traces.load = Some((began, began));
@@ -508,7 +505,7 @@ impl Run<'_> {
             testbed: self.cluster.clone(),
             picture: self.sampler.picture(),
             recorder: self.callers.recorder.clone(),
-            journal: self.journal.clone(),
+            events: self.events.clone(),
             clock: self.clock,
         };
         injector.start(self.plan)

@@ -33,8 +33,8 @@ impl Run<'_> {
     ///
     /// When no node answers as it must, with the last answer.
     pub(super) async fn preflight(&self) -> anyhow::Result<()> {
-        let wiring = self.cluster.wiring();
-        if let Some(misread) = self.target.misread(&wiring, false, BOUND).await {
+        let topology = self.cluster.topology();
+        if let Some(misread) = self.target.misread(&topology, false, BOUND).await {
             bail!("{misread}\n  = help: docs/targets.md explains the keys of a description");
         }
         self.try_list().await?;
@@ -47,9 +47,9 @@ impl Run<'_> {
         loop {
             let mut problem = String::new();
             for node in NodeId::first(self.target.nodes()) {
-                let (address, others) = (wiring.nodes[&node].client, BTreeMap::new());
+                let (address, others) = (topology.nodes[&node].client, BTreeMap::new());
                 let timeout = self.plan.timeout.duration().max(TIMEOUT);
-                let mut client = self.target.client(&wiring, address, &others, timeout);
+                let mut client = self.target.client(&topology, address, &others, timeout);
                 let mut wrong = None;
                 for (op, expected) in steps(value, &kinds) {
                     let outcome = client.call(&op).await;
@@ -64,7 +64,7 @@ impl Run<'_> {
                 let Some((op, expected, got)) = wrong else { return Ok(()) };
                 let (expected, got) = (said(&expected[0]), said(&got));
                 let answer = client.answered();
-                problem = match wiring.driver {
+                problem = match topology.driver {
                     Some(_) => format!(
                         "the driver answered `{op}` on {node} with {answer}; expected {expected}"
                     ),
@@ -74,11 +74,11 @@ impl Run<'_> {
                 };
                 value += 3;
             }
-            if let Some(fault) = wiring.driver.as_ref().and_then(|driver| driver.fault()) {
+            if let Some(fault) = topology.driver.as_ref().and_then(|driver| driver.fault()) {
                 bail!("the driver is broken: {fault}");
             }
             if Instant::now() > deadline {
-                let help = match wiring.driver {
+                let help = match topology.driver {
                     Some(_) => {
                         "every driver must carry out `read` and `write`; see docs/drivers.md"
                     }
@@ -116,16 +116,16 @@ impl Run<'_> {
             let names = request.map(Request::names).unwrap_or_default();
             names.iter().any(|name| name.starts_with("key") || name.starts_with("prefix"))
         };
-        let wiring = self.cluster.wiring();
+        let topology = self.cluster.topology();
         // The descriptions that come with splitbrain are tested, and a driver has no pointers.
-        let is_own = self.plan.target.own.is_some() && wiring.driver.is_none();
+        let is_own = self.plan.target.own.is_some() && topology.driver.is_none();
         if !is_own || !has_key(&write) || !has_key(&read) {
             return Ok(());
         }
         let timeout = self.plan.timeout.duration().max(TIMEOUT);
         for node in NodeId::first(self.target.nodes()) {
-            let address = wiring.nodes[&node].client;
-            let mut client = self.target.client(&wiring, address, &BTreeMap::new(), timeout);
+            let address = topology.nodes[&node].client;
+            let mut client = self.target.client(&topology, address, &BTreeMap::new(), timeout);
             if !matches!(client.call(&write).await, Outcome::Ok(_)) {
                 continue;
             }

@@ -8,41 +8,13 @@ use std::io;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 
 use splitbrain_workloads::history::jsonl::Writer;
 use splitbrain_workloads::history::{Header, Micros, Stamp};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome};
 
 use crate::results::write_behind::WriteBehind;
-
-/// The clock of a run. Its zero is the run's beginning; it is monotonic and orders nothing.
-#[derive(Clone, Copy, Debug)]
-pub struct Clock {
-    began: Instant,
-}
-
-impl Clock {
-    /// Starts a clock at zero.
-    pub fn start() -> Clock {
-        Clock { began: Instant::now() }
-    }
-
-    /// The time since the run's beginning.
-    pub fn now(&self) -> Micros {
-        micros(self.began.elapsed())
-    }
-
-    /// The instant of a time of this clock.
-    pub fn instant(&self, at: Micros) -> Instant {
-        self.began + Duration::from_micros(at.0)
-    }
-}
-
-/// A length of time as it is recorded.
-pub fn micros(length: Duration) -> Micros {
-    Micros(u64::try_from(length.as_micros()).unwrap_or(u64::MAX))
-}
+use crate::testbed::clock::Clock;
 
 /// Records operations.
 pub struct Recorder {
@@ -145,6 +117,7 @@ mod tests {
     use std::io::BufReader;
     use std::sync::{Arc, mpsc};
     use std::thread;
+    use std::time::Duration;
 
     use nix::sys::stat::Mode;
     use nix::unistd::mkfifo;

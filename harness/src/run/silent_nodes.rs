@@ -18,13 +18,13 @@ impl Run<'_> {
     pub(super) async fn silent_nodes(&self) -> Vec<(NodeId, Reason)> {
         let reads = self.plan.workload.final_operations();
         let read = reads.first().expect("every workload has final reads");
-        let wiring = &self.cluster.wiring();
+        let topology = &self.cluster.topology();
         let timeout = self.plan.timeout.duration().max(TIMEOUT_MIN);
         let deadline = Instant::now() + SETTLE_BOUND;
         let ask = |node: NodeId| async move {
             loop {
-                let address = wiring.nodes[&node].client;
-                let mut client = self.target.client(wiring, address, &BTreeMap::new(), timeout);
+                let address = topology.nodes[&node].client;
+                let mut client = self.target.client(topology, address, &BTreeMap::new(), timeout);
                 match client.call(read).await {
                     Outcome::Ok(_) => return None,
                     outcome if outcome.is_refusal() => return None,

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use splitbrain_reports::record::Event;
 
-use super::recorder::micros;
-use crate::testbed::events::Journal;
+use crate::testbed::clock::micros;
+use crate::testbed::events::EventLog;
 
 const TICK: Duration = Duration::from_millis(20);
 
@@ -14,13 +14,13 @@ const TICK: Duration = Duration::from_millis(20);
 const LATE: Duration = Duration::from_millis(50);
 
 /// Reports an [`Event::Starved`] whenever a timer is late.
-pub(super) async fn watch(journal: &Journal) -> Infallible {
+pub(super) async fn watch(events: &EventLog) -> Infallible {
     let mut last = Instant::now();
     loop {
         tokio::time::sleep(TICK).await;
         let since = std::mem::replace(&mut last, Instant::now()).elapsed();
         if since >= TICK + LATE {
-            journal.report(Event::Starved(micros(since.saturating_sub(TICK))));
+            events.emit(Event::Starved(micros(since.saturating_sub(TICK))));
         }
     }
 }

@@ -25,7 +25,7 @@ use super::names::Names;
 use super::program::{output, program_of};
 use super::request::{self, Answered, Request};
 use super::{
-    Beside, Client, MemberChange, NodeStatus, Position, Target, Unanswered, Unusable, Wiring,
+    Client, MemberChange, NodeStatus, Position, Sidecar, Target, Topology, Unanswered, Unusable,
 };
 use super::{keys, role, shell, template};
 use crate::results::secret;
@@ -66,8 +66,8 @@ impl Described {
         let description = description.with(&spec.all_settings()).map_err(unusable)?;
         let description = description.with_constants(&spec.all_settings()).map_err(unusable)?;
         // Nothing listens anywhere yet; only settings have a meaning.
-        let nowhere = Wiring::default();
-        let names = Names { wiring: &nowhere, node: NodeId(1), spec, member: None };
+        let nowhere = Topology::default();
+        let names = Names { topology: &nowhere, node: NodeId(1), spec, member: None };
         let line = |line: &Option<String>| match line {
             Some(line) => names.words(line).map(Some).map_err(unusable),
             None => Ok(None),
@@ -123,20 +123,21 @@ impl Described {
     async fn ask(
         &self,
         request: &Request,
-        wiring: &Wiring,
+        topology: &Topology,
         node: NodeId,
         member: Option<NodeId>,
         limit: Duration,
     ) -> Result<Answered, Unanswered> {
         use Unanswered::{Never, NotYet};
-        let names = Names { wiring, node, spec: &self.spec, member };
-        let endpoints = &wiring.nodes[&node];
+        let names = Names { topology, node, spec: &self.spec, member };
+        let endpoints = &topology.nodes[&node];
         if let Some(text) = &request.log {
             let is_logged = endpoints.logged(&names.text(text)).then(Answered::default);
             return is_logged.ok_or_else(|| NotYet(format!("{text:?} is not in its log")));
         }
         let (answer, success) = if let Some(command) = &request.command {
-            let commands = wiring.commands.as_ref().ok_or(Never("no command can be run".into()))?;
+            let commands =
+                topology.commands.as_ref().ok_or(Never("no command can be run".into()))?;
             let words = names.words(command).map_err(Never)?;
             program_of(&words[0]).map_err(|missing| Never(secret::masked(&missing.what)))?;
             let ended = commands.run(&words, limit).await;
@@ -144,7 +145,7 @@ impl Described {
             (Answered::new(status, text), 0..1)
         } else if let Some(operation) = &request.driver {
             let driver =
-                wiring.driver.as_ref().ok_or(Never("the target has no `driver`".into()))?;
+                topology.driver.as_ref().ok_or(Never("the target has no `driver`".into()))?;
             (driver.tell(endpoints.client, operation, limit).await?, 200..300)
         } else if request.line().is_none() {
             let connected = tokio::net::TcpStream::connect(endpoints.client);
@@ -229,15 +230,15 @@ impl Target for Described {
     fn command(
         &self,
         node: NodeId,
-        wiring: &Wiring,
+        topology: &Topology,
         is_first_start: bool,
     ) -> anyhow::Result<Vec<String>> {
         let Description { run, first, spare, shared, beside, .. } = &*self.description;
-        let names = Names { wiring, node: wiring.owner(node), spec: &self.spec, member: None };
+        let names = Names { topology, node: topology.owner(node), spec: &self.spec, member: None };
         let more = first.as_ref().filter(|_| node == NodeId(1) && is_first_start);
-        let line = match wiring.beside.get(&node) {
-            Some(Beside { name, of: None }) => Some(&shared[name].run),
-            Some(Beside { name, .. }) => Some(&beside[name]),
+        let line = match topology.beside.get(&node) {
+            Some(Sidecar { name, of: None }) => Some(&shared[name].run),
+            Some(Sidecar { name, .. }) => Some(&beside[name]),
             None if node.0 > self.spec.nodes => spare.as_ref(),
             None => run.as_ref(),
         };
@@ -250,20 +251,20 @@ impl Target for Described {
         Ok(words)
     }
 
-    fn environment(&self, node: NodeId, wiring: &Wiring) -> BTreeMap<String, String> {
-        let names = Names { wiring, node: wiring.owner(node), spec: &self.spec, member: None };
+    fn environment(&self, node: NodeId, topology: &Topology) -> BTreeMap<String, String> {
+        let names = Names { topology, node: topology.owner(node), spec: &self.spec, member: None };
         let env = self.description.env.iter();
         let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
-        wiring.environment().into_iter().chain(own).collect()
+        topology.environment().into_iter().chain(own).collect()
     }
 
-    fn words(&self, line: &str, node: NodeId, wiring: &Wiring) -> anyhow::Result<Vec<String>> {
-        let names = Names { wiring, node, spec: &self.spec, member: None };
+    fn words(&self, line: &str, node: NodeId, topology: &Topology) -> anyhow::Result<Vec<String>> {
+        let names = Names { topology, node, spec: &self.spec, member: None };
         names.words(line).map_err(anyhow::Error::msg)
     }
 
-    fn files(&self, node: NodeId, wiring: &Wiring) -> anyhow::Result<BTreeMap<String, String>> {
-        let names = Names { wiring, node, spec: &self.spec, member: None };
+    fn files(&self, node: NodeId, topology: &Topology) -> anyhow::Result<BTreeMap<String, String>> {
+        let names = Names { topology, node, spec: &self.spec, member: None };
         let mut callers = Vec::new();
         keys::visit(&mut to_json(&self.description), &mut |_, _, text| callers.push(text.clone()));
         let file = |(name, text): (&String, &String)| {
@@ -302,9 +303,9 @@ impl Target for Described {
         self.faketime.as_ref().and_then(|_| faketime::refuses(kind, form))
     }
 
-    async fn clock(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Option<NodeClock> {
+    async fn clock(&self, topology: &Topology, node: NodeId, limit: Duration) -> Option<NodeClock> {
         let Description { status, running, time, .. } = &*self.description;
-        let answer = self.ask(status.as_ref()?, wiring, node, None, limit).await.ok()?;
+        let answer = self.ask(status.as_ref()?, topology, node, None, limit).await.ok()?;
         let time = template::plain(&answer.find(time.as_ref()?));
         let wall = chrono::DateTime::parse_from_rfc3339(&time).ok()?.timestamp_micros();
         Some(NodeClock {
@@ -313,25 +314,35 @@ impl Target for Described {
         })
     }
 
-    async fn ready(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Result<(), String> {
+    async fn ready(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<(), String> {
         let Description { shared, ready, status, .. } = &*self.description;
-        let request = match wiring.beside.get(&node) {
+        let request = match topology.beside.get(&node) {
             // An agent need not listen anywhere.
-            Some(Beside { of: Some(_), .. }) => return Ok(()),
-            Some(Beside { name, .. }) => shared[name].ready.as_ref(),
+            Some(Sidecar { of: Some(_), .. }) => return Ok(()),
+            Some(Sidecar { name, .. }) => shared[name].ready.as_ref(),
             None => ready.as_ref().or(status.as_ref()),
         };
         let request = request.cloned().unwrap_or_default();
-        let answer = self.ask(&request, wiring, node, None, limit).await;
+        let answer = self.ask(&request, topology, node, None, limit).await;
         answer.map(drop).map_err(|why| format!("`{}`: {}", request.title(), String::from(why)))
     }
 
-    async fn status(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Option<NodeStatus> {
+    async fn status(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Option<NodeStatus> {
         let description = &*self.description;
         let request = description.status.as_ref().or(description.ready.as_ref());
         let request = request.cloned().unwrap_or_default();
         let asked = std::time::Instant::now();
-        let answer = self.ask(&request, wiring, node, None, limit).await.ok()?;
+        let answer = self.ask(&request, topology, node, None, limit).await.ok()?;
         let part = |at: &Option<String>| at.as_ref().map(|at| answer.find(at));
         let number = |at: &Option<String>| {
             let value = template::plain(&part(at)?);
@@ -340,12 +351,12 @@ impl Target for Described {
         let members = |at: &Option<String>| {
             let listed = part(at).unwrap_or_default();
             let listed = listed.as_array().into_iter().flatten();
-            listed.filter_map(|it| wiring.node_of(&template::plain(it))).collect()
+            listed.filter_map(|it| topology.node_of(&template::plain(it))).collect()
         };
         if let Some(id) = part(&description.id).filter(|id| !id.is_null()) {
-            wiring.learn(template::plain(&id), node);
+            topology.learn(template::plain(&id), node);
         }
-        let named = part(&description.leader).map(|it| wiring.node_of(&template::plain(&it)));
+        let named = part(&description.leader).map(|it| topology.node_of(&template::plain(&it)));
         let role = match (part(&description.role), named) {
             (Some(role), _) => role::of(&template::plain(&role), &description.leader_roles),
             (None, Some(leader)) if leader == Some(node) => Role::Leader,
@@ -353,7 +364,7 @@ impl Target for Described {
             (None, None) => Role::Up,
         };
         if role == Role::Leader {
-            wiring.learn(LAST_LEADER.to_string(), node);
+            topology.learn(LAST_LEADER.to_string(), node);
         }
         let decimal = |at: &Option<String>| {
             let value = template::plain(&part(at)?).parse::<f64>().ok();
@@ -377,7 +388,7 @@ impl Target for Described {
             leader: match named {
                 // Whoever leads need not name itself.
                 Some(leader) => leader.or((role == Role::Leader).then_some(node)),
-                None => wiring.node_of(LAST_LEADER).filter(|_| role != Role::Up),
+                None => topology.node_of(LAST_LEADER).filter(|_| role != Role::Up),
             },
             position,
             says_behind: decimal(&description.seconds_behind)
@@ -387,12 +398,12 @@ impl Target for Described {
         })
     }
 
-    async fn misread(&self, wiring: &Wiring, is_late: bool, limit: Duration) -> Option<String> {
+    async fn misread(&self, topology: &Topology, is_late: bool, limit: Duration) -> Option<String> {
         let Description { status, leader, role, epoch, applied, committed, lag, .. } =
             &*self.description;
         let (mut answers, mut refused) = (Vec::new(), None);
         for node in NodeId::first(self.spec.nodes) {
-            match self.ask(status.as_ref()?, wiring, node, None, limit).await {
+            match self.ask(status.as_ref()?, topology, node, None, limit).await {
                 Ok(answer) => answers.push(answer),
                 Err(why) => refused = Some(format!("`status` of {node}: {}", String::from(why))),
             }
@@ -420,14 +431,19 @@ impl Target for Described {
         nowhere.or(no_time).or(is_late.then(|| format!("the last status was {}", last.excerpt())))
     }
 
-    async fn promote(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Result<(), String> {
+    async fn promote(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<(), String> {
         let request = self.description.promote.as_ref().ok_or("the target has no `promote`")?;
-        self.ask(request, wiring, node, None, limit).await.map(drop).map_err(String::from)
+        self.ask(request, topology, node, None, limit).await.map(drop).map_err(String::from)
     }
 
     async fn change_members(
         &self,
-        wiring: &Wiring,
+        topology: &Topology,
         via: NodeId,
         change: MemberChange,
         limit: Duration,
@@ -437,32 +453,32 @@ impl Target for Described {
             MemberChange::Remove(node) => (&self.description.remove, node),
         };
         let request = request.as_ref().ok_or("the target cannot change its members")?;
-        self.ask(request, wiring, via, Some(node), limit).await.map(drop).map_err(String::from)
+        self.ask(request, topology, via, Some(node), limit).await.map(drop).map_err(String::from)
     }
 
     async fn join(
         &self,
-        wiring: &Wiring,
+        topology: &Topology,
         step: usize,
         limit: Duration,
     ) -> Option<Result<String, Unanswered>> {
         let request = self.description.after.get(step)?;
-        Some(self.ask(request, wiring, NodeId(1), None, limit).await.map(|answer| answer.text))
+        Some(self.ask(request, topology, NodeId(1), None, limit).await.map(|answer| answer.text))
     }
 
     fn client(
         &self,
-        wiring: &Arc<Wiring>,
+        topology: &Arc<Topology>,
         address: SocketAddr,
         others: &BTreeMap<NodeId, SocketAddr>,
         limit: Duration,
     ) -> Box<dyn Client> {
-        if let Some(driver) = wiring.driver.clone() {
+        if let Some(driver) = topology.driver.clone() {
             return Box::new(DriverClient { driver, address, limit, last: None });
         }
         Box::new(HttpClient {
             description: self.description.clone(),
-            wiring: wiring.clone(),
+            topology: topology.clone(),
             settings: self.settings.clone(),
             client: http::client(limit, &self.description)
                 .expect("one like it was made when the target was opened"),
@@ -493,7 +509,7 @@ fn version_in(text: &str) -> String {
 pub(crate) fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
     let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
     let Some(check) = description.check.as_ref().filter(|_| is_known) else { return Ok(()) };
-    let nowhere = Wiring::default();
-    let names = Names { wiring: &nowhere, node: NodeId(1), spec, member: None };
+    let nowhere = Topology::default();
+    let names = Names { topology: &nowhere, node: NodeId(1), spec, member: None };
     output(&names.words(check)?).map(drop)
 }

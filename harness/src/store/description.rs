@@ -18,10 +18,10 @@ use splitbrain_workloads::operation::{Capability, NodeId, OpKind};
 use super::keys::{self, Scope};
 use super::merge::merge;
 use super::request::{self, Check, Request};
-use super::{Beside, template};
+use super::{Sidecar, template};
 use crate::config::from_json;
 use crate::config::units::Time;
-use crate::faults::{FilePattern, FileRole};
+use crate::store::files::{FilePattern, FileRole};
 
 /// A store under test. Every text is a template; see docs/targets.md for the names in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -319,10 +319,10 @@ impl Description {
 
     /// The processes that are no nodes. Their numbers follow those of so many members and spares: first
     /// those that all share, then the agents.
-    pub fn beside(&self, members: u16) -> BTreeMap<NodeId, Beside> {
-        let shared = self.shared.keys().map(|name| Beside { name: name.clone(), of: None });
+    pub fn beside(&self, members: u16) -> BTreeMap<NodeId, Sidecar> {
+        let shared = self.shared.keys().map(|name| Sidecar { name: name.clone(), of: None });
         let agents = self.beside.keys().flat_map(|name| {
-            NodeId::first(members).map(|node| Beside { name: name.clone(), of: Some(node) })
+            NodeId::first(members).map(|node| Sidecar { name: name.clone(), of: Some(node) })
         });
         (members + 1..).map(NodeId).zip(shared.chain(agents)).collect()
     }

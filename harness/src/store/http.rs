@@ -22,7 +22,7 @@ use splitbrain_workloads::operation::{
 use super::answer::{Answer, malformed};
 use super::description::Description;
 use super::request::{self, Answered, Check, Request, find, pointer};
-use super::{Client, Wiring, template};
+use super::{Client, Topology, template};
 use crate::results::secret;
 
 /// How long a request that somebody types is good for, where it says until when.
@@ -69,7 +69,7 @@ fn identity(file: &str) -> anyhow::Result<reqwest::Identity> {
 /// A client of one node.
 pub(super) struct HttpClient {
     pub(super) description: Arc<Description>,
-    pub(super) wiring: Arc<Wiring>,
+    pub(super) topology: Arc<Topology>,
     pub(super) settings: Arc<BTreeMap<String, String>>,
     pub(super) client: reqwest::Client,
     pub(super) address: SocketAddr,
@@ -226,7 +226,7 @@ impl HttpClient {
         if let Some(leader) = redirect.as_ref().map(|at| answer.find(at))
             && self.has_failed(request, &answer)
             && let Some(address) =
-                self.wiring.node_of(&template::plain(&leader)).and_then(|it| self.others.get(&it))
+                self.topology.node_of(&template::plain(&leader)).and_then(|it| self.others.get(&it))
         {
             return request::send(build(*address)?).await;
         }
@@ -383,8 +383,8 @@ impl HttpClient {
     /// What a name means in every request of this run.
     fn constant(&self, name: &str) -> Option<Json> {
         Some(Json::String(match name {
-            "cluster" => self.wiring.token.clone(),
-            "cluster.password" => self.wiring.password.clone()?,
+            "cluster" => self.topology.token.clone(),
+            "cluster.password" => self.topology.password.clone()?,
             _ => template::setting(self.settings.get(name)?),
         }))
     }

@@ -5,7 +5,6 @@
 //! workload and no checker, and it starts nothing by itself: `run` asks it for command lines and hands
 //! them to the reaper.
 
-pub(crate) mod files;
 mod answer;
 pub(crate) mod catalog;
 pub mod clock;
@@ -14,6 +13,7 @@ pub mod description;
 pub mod disk;
 pub mod driver;
 mod faketime;
+pub mod files;
 pub(crate) mod http;
 pub(crate) mod keys;
 pub(crate) mod like;
@@ -131,7 +131,7 @@ impl Endpoints {
 
 /// A cluster's addresses, and the name that keeps it apart from all other clusters.
 #[derive(Default)]
-pub struct Wiring {
+pub struct Topology {
     /// Unique per run: a node of a former run that is still alive must not be believed.
     pub token: String,
     /// `{cluster.password}`: random letters and digits, different in every run. `None` if the description
@@ -142,7 +142,7 @@ pub struct Wiring {
     /// By node: the members, the spares and then the processes that are no nodes.
     pub nodes: BTreeMap<NodeId, Endpoints>,
     /// Which of them are no nodes. Faults know them by their number.
-    pub beside: BTreeMap<NodeId, Beside>,
+    pub beside: BTreeMap<NodeId, Sidecar>,
     /// Runs commands, for what can only be asked so.
     pub commands: Option<Commands>,
     /// The program that carries out the operations of clients, if that is not done here.
@@ -151,12 +151,12 @@ pub struct Wiring {
     pub learned: Mutex<BTreeMap<String, NodeId>>,
 }
 
-/// The environment variable in which every process of a run finds [`Wiring::password`].
+/// The environment variable in which every process of a run finds [`Topology::password`].
 pub const PASSWORD_VARIABLE: &str = "SPLITBRAIN_PASSWORD";
 
 /// A process that is no node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Beside {
+pub struct Sidecar {
     /// Its name in the description.
     pub name: String,
     /// Whose it is, such as the agent of a node; nobody's if all nodes share it.
@@ -164,7 +164,7 @@ pub struct Beside {
 }
 
 /// `locks`, or `agent-1` for that of `n1`.
-impl fmt::Display for Beside {
+impl fmt::Display for Sidecar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.of {
             Some(of) => write!(f, "{}-{}", self.name, of.0),
@@ -173,7 +173,7 @@ impl fmt::Display for Beside {
     }
 }
 
-impl Wiring {
+impl Topology {
     /// The environment variables that nodes, commands and the driver all get.
     pub fn environment(&self) -> BTreeMap<String, String> {
         self.password.iter().map(|password| (PASSWORD_VARIABLE.into(), password.clone())).collect()
@@ -186,7 +186,7 @@ impl Wiring {
 
     /// The process that is called so by a node.
     fn beside(&self, name: &str, node: NodeId) -> Option<NodeId> {
-        let is_meant = |it: &Beside| it.name == name && it.of.is_none_or(|of| of == node);
+        let is_meant = |it: &Sidecar| it.name == name && it.of.is_none_or(|of| of == node);
         self.beside.iter().find_map(|(id, it)| is_meant(it).then_some(*id))
     }
 
@@ -299,7 +299,7 @@ pub trait Target: Send + Sync {
     }
 
     /// The processes that are no nodes, behind the others in number.
-    fn beside(&self) -> BTreeMap<NodeId, Beside> {
+    fn beside(&self) -> BTreeMap<NodeId, Sidecar> {
         self.description().beside(self.nodes() + self.spares())
     }
 
@@ -336,11 +336,15 @@ pub trait Target: Send + Sync {
     /// # Errors
     ///
     /// When they cannot be made of the description.
-    fn command(&self, node: NodeId, wiring: &Wiring, is_first: bool)
-    -> anyhow::Result<Vec<String>>;
+    fn command(
+        &self,
+        node: NodeId,
+        topology: &Topology,
+        is_first: bool,
+    ) -> anyhow::Result<Vec<String>>;
 
     /// Environment variables of a node.
-    fn environment(&self, _node: NodeId, _wiring: &Wiring) -> BTreeMap<String, String> {
+    fn environment(&self, _node: NodeId, _wiring: &Topology) -> BTreeMap<String, String> {
         BTreeMap::new()
     }
 
@@ -349,7 +353,7 @@ pub trait Target: Send + Sync {
     /// # Errors
     ///
     /// When a value cannot be put into a script safely.
-    fn files(&self, _node: NodeId, _wiring: &Wiring) -> anyhow::Result<BTreeMap<String, String>> {
+    fn files(&self, _node: NodeId, _wiring: &Topology) -> anyhow::Result<BTreeMap<String, String>> {
         Ok(BTreeMap::new())
     }
 
@@ -358,7 +362,7 @@ pub trait Target: Send + Sync {
     /// # Errors
     ///
     /// For a line without words.
-    fn words(&self, line: &str, _node: NodeId, _wiring: &Wiring) -> anyhow::Result<Vec<String>> {
+    fn words(&self, line: &str, _node: NodeId, _wiring: &Topology) -> anyhow::Result<Vec<String>> {
         shlex::split(line).with_context(|| format!("expected a command line, got `{line}`"))
     }
 
@@ -392,27 +396,37 @@ pub trait Target: Send + Sync {
     }
 
     /// What one node says of its clocks, asked at its real port. Nothing by default.
-    async fn clock(&self, _: &Wiring, _: NodeId, _limit: Duration) -> Option<NodeClock> {
+    async fn clock(&self, _: &Topology, _: NodeId, _limit: Duration) -> Option<NodeClock> {
         None
     }
 
     /// What one node says of itself, asked at its real port; `None` when it does not answer
     /// within `limit`.
-    async fn status(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Option<NodeStatus>;
+    async fn status(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Option<NodeStatus>;
 
     /// Asks whether a node that was started is ready.
     ///
     /// # Errors
     ///
     /// Why it is not: what the node, the command or the driver answered.
-    async fn ready(&self, wiring: &Wiring, node: NodeId, limit: Duration) -> Result<(), String> {
-        self.status(wiring, node, limit).await.map(drop).ok_or_else(|| "no answer".to_string())
+    async fn ready(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<(), String> {
+        self.status(topology, node, limit).await.map(drop).ok_or_else(|| "no answer".to_string())
     }
 
     /// Tries one step of `after`, and returns its answer; `None` when there is no such step.
     async fn join(
         &self,
-        _wiring: &Wiring,
+        _wiring: &Topology,
         _step: usize,
         _limit: Duration,
     ) -> Option<Result<String, Unanswered>> {
@@ -421,7 +435,12 @@ pub trait Target: Send + Sync {
 
     /// What the description says of the status and no node says, though all are well. Of a cluster
     /// that `is_late` at least what was answered.
-    async fn misread(&self, _wiring: &Wiring, _is_late: bool, _limit: Duration) -> Option<String> {
+    async fn misread(
+        &self,
+        _wiring: &Topology,
+        _is_late: bool,
+        _limit: Duration,
+    ) -> Option<String> {
         None
     }
 
@@ -430,14 +449,14 @@ pub trait Target: Send + Sync {
     /// # Errors
     ///
     /// The answer of a target that refused, or why no answer came.
-    async fn promote(&self, _: &Wiring, _: NodeId, _limit: Duration) -> Result<(), String> {
+    async fn promote(&self, _: &Topology, _: NodeId, _limit: Duration) -> Result<(), String> {
         Err("the target has no `promote`".to_string())
     }
 
     /// Asks one node for a change of the members, at its real port. The error is its answer.
     async fn change_members(
         &self,
-        _wiring: &Wiring,
+        _wiring: &Topology,
         _via: NodeId,
         _change: MemberChange,
         _limit: Duration,
@@ -450,7 +469,7 @@ pub trait Target: Send + Sync {
     /// who redirects has done nothing.
     fn client(
         &self,
-        wiring: &Arc<Wiring>,
+        topology: &Arc<Topology>,
         address: SocketAddr,
         others: &BTreeMap<NodeId, SocketAddr>,
         limit: Duration,

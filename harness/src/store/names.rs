@@ -21,12 +21,12 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::shell::{self, Part};
 use super::template::{self, Place};
-use super::{PASSWORD_VARIABLE, Wiring};
+use super::{PASSWORD_VARIABLE, Topology};
 use crate::suite::target::TargetSpec;
 
 /// What one node calls by which name.
 pub(super) struct Names<'a> {
-    pub(super) wiring: &'a Wiring,
+    pub(super) topology: &'a Topology,
     pub(super) node: NodeId,
     pub(super) spec: &'a TargetSpec,
     /// The node that joins or leaves.
@@ -52,8 +52,8 @@ impl Names<'_> {
             return Some(format!("{switch}={}", self.setting(switch)?));
         }
         match name {
-            "cluster" => return Some(self.wiring.token.clone()),
-            "cluster.password" => return self.wiring.password.clone(),
+            "cluster" => return Some(self.topology.token.clone()),
+            "cluster.password" => return self.topology.password.clone(),
             "nodes" => return Some(self.spec.nodes.to_string()),
             "member" => return self.member.map(|node| node.to_string()),
             "user" => return Some(user()),
@@ -69,15 +69,15 @@ impl Names<'_> {
             "member" => self.member?,
             // Whom the others join; the first node joins nobody.
             "seed" => Some(NodeId(1)).filter(|seed| *seed != self.node)?,
-            name => self.wiring.beside(name, self.node).or(name.parse().ok())?,
+            name => self.topology.beside(name, self.node).or(name.parse().ok())?,
         };
         self.of_node(node, name)
     }
 
     fn of_node(&self, node: NodeId, name: &str) -> Option<String> {
-        let endpoints = self.wiring.nodes.get(&node)?;
+        let endpoints = self.topology.nodes.get(&node)?;
         let (name, part) = name.split_once('.').unwrap_or((name, ""));
-        if let Some(agent) = self.wiring.beside(name, node) {
+        if let Some(agent) = self.topology.beside(name, node) {
             return self.of_node(agent, part);
         }
         let address: SocketAddr = match name {
@@ -90,7 +90,7 @@ impl Names<'_> {
             "peer" => endpoints.peer,
             // Who dials itself needs no proxy.
             "dial" => {
-                self.wiring.nodes[&self.node].dial.get(&node).copied().unwrap_or(endpoints.peer)
+                self.topology.nodes[&self.node].dial.get(&node).copied().unwrap_or(endpoints.peer)
             }
             "advertised" => endpoints.advertised?,
             _ => return None,
@@ -114,14 +114,14 @@ impl Names<'_> {
         }
         let (group, name) = name.split_once('.')?;
         let is_member = |node: &NodeId| node.0 <= self.spec.nodes;
-        let is_spare = |node: &NodeId| !is_member(node) && !self.wiring.beside.contains_key(node);
+        let is_spare = |node: &NodeId| !is_member(node) && !self.topology.beside.contains_key(node);
         let is_meant: &dyn Fn(&NodeId) -> bool = match group {
             "all" => &is_member,
             "others" => &|node| is_member(node) && *node != self.node,
             "spares" => &|node| is_spare(node) && *node != self.node,
             _ => return None,
         };
-        let nodes = self.wiring.nodes.keys().copied().filter(is_meant);
+        let nodes = self.topology.nodes.keys().copied().filter(is_meant);
         Some(nodes.map(|node| format!("{node}.{name}")).collect())
     }
 
@@ -328,7 +328,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::store::{Beside, Endpoints};
+    use crate::store::{Endpoints, Sidecar};
 
     fn words(line: &str) -> String {
         with_names(|names| names.words(line).unwrap().join(" "))
@@ -343,20 +343,20 @@ mod tests {
             ..Endpoints::at(address(node.0 * 10), address(node.0 * 10 + 1))
         };
         let nodes: BTreeMap<_, _> = NodeId::first(7).map(|node| (node, endpoints(node))).collect();
-        let beside = |name: &str, of| Beside { name: name.to_string(), of };
+        let beside = |name: &str, of| Sidecar { name: name.to_string(), of };
         let beside = BTreeMap::from([
             (NodeId(4), beside("locks", None)),
             (NodeId(5), beside("agent", Some(NodeId(1)))),
             (NodeId(6), beside("agent", Some(NodeId(2)))),
             (NodeId(7), beside("agent", Some(NodeId(3)))),
         ]);
-        let wiring = Wiring { token: "it".to_string(), nodes, beside, ..Wiring::default() };
+        let topology = Topology { token: "it".to_string(), nodes, beside, ..Topology::default() };
         let mut spec = TargetSpec::of_kind("kv");
         let settings = [("bug", ""), ("options", "--sync=no --name 'a b'")];
         let settings = settings.map(|(name, value)| (name.to_string(), value.to_string()));
         spec.settings = BTreeMap::from(settings);
         spec.set = BTreeMap::from([("a".to_string(), "1".to_string())]);
-        use_them(&Names { wiring: &wiring, node: NodeId(2), spec: &spec, member: None })
+        use_them(&Names { topology: &topology, node: NodeId(2), spec: &spec, member: None })
     }
 
     #[test]

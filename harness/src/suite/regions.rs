@@ -12,10 +12,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::{DistanceRecord, RegionsRecord};
+use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
 use crate::config::units::Time;
 use crate::faults::{BytesPerSecond, Problem};
+use crate::testbed::clock::micros;
 use crate::testbed::network::Shape;
 use crate::testbed::network::link::{Link, Party};
 
@@ -66,6 +69,23 @@ impl Regions {
             distances.extend(there.iter().flat_map(|it| [(*it, shape), (it.reverse(), shape)]));
         }
         distances
+    }
+
+    /// Returns the planned round trips together with the measured ones. `delay` gives the measured
+    /// one-way delay of a set of links.
+    pub fn record(&self, delay: &dyn Fn(&[Link]) -> Option<Micros>) -> RegionsRecord {
+        let distance = |((one, other), asked): ((&String, &String), Time)| DistanceRecord {
+            between: (one.clone(), other.clone()),
+            asked: micros(asked.duration()),
+            measured: delay(&self.links(one, other))
+                .zip(delay(&self.links(other, one)))
+                .map(|(out, back)| Micros(out.0 + back.0)),
+        };
+        RegionsRecord {
+            nodes: self.nodes.clone(),
+            distances: self.round_trips().into_iter().map(distance).collect(),
+            clients: self.clients.clone(),
+        }
     }
 
     /// The links from one region to another.

@@ -1,127 +1,109 @@
-//! `events.jsonl`: what happened around the clients, written as it happens.
+//! The event stream of a run: phases, processes, roles and faults, in one order.
 //!
-//! Phases, processes, roles and faults; never an operation. Everything that acts on the cluster
-//! reports here, and nothing reads it during a run except whoever waits for the end.
+//! Every event is appended to `events.jsonl` and delivered to all subscribers. Client operations are
+//! not events; they are in the history.
 
-use std::convert::Infallible;
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard};
 
-use anyhow::Context as _;
-use splitbrain_reports::record::json;
-use splitbrain_reports::record::{Event, EventRecord, FaultStep, Phase};
+use splitbrain_reports::record::{Event, EventRecord, json};
 use splitbrain_workloads::history::Micros;
+use tokio::sync::mpsc;
 
+use super::clock::Clock;
 use crate::results::write_behind::WriteBehind;
-use crate::run::recorder::{Clock, Recorder};
 
-/// Told of each event as it comes, of none every now and then, and how many operations have succeeded by
-/// that time.
-pub type Listener = Box<dyn Fn(Micros, Option<&Event>, u64) + Send + Sync>;
+/// All events of a run, in the order of the file. It is unbounded, so a slow subscriber delays nothing.
+pub type Subscription = mpsc::UnboundedReceiver<EventRecord>;
 
-/// How often the listener is told how far the run is: whoever watches sees it go on.
-const TOLD_EVERY: Duration = Duration::from_millis(250);
-
-/// Takes events of a run, in the order in which they are reported.
-pub struct Journal {
+/// The event stream of one run.
+pub struct EventLog {
     clock: Clock,
-    recorder: Arc<Recorder>,
-    lines: Mutex<Lines>,
-    listener: Listener,
+    state: Mutex<State>,
 }
 
-struct Lines {
+struct State {
     file: WriteBehind,
-    events: Vec<EventRecord>,
+    records: Vec<EventRecord>,
+    subscribers: Vec<mpsc::UnboundedSender<EventRecord>>,
 }
 
-impl Journal {
-    /// Opens an event file for writing.
-    ///
-    /// # Errors
-    ///
-    /// When the file cannot be created.
-    pub fn create(
-        path: &Path,
-        clock: Clock,
-        recorder: Arc<Recorder>,
-        listener: Listener,
-    ) -> io::Result<Journal> {
+impl EventLog {
+    /// Creates the event file.
+    pub fn create(path: &Path, clock: Clock) -> io::Result<EventLog> {
         let mut file = WriteBehind::create(path)?;
         json::write_events_header(&mut file)?;
-        let lines = Mutex::new(Lines { file, events: Vec::new() });
-        Ok(Journal { clock, recorder, lines, listener })
+        let state = Mutex::new(State { file, records: Vec::new(), subscribers: Vec::new() });
+        Ok(EventLog { clock, state })
     }
 
-    /// Reports an event. Events are rare, so each is written at once; nobody waits for that.
-    pub fn report(&self, event: Event) {
-        let record = {
-            let mut lines = self.lines.lock().expect("no holder of this lock panics");
-            let record = EventRecord { us: self.clock.now(), event };
-            // One write a line, so that a killed run tears at most its last one.
-            let mut line = Vec::new();
-            let written =
-                json::write_event(&record, &mut line).and_then(|()| lines.file.write_all(&line));
-            // `events` tells the first error of the file.
-            written.ok();
-            lines.file.hurry();
-            lines.events.push(record.clone());
-            record
-        };
-        (self.listener)(record.us, Some(&record.event), self.recorder.succeeded());
+    /// Timestamps an event and appends it to the stream. Waits for neither the disk nor a subscriber.
+    pub fn emit(&self, event: Event) {
+        let mut state = self.state();
+        let record = EventRecord { us: self.clock.now(), event };
+        // One write per line, so that a killed run tears at most its last line. `flush` reports errors.
+        let mut line = Vec::new();
+        json::write_event(&record, &mut line).and_then(|()| state.file.write_all(&line)).ok();
+        state.file.hurry();
+        state.subscribers.retain(|subscriber| subscriber.send(record.clone()).is_ok());
+        state.records.push(record);
     }
 
-    /// What the clock of the run says.
+    /// Subscribes to the stream from its first event on.
+    pub fn subscribe(&self) -> Subscription {
+        let (sender, subscription) = mpsc::unbounded_channel();
+        let mut state = self.state();
+        state.records.iter().for_each(|record| drop(sender.send(record.clone())));
+        state.subscribers.push(sender);
+        subscription
+    }
+
+    /// Returns the time on the clock of the run.
     pub fn now(&self) -> Micros {
         self.clock.now()
     }
 
-    /// Tells the listener again and again how far the run is.
-    pub async fn keep_telling(&self) -> Infallible {
-        loop {
-            tokio::time::sleep(TOLD_EVERY).await;
-            (self.listener)(self.clock.now(), None, self.recorder.succeeded());
-        }
-    }
-
-    /// When the first fault was in force, if one was.
-    pub fn first_in_force(&self) -> Option<Micros> {
-        let lines = self.lines.lock().expect("no holder of this lock panics");
-        let in_force = |record: &&EventRecord| {
-            matches!(record.event, Event::Fault { step: FaultStep::InForce, .. })
-        };
-        lines.events.iter().find(in_force).map(|record| record.us)
-    }
-
-    /// Says that the run is over, and waits until its files are written.
+    /// Blocks until all events so far are in the file, and returns them.
     ///
     /// # Errors
     ///
-    /// The first error of any write of either; a full disk, most likely.
-    pub async fn finish(self: Arc<Self>) -> anyhow::Result<Vec<EventRecord>> {
-        self.report(Event::Phase(Phase::Stopped));
-        // The runtime's threads are for those who do not wait for a disk.
-        let written = tokio::task::spawn_blocking(move || {
-            let events = self.events().context("cannot write the events")?;
-            self.recorder.finish().context("cannot write the history")?;
-            Ok(events)
-        });
-        written.await.context("the end of the files crashed")?
-    }
-
-    /// All events so far, which are in the file by then.
-    ///
-    /// # Errors
-    ///
-    /// The first error of any write of the file; a full disk, most likely.
-    pub fn events(&self) -> io::Result<Vec<EventRecord>> {
-        let (mut file, events) = {
-            let lines = self.lines.lock().expect("no holder of this lock panics");
-            (lines.file.clone(), lines.events.clone())
+    /// The first error of any write to the file, most likely a full disk.
+    pub fn flush(&self) -> io::Result<Vec<EventRecord>> {
+        let (mut file, records) = {
+            let state = self.state();
+            (state.file.clone(), state.records.clone())
         };
         file.flush()?;
-        Ok(events)
+        Ok(records)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no holder of this lock panics")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn early_and_late_subscribers_get_all_events_in_the_same_order() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = EventLog::create(&directory.path().join("events"), Clock::start()).unwrap();
+        let emit = || (0..100).for_each(|number| log.emit(Event::Note(number.to_string())));
+        let early = log.subscribe();
+        let late = std::thread::scope(|scope| {
+            scope.spawn(emit);
+            emit();
+            scope.spawn(emit);
+            log.subscribe()
+        });
+        let records = log.flush().unwrap();
+        assert_eq!(records.len(), 300);
+        for mut subscription in [early, late] {
+            let received: Vec<_> = std::iter::from_fn(|| subscription.try_recv().ok()).collect();
+            assert_eq!(received, records);
+        }
     }
 }

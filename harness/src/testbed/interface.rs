@@ -14,9 +14,9 @@ use futures_util::future::join_all;
 use splitbrain_workloads::operation::NodeId;
 use thiserror::Error;
 
-use crate::store::files::{FilePattern, FileRole};
 use crate::store::clock::ClockReading;
 use crate::store::disk::{DiskOrders, DiskReport};
+use crate::store::files::{FilePattern, FileRole};
 use crate::store::{MemberChange, NodeStatus};
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::host::local::process_table::Entry;
@@ -44,6 +44,15 @@ pub(crate) async fn at_all<'n, F: Future<Output = anyhow::Result<()>>>(
         true => Ok(()),
         false => Err(TargetFailed(failed.join("; ")).into()),
     }
+}
+
+/// Instrumentation that a node must be started with, so that a fault can reach it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Instrument {
+    /// A file layer that injects disk faults.
+    Disk,
+    /// Clocks that can be skewed.
+    Clock,
 }
 
 /// What is to be done to a data directory.

@@ -36,7 +36,7 @@ pub fn complains(line: &str) -> bool {
 
 /// The last lines of a file, each indented as those of an error's help are, with the last line before them
 /// that complains if none of them does; says so when there are no lines.
-pub fn last_words(log: &Path) -> String {
+pub fn log_tail(log: &Path) -> String {
     let said = crate::results::secret::masked(&tail(log).unwrap_or_default());
     let is_shown = |line: &&str| {
         let line = line.trim_start();
@@ -58,15 +58,15 @@ pub fn last_words(log: &Path) -> String {
 
 /// The last lines of a node's standard output and standard error, and a help line that names the files.
 /// Many programs log to the first and only warn on the second, so neither is enough.
-pub fn last_words_of_node(folder: &Path) -> String {
+pub fn tail_of_node(folder: &Path) -> String {
     let logs = ["stdout.log", "stderr.log"];
     let has_text =
         |log: &&str| std::fs::metadata(folder.join(log)).is_ok_and(|file| file.len() > 0);
     let (lines, help) = match logs.into_iter().filter(has_text).collect::<Vec<_>>()[..] {
-        [] => (last_words(&folder.join(logs[1])), folder.display().to_string()),
-        [only] => (last_words(&folder.join(only)), folder.join(only).display().to_string()),
+        [] => (log_tail(&folder.join(logs[1])), folder.display().to_string()),
+        [only] => (log_tail(&folder.join(only)), folder.join(only).display().to_string()),
         _ => (
-            logs.map(|log| format!("\n  {log}:{}", last_words(&folder.join(log)))).concat(),
+            logs.map(|log| format!("\n  {log}:{}", log_tail(&folder.join(log)))).concat(),
             format!("{} and {}", folder.join(logs[0]).display(), logs[1]),
         ),
     };
@@ -90,18 +90,18 @@ mod tests {
     fn the_last_lines_are_shown_and_silence_is_said() {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("stderr.log");
-        assert_eq!(last_words(&log), "\n  it printed nothing");
+        assert_eq!(log_tail(&log), "\n  it printed nothing");
         let lines: String = (1..=9).map(|number| format!("line {number}\n\n")).collect();
         std::fs::write(&log, lines).unwrap();
         let last = "\n  | line 5\n  | line 6\n  | line 7\n  | line 8\n  | line 9";
-        assert_eq!(last_words(&log), last);
+        assert_eq!(log_tail(&log), last);
         let options: String = (1..=9).map(|number| format!("  -{number}  an option\n")).collect();
         std::fs::write(&log, format!("start\nkv: Unknown option -x\n{options}")).unwrap();
-        assert!(last_words(&log).starts_with("\n  | kv: Unknown option -x\n  | ...\n  |   -5"));
+        assert!(log_tail(&log).starts_with("\n  | kv: Unknown option -x\n  | ...\n  |   -5"));
         std::fs::write(&log, "Error: no data\n\tat Main.main(Main.java:7)\n\t... 4 more\n")
             .unwrap();
-        assert_eq!(last_words(&log), "\n  | Error: no data");
+        assert_eq!(log_tail(&log), "\n  | Error: no data");
         std::fs::write(&log, "x".repeat(20_000)).unwrap();
-        assert_eq!(last_words(&log).len(), "\n  | ".len() + BYTES as usize);
+        assert_eq!(log_tail(&log).len(), "\n  | ".len() + BYTES as usize);
     }
 }

@@ -1,7 +1,7 @@
 //! Every form of a partition, and whom a fault can be aimed at: each is seen, and each is betrayed
 //! when it is turned into a no-op.
 
-use splitbrain::faults::Testbed;
+use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 

@@ -1,6 +1,6 @@
 //! Faults of processes and of who they are, seen in the kernel's table and in what nodes say.
 
-use splitbrain::faults::Testbed;
+use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use splitbrain::faults::Testbed;
 use splitbrain::suite::plan::PlannedRun;
+use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 

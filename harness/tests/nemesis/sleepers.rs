@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use splitbrain::faults::{DataChange, Injector, Program, Replacement, Testbed};
-use splitbrain::run::recorder::{Clock, Recorder};
+use splitbrain::faults::Injector;
+use splitbrain::run::recorder::Recorder;
 use splitbrain::store::clock::ClockReading;
 use splitbrain::store::description::{Description, Setting};
 use splitbrain::store::disk::{DiskOrders, DiskReport};
@@ -17,7 +17,8 @@ use splitbrain::store::{MemberChange, NodeStatus};
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain::suite::target::TargetKind;
-use splitbrain::testbed::events::Journal;
+use splitbrain::testbed::clock::Clock;
+use splitbrain::testbed::events::EventLog;
 use splitbrain::testbed::host::local::ExitStatus;
 use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
@@ -25,6 +26,7 @@ use splitbrain::testbed::host::local::process_table::{Entry, Root};
 use splitbrain::testbed::network::link::Link;
 use splitbrain::testbed::network::{Dials, HalfOpen, LinkEvidence, Network, Shape};
 use splitbrain::testbed::status::Picture;
+use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
 use splitbrain_reports::record::{Effect, FaultRecord, Role};
 use splitbrain_workloads::history::Header;
 use splitbrain_workloads::operation::{Capability, NodeId};
@@ -416,21 +418,21 @@ pub(crate) async fn injected<F: Future<Output = ()> + Send + 'static>(
     let header = Header::new("set", 3);
     let recorder = Recorder::create(&folder.join("history.jsonl"), &header, clock).unwrap();
     let recorder = Arc::new(recorder);
-    let silent = Box::new(|_, _: Option<&_>, _| {});
-    let events = folder.join("events.jsonl");
-    let journal = Journal::create(&events, clock, recorder.clone(), silent).unwrap();
-    let journal = Arc::new(journal);
-    let events = || std::fs::read_to_string(&events).unwrap();
+
+    let path = folder.join("events.jsonl");
+    let events = EventLog::create(&path, clock).unwrap();
+    let events = Arc::new(events);
+    let text = || std::fs::read_to_string(&path).unwrap();
     let (roles, picture) = watch::channel(picture_led_by(NodeId(1), 1));
     let injector =
-        Injector { testbed: sleepers.clone(), picture, recorder, journal: journal.clone(), clock };
+        Injector { testbed: sleepers.clone(), picture, recorder, events: events.clone(), clock };
     let last = plan.faults.iter().map(|fault| fault.start.earliest().duration()).max().unwrap();
     let injection = injector.start(&plan);
     let meanwhile = tokio::spawn(meanwhile(roles.clone()));
     let ends = [" took effect: ", " had no effect: ", "\"skipped\""];
     let ended = |events: String| ends.map(|end| events.matches(end).count()).iter().sum::<usize>();
     let deadline = tokio::time::Instant::now() + last + LOAD_MAX;
-    while ended(events()) < plan.faults.len() && tokio::time::Instant::now() < deadline {
+    while ended(text()) < plan.faults.len() && tokio::time::Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let (records, healed) = injection.finish().await;
@@ -438,8 +440,8 @@ pub(crate) async fn injected<F: Future<Output = ()> + Send + 'static>(
     meanwhile.await.unwrap();
     drop(roles);
     // It waits until all are in the file.
-    journal.events().unwrap();
-    (records, events())
+    events.flush().unwrap();
+    (records, text())
 }
 
 /// A listener that takes what comes, as the acceptor of a link.

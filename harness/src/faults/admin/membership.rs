@@ -14,9 +14,10 @@ use splitbrain_workloads::seed::Stream;
 use crate::faults::disk::wipe::remove_data;
 use crate::faults::view::leading;
 use crate::faults::{
-    Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, TargetFailed, View,
+    Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View,
 };
 use crate::store::MemberChange;
+use crate::testbed::TargetFailed;
 
 /// Time between two looks at who the members are: a fraction of the time that a change takes.
 const LOOK_INTERVAL: Duration = Duration::from_millis(25);

@@ -8,10 +8,9 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::scalar::as_text;
-use crate::faults::{
-    Action, Evidence, Fault, Instrument, Problem, Resolved, Selector, Site, Skip, View,
-};
+use crate::faults::{Action, Evidence, Fault, Problem, Resolved, Selector, Site, Skip, View};
 use crate::store::clock::ClockReading;
+use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
 
 /// Parameters of a `clock-drift`.

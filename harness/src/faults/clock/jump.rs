@@ -6,10 +6,9 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
-use crate::faults::{
-    Action, Evidence, Fault, Instrument, Problem, Resolved, Selector, Site, Skip, View,
-};
+use crate::faults::{Action, Evidence, Fault, Problem, Resolved, Selector, Site, Skip, View};
 use crate::store::clock::ClockReading;
+use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
 
 /// The shortest step that can be told from the noise of two readings on a busy machine.

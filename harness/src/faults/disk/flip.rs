@@ -6,9 +6,9 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::is_default;
 use crate::faults::support::damage::{self, Damage, Damaging};
-use crate::store::files::{FileRole, Files};
 use crate::faults::support::stored_byte::Bytes;
 use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
+use crate::store::files::{FileRole, Files};
 
 /// Parameters of a `disk-flip`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

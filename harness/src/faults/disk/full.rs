@@ -7,8 +7,9 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::disk_counters::{DiskWatch, order_disks};
-use crate::faults::{Action, Evidence, Fault, Instrument, Resolved, Selector, Site, Skip, View};
+use crate::faults::{Action, Evidence, Fault, Resolved, Selector, Site, Skip, View};
 use crate::store::disk::{DiskOrders, Refuses};
+use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
 
 /// Parameters of a `disk-full`.

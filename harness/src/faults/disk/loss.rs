@@ -5,7 +5,8 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::power_cut::{self, Cutting};
-use crate::faults::{Fault, Instrument, Problem, Resolved, Selector, Skip, View};
+use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
+use crate::testbed::Instrument;
 
 /// Parameters of a `disk-loss`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::damage::{self, Damage, Damaging};
-use crate::store::files::{FileRole, Files};
 use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
+use crate::store::files::{FileRole, Files};
 
 /// The greatest age: the end of a run waits for it.
 const AGE_MAX: Time = Time::from_secs(30);

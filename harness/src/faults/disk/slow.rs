@@ -6,10 +6,9 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::disk_counters::{DiskWatch, order_disks};
-use crate::faults::{
-    Action, Evidence, Fault, Instrument, Problem, Resolved, Selector, Site, Skip, View,
-};
+use crate::faults::{Action, Evidence, Fault, Problem, Resolved, Selector, Site, Skip, View};
 use crate::store::disk::DiskOrders;
+use crate::testbed::Instrument;
 
 /// The longest delay that the layer takes.
 const DELAY_MAX: Time = Time::from_secs(10);

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::damage::{self, Damage, Damaging};
-use crate::store::files::{FileRole, Files};
 use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
+use crate::store::files::{FileRole, Files};
 
 /// Parameters of a `disk-truncate`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

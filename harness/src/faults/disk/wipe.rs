@@ -11,7 +11,7 @@ use splitbrain_workloads::seed::Stream;
 use crate::faults::support::replaced::Replaced;
 use crate::faults::{Action, Evidence, Fault, Problem, Resolved, Selector, Site, Skip, View};
 use crate::results::nofollow;
-use crate::testbed::interface::DataDirectory;
+use crate::testbed::DataDirectory;
 
 /// Parameters of a `wipe`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

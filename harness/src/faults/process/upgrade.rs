@@ -17,7 +17,7 @@ use crate::faults::{
 };
 use crate::store::program::program_of;
 use crate::testbed::host::local::ExitStatus;
-use crate::testbed::interface::{Program, Replacement};
+use crate::testbed::{Program, Replacement};
 
 /// The word for a copy of the target's own program.
 const COPY: &str = "copy";

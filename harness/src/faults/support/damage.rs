@@ -17,12 +17,12 @@ use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
 
 use super::disk_counters::DiskWatch;
-use crate::store::files::{FilePattern, FileRole, Files, files_of};
 use super::replaced::Replaced;
 use super::stored_byte::{Bytes, LEAST, StoredByte};
 use crate::faults::{Action, Evidence, Problem, Selector, Site};
 use crate::results::nofollow::{self, Dir};
 use crate::results::sparse::{self, Links};
+use crate::store::files::{FilePattern, FileRole, Files, files_of};
 
 /// How long a node may take to start on its damaged data or to end of it, beyond its time in force.
 const STARTS_WITHIN: Duration = Duration::from_secs(10);

@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::store::files::{FilePattern, files_of};
 use crate::results::nofollow::Dir;
 use crate::results::sparse::open_unshared;
+use crate::store::files::{FilePattern, files_of};
 
 /// With fewer bytes than this a half of a log is still being written.
 pub(crate) const LEAST: usize = 1024;

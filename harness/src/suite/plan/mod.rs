@@ -9,8 +9,6 @@
 mod mix;
 mod text;
 
-use std::collections::BTreeSet;
-
 use rand::RngExt;
 use splitbrain_reports::record::{Expectation, FaultId, Part};
 use splitbrain_workloads::operation::NodeId;
@@ -30,7 +28,8 @@ use super::target::{TargetKind, TargetSpec};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
 use crate::config::nearest;
 use crate::config::units::{Rate, Time};
-use crate::faults::{AnyFault, Instrument};
+use crate::faults::AnyFault;
+use crate::testbed::cluster::ClusterSpec;
 
 pub use text::render;
 
@@ -82,9 +81,16 @@ pub struct PlannedRun {
 }
 
 impl PlannedRun {
-    /// What its nodes must be started with, so that its faults can reach them.
-    pub fn instruments(&self) -> BTreeSet<Instrument> {
-        self.faults.iter().filter_map(|planned| planned.fault.instrument()).collect()
+    /// Returns the parts of the plan that the testbed needs.
+    pub fn cluster_spec(&self) -> ClusterSpec {
+        ClusterSpec {
+            instruments: self
+                .faults
+                .iter()
+                .filter_map(|planned| planned.fault.instrument())
+                .collect(),
+            distances: self.regions.iter().flat_map(Regions::distances).collect(),
+        }
     }
 }
 

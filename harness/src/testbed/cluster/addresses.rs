@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use super::launch;
 use crate::results::directory::RunDirectory;
 use crate::store::description::Links;
-use crate::store::{Endpoints, Target, Wiring, template};
+use crate::store::{Endpoints, Target, Topology, template};
 use crate::testbed::host::local::address::RunAddress;
 use crate::testbed::host::local::namespace::Namespace;
 use crate::testbed::network::Network;
@@ -31,17 +31,17 @@ pub(super) async fn wire(
     address: &RunAddress,
     directory: &RunDirectory,
     token: String,
-) -> anyhow::Result<Wiring> {
+) -> anyhow::Result<Topology> {
     let description = target.description();
     let (members, has_peer_port) = (target.nodes() + target.spares(), description.has_peer_port());
     let (root, link_directory) = plain_path(launch::absolute(directory.path())?)?;
     let password =
         description.mentions(|name| name == "cluster.password").then(password).transpose()?;
     let beside = target.beside();
-    let mut wiring = Wiring { token, password, link_directory, beside, ..Wiring::default() };
+    let mut topology = Topology { token, password, link_directory, beside, ..Topology::default() };
     let mut nodes = BTreeMap::new();
     for node in NodeId::first(target.processes()) {
-        let owner = wiring.owner(node);
+        let owner = topology.owner(node);
         if description.links == Links::Namespaces && owner == node {
             network.set_namespace(node, Namespace::make()?);
         }
@@ -66,7 +66,7 @@ pub(super) async fn wire(
     let listening: Vec<(NodeId, SocketAddr, SocketAddr)> =
         nodes.iter().map(|(id, at)| (*id, at.peer, at.client)).collect();
     for (node, endpoints) in &mut nodes {
-        let owner = wiring.owner(*node);
+        let owner = topology.owner(*node);
         endpoints.folder = root.join(directory.node(*node).strip_prefix(directory.path())?);
         let is_apart = network.namespace(owner).is_some();
         endpoints.advertised = Some(if is_apart {
@@ -77,7 +77,7 @@ pub(super) async fn wire(
             network.advertised_port_to(owner, endpoints.peer).await?
         });
         for (other, peer, client) in &listening {
-            let acceptor = wiring.owner(*other);
+            let acceptor = topology.owner(*other);
             if acceptor == owner {
                 continue;
             }
@@ -91,8 +91,8 @@ pub(super) async fn wire(
             endpoints.dial.insert(*other, dial);
         }
     }
-    wiring.nodes = nodes;
-    Ok(wiring)
+    topology.nodes = nodes;
+    Ok(topology)
 }
 
 /// 128 random bits in hexadecimal. They do not come from the seed, which reports publish.

@@ -14,21 +14,20 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::launch::{ASK_INTERVAL, absolute};
 use super::{ASK_BOUND, CLOCK_TRIES, Cluster};
-use crate::faults::{
-    DataChange, FilePattern, FileRole, Instrument, Program, Replacement, TargetFailed, Testbed,
-};
 use crate::results::sparse;
 use crate::store::clock::ClockReading;
 use crate::store::disk::{self, DiskOrders, DiskReport};
+use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::Request;
 use crate::store::{MemberChange, NodeStatus};
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::host::local::limits;
 use crate::testbed::host::local::process::{ClusterError, Owner};
-use crate::testbed::host::local::process_table::{self, Census, Entry};
-use crate::testbed::log_tail::last_words_of_node;
+use crate::testbed::host::local::process_table::{self, Entry, ProcessTable};
+use crate::testbed::log_tail::tail_of_node;
 use crate::testbed::network::link::Link;
 use crate::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
+use crate::testbed::{DataChange, Instrument, Program, Replacement, TargetFailed, Testbed};
 
 /// How long a node whose disk failed may take to end by itself: it was told of the failure before the
 /// heal began, and may be on its way.
@@ -84,7 +83,7 @@ impl Testbed for Cluster {
         }
         // A second server beside the old one would fail to start, through no fault of the store.
         let left = Testbed::processes(self, node);
-        if !left.is_empty() && self.target.ready(&self.wiring, node, ASK_BOUND).await.is_ok() {
+        if !left.is_empty() && self.target.ready(&self.topology, node, ASK_BOUND).await.is_ok() {
             left.iter().for_each(|process| process.signal(Signal::SIGKILL));
             bail!(
                 "{node} still answers after {signal} ended its first process; process {} had to be killed\n  \
@@ -114,7 +113,7 @@ impl Testbed for Cluster {
         if !self.answers(node).await? {
             self.start_node(node).await?;
             if !self.answers(node).await? {
-                let logs = last_words_of_node(&self.directory.node(node));
+                let logs = tail_of_node(&self.directory.node(node));
                 let what = format!("{node} ends again every time it is started{logs}");
                 return Err(TargetFailed(what).into());
             }
@@ -152,7 +151,7 @@ impl Testbed for Cluster {
     async fn clock(&self, node: NodeId) -> Option<ClockReading> {
         for _ in 0..CLOCK_TRIES {
             let asked = Instant::now();
-            if let Some(told) = self.target.clock(&self.wiring, node, ASK_BOUND).await {
+            if let Some(told) = self.target.clock(&self.topology, node, ASK_BOUND).await {
                 return Some(ClockReading::between(asked, told));
             }
         }
@@ -219,7 +218,7 @@ impl Testbed for Cluster {
     }
 
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
-        let asked = self.target.promote(&self.wiring, node, PROMOTE_BOUND).await;
+        let asked = self.target.promote(&self.topology, node, PROMOTE_BOUND).await;
         refusal("promote", self.target.description().promote.as_ref(), node, asked)
     }
 
@@ -229,7 +228,7 @@ impl Testbed for Cluster {
             MemberChange::Add(_) => ("add", &description.add),
             MemberChange::Remove(_) => ("remove", &description.remove),
         };
-        let asked = self.target.change_members(&self.wiring, via, change, ASK_BOUND).await;
+        let asked = self.target.change_members(&self.topology, via, change, ASK_BOUND).await;
         refusal(key, request.as_ref(), via, asked).map(drop)
     }
 
@@ -241,13 +240,13 @@ impl Testbed for Cluster {
     async fn statuses(&self) -> BTreeMap<NodeId, NodeStatus> {
         let all = NodeId::first(self.target.nodes() + self.target.spares());
         let asked = all.map(async |node| {
-            Some((node, self.target.status(&self.wiring, node, ASK_BOUND).await?))
+            Some((node, self.target.status(&self.topology, node, ASK_BOUND).await?))
         });
         join_all(asked).await.into_iter().flatten().collect()
     }
 
     async fn is_ready(&self, node: NodeId) -> bool {
-        self.target.ready(&self.wiring, node, ASK_BOUND).await.is_ok()
+        self.target.ready(&self.topology, node, ASK_BOUND).await.is_ok()
     }
 
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()> {
@@ -338,8 +337,8 @@ impl Testbed for Cluster {
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
         let pid = Testbed::process(self, node).map_or(0, |process| process.pid);
         let line = line.replace("{pid}", &pid.to_string());
-        let words = self.target.words(&line, node, &self.wiring)?;
-        let commands = self.wiring.commands.as_ref().context("no command can be run")?;
+        let words = self.target.words(&line, node, &self.topology)?;
+        let commands = self.topology.commands.as_ref().context("no command can be run")?;
         let (status, text) = commands.run(&words, END_BOUND).await?;
         Ok((status, crate::results::secret::masked(&text)))
     }
@@ -350,20 +349,20 @@ impl Testbed for Cluster {
 
     fn process(&self, node: NodeId) -> Option<Entry> {
         let process = match self.is_elsewhere() {
-            true => process_table::listening_at(self.wiring.nodes[&node].client),
+            true => process_table::listening_at(self.topology.nodes[&node].client),
             false => Entry::of(self.running(node).ok()?.pid()),
         };
         process.filter(|entry| !entry.is_dead())
     }
 
     fn owner(&self, process: NodeId) -> NodeId {
-        self.wiring.owner(process)
+        self.topology.owner(process)
     }
 
     fn processes(&self, node: NodeId) -> Vec<Entry> {
         let mut all: Vec<Entry> = match self.is_elsewhere() {
             true => Testbed::process(self, node)
-                .map_or_else(Vec::new, |first| Census::take().family(first.pid)),
+                .map_or_else(Vec::new, |first| ProcessTable::read().family(first.pid)),
             false => {
                 let parts = self.all_of(node).unwrap_or_default();
                 parts.iter().flat_map(|process| process.family()).collect()
@@ -456,7 +455,7 @@ impl Cluster {
     async fn statuses_without(&self, node: NodeId) -> Option<Vec<(NodeId, NodeStatus)>> {
         let others = NodeId::first(self.target.nodes()).filter(|other| *other != node);
         let asked = others.map(async |other| {
-            Some((other, self.target.status(&self.wiring, other, ASK_BOUND).await?))
+            Some((other, self.target.status(&self.topology, other, ASK_BOUND).await?))
         });
         join_all(asked).await.into_iter().collect()
     }

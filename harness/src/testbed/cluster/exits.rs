@@ -8,12 +8,12 @@ use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
 use super::Cluster;
-use crate::faults::Testbed as _;
-use crate::testbed::events::Journal;
+use crate::testbed::Testbed as _;
+use crate::testbed::events::EventLog;
 use crate::testbed::expected_exits::Tolerance;
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::host::local::process::{Cause, Exit, Owner, Process};
-use crate::testbed::log_tail::last_words_of_node;
+use crate::testbed::log_tail::tail_of_node;
 
 impl Cluster {
     /// The nodes, and what they share, that ended without our doing, so far.
@@ -45,14 +45,14 @@ impl Cluster {
     pub(super) fn ended_by_itself(&self, owner: Owner, status: ExitStatus, when: &str) -> String {
         let Owner::Node(node) = owner else { return format!("{owner} ended ({status}) {when}") };
         let (folder, program) = (self.directory.node(node), self.program_of(node));
-        let logs = last_words_of_node(&folder);
+        let logs = tail_of_node(&folder);
         format!("{owner} ended by itself ({status}) {when}; it was {}{logs}", program.display())
     }
 
     /// Writes down what became of a process.
     pub(super) fn changed(&self, process: &Process, change: ProcessChange) {
         if let Owner::Node(node) = process.owner() {
-            self.journal.report(Event::Process { node, pid: process.pid(), change });
+            self.events.emit(Event::Process { node, pid: process.pid(), change });
         }
     }
 }
@@ -64,7 +64,7 @@ fn is_unasked(exit: &Exit) -> bool {
 
 /// Writes down the end of a process, as it is to be judged.
 pub(super) fn write_down(
-    journal: Arc<Journal>,
+    events: Arc<EventLog>,
     ends: Arc<watch::Sender<Vec<Exit>>>,
     tolerance: Arc<Tolerance>,
 ) -> impl FnMut(Exit) + Send + 'static {
@@ -74,7 +74,7 @@ pub(super) fn write_down(
         let exit = tolerance.judge(exit);
         let by_us = exit.cause == Cause::Asked;
         let change = ProcessChange::Exited { status: exit.status.to_string(), by_us };
-        journal.report(Event::Process { node, pid: exit.pid, change });
+        events.emit(Event::Process { node, pid: exit.pid, change });
         ends.send_modify(|ends| ends.push(exit));
     }
 }

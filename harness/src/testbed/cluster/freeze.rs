@@ -15,8 +15,8 @@ use splitbrain_reports::record::Event;
 use splitbrain_workloads::operation::NodeId;
 
 use super::Cluster;
-use crate::faults::DataDirectory;
 use crate::results::sparse::{Links, copy};
+use crate::testbed::DataDirectory;
 use crate::testbed::host::local::process::{ClusterError, Process};
 use crate::testbed::host::local::process_table::Entry;
 
@@ -55,9 +55,9 @@ impl Cluster {
             all.iter().map(|(_, process)| process).filter(|process| is_moving(process)).collect();
         let stopped = join_all(moving.iter().map(|process| process.pause())).await;
         let directory = self.directory.clone();
-        let cluster = self.wiring.token.clone();
+        let cluster = self.topology.token.clone();
         let nodes: Vec<NodeId> = all.iter().map(|(node, _)| *node).collect();
-        let nodes = nodes.into_iter().filter(|node| !self.wiring.beside.contains_key(node));
+        let nodes = nodes.into_iter().filter(|node| !self.topology.beside.contains_key(node));
         let nodes: Vec<NodeId> = nodes.collect();
         let copied = tokio::task::spawn_blocking(move || {
             let mut frozen = Frozen { cluster, ..Frozen::default() };
@@ -81,7 +81,7 @@ impl Cluster {
             }
         }
         let frozen = copied.context("the copy of the nodes' data crashed")?;
-        self.journal.report(Event::Frozen { nodes: frozen.nodes.clone() });
+        self.events.emit(Event::Frozen { nodes: frozen.nodes.clone() });
         Ok(frozen)
     }
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use crate::faults::Program;
-use crate::run::batch;
+use crate::results::hash::hash;
+use crate::testbed::Program;
 
 /// The hashes of programs that were looked at, by file.
 #[derive(Clone, Debug, Default)]
@@ -30,7 +30,7 @@ impl Hashes {
         let mut known = self.known.lock().expect("no holder of this lock panics");
         let sha256 = match known.get(&key) {
             Some(sha256) => sha256.clone(),
-            None => batch::hash(&link).ok()?,
+            None => hash(&link).ok()?,
         };
         known.insert(key, sha256.clone());
         Some(Program { path, sha256 })

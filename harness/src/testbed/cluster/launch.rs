@@ -13,14 +13,14 @@ use splitbrain_workloads::operation::NodeId;
 use tokio::time::Instant;
 
 use super::{ASK_BOUND, Cluster};
-use crate::faults::{Instrument, TargetFailed, Testbed};
 use crate::results::nofollow::{self, Access};
 use crate::results::secret;
 use crate::store::clock::{self, ClockControl};
 use crate::store::{Unanswered, disk};
 use crate::testbed::host::local::process::{Owner, ProcessSpec};
 use crate::testbed::host::local::process_table::Root;
-use crate::testbed::log_tail::{last_words, last_words_of_node};
+use crate::testbed::log_tail::{log_tail, tail_of_node};
+use crate::testbed::{Instrument, TargetFailed, Testbed};
 
 /// How long a node that was started may take to answer. A healthy one takes milliseconds; a machine
 /// busy with a compiler has been seen to take seconds.
@@ -42,7 +42,7 @@ impl Cluster {
     /// Starts everything for the first time: what the nodes share, then the nodes, then the steps
     /// that join them.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
-        for (shared, _) in self.wiring.beside.iter().filter(|(_, it)| it.of.is_none()) {
+        for (shared, _) in self.topology.beside.iter().filter(|(_, it)| it.of.is_none()) {
             self.start_node(*shared).await?;
             if !self.answers(*shared).await? {
                 bail!(self.unasked_end().await);
@@ -78,7 +78,7 @@ impl Cluster {
             let mut deadline = Instant::now() + bound;
             let (mut notice, mut last) = (Some(Instant::now() + STEP_NOTICE), String::new());
             loop {
-                let (why, is_final) = match self.target.join(&self.wiring, step, STEP_TRY).await {
+                let (why, is_final) = match self.target.join(&self.topology, step, STEP_TRY).await {
                     None => return Ok(()),
                     Some(Ok(answer)) => break note(&log, &format!("{title} succeeded: {answer}"))?,
                     Some(Err(Unanswered::NotYet(why))) => (why, false),
@@ -118,18 +118,18 @@ impl Cluster {
 
     /// What a node answers instead of being ready, and the last lines of its logs.
     pub async fn why_not_ready(&self, node: NodeId) -> String {
-        let answer = self.target.ready(&self.wiring, node, ASK_BOUND).await;
+        let answer = self.target.ready(&self.topology, node, ASK_BOUND).await;
         let answer = answer.map_or_else(|why| format!(" failed {why}"), |()| " is ready".into());
-        format!("{node}{answer}{}", last_words_of_node(&self.directory.node(node)))
+        format!("{node}{answer}{}", tail_of_node(&self.directory.node(node)))
     }
 
     /// Writes the files of a node and runs its commands, before its first start.
     async fn prepare(&self, node: NodeId) -> anyhow::Result<()> {
         let _may = self.stillness.read().await;
         let folder = self.directory.node(node);
-        for (name, text) in self.target.files(node, &self.wiring)? {
+        for (name, text) in self.target.files(node, &self.topology)? {
             let has_password =
-                self.wiring.password.as_ref().is_some_and(|password| text.contains(password));
+                self.topology.password.as_ref().is_some_and(|password| text.contains(password));
             let is_private = has_password || secret::masked(&text) != text;
             let written = self.directory.open_node(node).and_then(|dir| match is_private {
                 true => dir.write_private(&name, text.as_bytes()),
@@ -138,14 +138,14 @@ impl Cluster {
             written.with_context(|| format!("cannot write `{name}` in {}", folder.display()))?;
         }
         for line in &self.target.description().before {
-            let words = self.target.words(line, node, &self.wiring)?;
-            let commands = self.wiring.commands.as_ref().context("no command can be run")?;
+            let words = self.target.words(line, node, &self.topology)?;
+            let commands = self.topology.commands.as_ref().context("no command can be run")?;
             let failed = || format!("`before` of {node} failed: `{line}`");
             let (status, text) = commands.run(&words, STEP_BOUND).await.with_context(failed)?;
             let log = folder.join("before.log");
             note(&log, &text)?;
             if status != 0 {
-                let (lines, log) = (last_words(&log), log.display());
+                let (lines, log) = (log_tail(&log), log.display());
                 bail!("{} ended with exit code {status}{lines}\n  = help: see {log}", failed());
             }
         }
@@ -169,7 +169,7 @@ impl Cluster {
     async fn start_process(&self, node: NodeId) -> anyhow::Result<()> {
         let folder = absolute(&self.directory.node(node))?;
         let is_first = self.running(node).is_err();
-        let mut words = self.target.command(node, &self.wiring, is_first)?;
+        let mut words = self.target.command(node, &self.topology, is_first)?;
         let installed =
             self.installed.lock().expect("no holder of this lock panics").get(&node).cloned();
         if let (Some(program), Some(path)) = (words.first_mut(), installed) {
@@ -179,13 +179,13 @@ impl Cluster {
             words.extend(self.clock_control(node)?);
             words = self.with_disk_layer(node, words)?;
         }
-        let owner = self.wiring.owner(node);
+        let owner = self.topology.owner(node);
         if let Some(namespace) = self.network.namespace(owner) {
             words = namespace.around(words)?;
         }
         let mut words = words.into_iter();
         let program = words.next().context("a node has no program")?;
-        self.wiring.nodes[&node].begins_log();
+        self.topology.nodes[&node].begins_log();
         let spec = ProcessSpec {
             owner: Owner::Node(node),
             program: program.into(),
@@ -235,7 +235,7 @@ impl Cluster {
     }
 
     fn environment(&self, node: NodeId) -> anyhow::Result<BTreeMap<String, String>> {
-        let mut environment = self.target.environment(node, &self.wiring);
+        let mut environment = self.target.environment(node, &self.topology);
         if self.instruments.contains(&Instrument::Clock) {
             let file = absolute(&self.directory.clock(node))?;
             environment.extend(self.target.clock_environment(&file));

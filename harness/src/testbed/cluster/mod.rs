@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use splitbrain_reports::record::{DistanceRecord, Event, RegionsRecord};
+use splitbrain_reports::record::Event;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::{RwLock, mpsc, watch};
@@ -27,22 +27,19 @@ use addresses::wire;
 pub use freeze::Frozen;
 use hashes::Hashes;
 
-use super::events::Journal;
+use super::events::EventLog;
 use super::expected_exits::Tolerance;
-use super::log_tail::last_words;
-use crate::config::units::Time;
-use crate::faults::{Instrument, Testbed};
+use super::log_tail::log_tail;
 use crate::results::directory::RunDirectory;
-use crate::run::recorder::micros;
 use crate::store::clock::ClockControl;
 use crate::store::driver::Driver;
-use crate::store::{Target, Wiring};
-use crate::suite::plan::PlannedRun;
-use crate::suite::regions::Regions;
+use crate::store::{Target, Topology};
 use crate::testbed::host::local::address::RunAddress;
 use crate::testbed::host::local::command::Commands;
 use crate::testbed::host::local::process::{ClusterError, Exit, Process, Processes};
-use crate::testbed::network::{self, Lane, Network, Stranger};
+use crate::testbed::network::link::Link;
+use crate::testbed::network::{self, Lane, Network, Shape, Stranger};
+use crate::testbed::{Instrument, Testbed};
 
 /// How long one question to a node may take.
 const ASK_BOUND: Duration = Duration::from_millis(500);
@@ -51,14 +48,23 @@ const ASK_BOUND: Duration = Duration::from_millis(500);
 /// that is kept from running for a moment answers the next time.
 const CLOCK_TRIES: usize = 4;
 
+/// The parts of a run's plan that decide how its cluster is set up.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterSpec {
+    /// The instrumentation that the planned faults need.
+    pub instruments: BTreeSet<Instrument>,
+    /// The permanent latency and bandwidth of the links between regions.
+    pub distances: Vec<(Link, Shape)>,
+}
+
 /// A running cluster.
 pub struct Cluster {
     target: Arc<dyn Target>,
-    wiring: Arc<Wiring>,
+    topology: Arc<Topology>,
     network: Network,
     processes: Arc<Processes>,
     directory: RunDirectory,
-    journal: Arc<Journal>,
+    events: Arc<EventLog>,
     /// The last process of each node, and of whatever runs beside them.
     running: Mutex<BTreeMap<NodeId, Arc<Process>>>,
     /// What nodes run that do not run the target's own program.
@@ -84,41 +90,41 @@ impl Cluster {
     /// When an address, a port or a process cannot be had.
     pub async fn start(
         target: Arc<dyn Target>,
-        plan: &PlannedRun,
+        spec: ClusterSpec,
         processes: Arc<Processes>,
         directory: RunDirectory,
-        journal: Arc<Journal>,
+        events: Arc<EventLog>,
         token: String,
         mut interrupt: watch::Receiver<bool>,
     ) -> anyhow::Result<Cluster> {
         network::check_callers()?;
         let address = Arc::new(RunAddress::take()?);
         let (network, strangers) = Network::new(address.clone());
-        tokio::spawn(report_strangers(strangers, journal.clone()));
-        let mut wiring = wire(&*target, &network, &address, &directory, token).await?;
-        for (link, distance) in plan.regions.iter().flat_map(Regions::distances) {
+        tokio::spawn(report_strangers(strangers, events.clone()));
+        let mut topology = wire(&*target, &network, &address, &directory, token).await?;
+        for (link, distance) in spec.distances {
             network.set_distance(link, distance)?;
         }
         let folder = directory.path().to_path_buf();
-        wiring.commands = Some(Commands::new(processes.clone(), folder, wiring.environment()));
+        topology.commands = Some(Commands::new(processes.clone(), folder, topology.environment()));
         if let Some(line) = &target.description().driver {
-            let words = target.words(line, NodeId(1), &wiring)?;
+            let words = target.words(line, NodeId(1), &topology)?;
             let driver =
-                Driver::start(&processes, directory.path(), &words, wiring.environment()).await?;
+                Driver::start(&processes, directory.path(), &words, topology.environment()).await?;
             network.set_client(driver.pid());
-            wiring.driver = Some(driver);
+            topology.driver = Some(driver);
         }
         let ends = Arc::new(watch::Sender::new(Vec::new()));
         let tolerance = Arc::new(Tolerance::default());
-        let at_end = exits::write_down(journal.clone(), ends.clone(), tolerance.clone());
+        let at_end = exits::write_down(events.clone(), ends.clone(), tolerance.clone());
         processes.on_exit(at_end);
         let cluster = Cluster {
             target,
-            wiring: Arc::new(wiring),
+            topology: Arc::new(topology),
             network,
             processes,
             directory,
-            journal,
+            events,
             running: Mutex::default(),
             installed: Mutex::default(),
             hashes: Hashes::default(),
@@ -126,7 +132,7 @@ impl Cluster {
             tolerance,
             stillness: RwLock::default(),
             clocks: Mutex::default(),
-            instruments: plan.instruments(),
+            instruments: spec.instruments,
             watch: Mutex::default(),
         };
         // A process that is being started is known to nobody yet, so nobody could end it.
@@ -151,8 +157,8 @@ impl Cluster {
     }
 
     /// Its addresses.
-    pub fn wiring(&self) -> Arc<Wiring> {
-        self.wiring.clone()
+    pub fn topology(&self) -> Arc<Topology> {
+        self.topology.clone()
     }
 
     /// A new lane for one client to one node.
@@ -164,25 +170,13 @@ impl Cluster {
         Ok(self.network.client_lane(node).await?)
     }
 
-    /// How far its regions are from each other, as they were to be and as the proxies saw it.
-    pub fn distances(&self, regions: &Regions) -> RegionsRecord {
-        let took = |from: &str, to: &str| {
-            let seen =
-                regions.links(from, to).into_iter().filter_map(|it| self.network.evidence(it).ok());
-            let (chunks, took) =
-                seen.fold((0, 0), |(chunks, took), it| (chunks + it.far, took + it.far_took));
-            (chunks > 0).then(|| took / chunks)
-        };
-        let distance = |((one, other), asked): ((&String, &String), Time)| DistanceRecord {
-            between: (one.clone(), other.clone()),
-            asked: micros(asked.duration()),
-            measured: took(one, other).zip(took(other, one)).map(|(out, home)| Micros(out + home)),
-        };
-        RegionsRecord {
-            nodes: regions.nodes.clone(),
-            distances: regions.round_trips().into_iter().map(distance).collect(),
-            clients: regions.clients.clone(),
-        }
+    /// Returns the mean delay that the proxies measured for the distance on these links, or `None`
+    /// if the links carried nothing.
+    pub fn measured_delay(&self, links: &[Link]) -> Option<Micros> {
+        let counters = links.iter().filter_map(|link| self.network.evidence(*link).ok());
+        let (chunks, total) = counters
+            .fold((0, 0), |(chunks, total), link| (chunks + link.far, total + link.far_took));
+        total.checked_div(chunks).map(Micros)
     }
 
     /// Lets processes of others call nodes, over lanes.
@@ -219,10 +213,10 @@ impl Cluster {
                 trouble = Err(lost.into());
             }
         }
-        if let Some(driver) = &self.wiring.driver {
+        if let Some(driver) = &self.topology.driver {
             if let Some(fault) = driver.fault() {
                 let log = self.directory.path().join("driver.log");
-                let what = format!("the driver is broken: {fault}{}", last_words(&log));
+                let what = format!("the driver is broken: {fault}{}", log_tail(&log));
                 trouble = trouble.and(Err(anyhow::anyhow!(what)));
             }
             driver.stop().await;
@@ -245,7 +239,7 @@ impl Cluster {
 
     /// A process, and its agents if it is a node.
     fn parts(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
-        let agents = self.wiring.beside.iter().filter(move |(_, it)| it.of == Some(node));
+        let agents = self.topology.beside.iter().filter(move |(_, it)| it.of == Some(node));
         std::iter::once(node).chain(agents.map(|(agent, _)| *agent))
     }
 
@@ -261,7 +255,7 @@ impl Cluster {
     /// When their command fails, or a file cannot be written.
     pub async fn fetch_logs(&self) -> anyhow::Result<()> {
         let Some(line) = &self.target.description().logs else { return Ok(()) };
-        for (node, endpoints) in &self.wiring.nodes {
+        for (node, endpoints) in &self.topology.nodes {
             let (status, log) = Testbed::run(self, *node, line).await?;
             anyhow::ensure!(status == 0, "`{line}` failed for {node} ({status}): {log}");
             let file = endpoints.folder.join("stdout.log");
@@ -275,7 +269,7 @@ impl Cluster {
     /// may say so.
     pub fn crashes_in_logs(&self) -> Vec<String> {
         let wanted = &self.target.description().crash;
-        let found = self.wiring.nodes.iter().flat_map(|(node, endpoints)| {
+        let found = self.topology.nodes.iter().flat_map(|(node, endpoints)| {
             let mut lines = endpoints.lines_with(wanted);
             lines.retain(|line| !self.tolerance.excuses(*node, line));
             lines.into_iter().take(1).map(move |line| format!("{node} logged: {line}"))
@@ -284,8 +278,8 @@ impl Cluster {
     }
 }
 
-async fn report_strangers(mut strangers: mpsc::Receiver<Stranger>, journal: Arc<Journal>) {
+async fn report_strangers(mut strangers: mpsc::Receiver<Stranger>, events: Arc<EventLog>) {
     while let Some(Stranger { link, caller }) = strangers.recv().await {
-        journal.report(Event::Stranger { link, caller });
+        events.emit(Event::Stranger { link, caller });
     }
 }

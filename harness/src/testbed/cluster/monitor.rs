@@ -47,6 +47,6 @@ impl Cluster {
     }
 
     fn commands_started(&self) -> Option<u64> {
-        self.wiring.commands.as_ref().map(Commands::started)
+        self.topology.commands.as_ref().map(Commands::started)
     }
 }

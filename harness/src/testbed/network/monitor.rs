@@ -23,7 +23,7 @@ use super::diag::{CONNECTED, Diag, InetSocket, LISTENING, TIME_WAIT, UnixSocket}
 use super::link::Party;
 use crate::testbed::host::local::address::ephemeral_range;
 use crate::testbed::host::local::namespace::SocketKind;
-use crate::testbed::host::local::process_table::{self, Census};
+use crate::testbed::host::local::process_table::{self, ProcessTable};
 
 /// Time between two surveys of all processes and listeners, which cost some milliseconds each.
 const SURVEY_INTERVAL: Duration = Duration::from_millis(300);
@@ -101,7 +101,7 @@ struct Owners {
 
 impl Owners {
     fn survey(&mut self, shared: &Shared) {
-        let (census, roots) = (Census::take(), shared.diallers.known());
+        let (census, roots) = (ProcessTable::read(), shared.diallers.known());
         let started: Vec<u32> = roots.iter().map(|(_, root)| root.pid).collect();
         self.processes.clear();
         for (party, root) in &roots {

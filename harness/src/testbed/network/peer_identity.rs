@@ -21,7 +21,7 @@ use nix::sys::socket::{SockaddrIn, getpeername, getsockname};
 
 use super::diag::Diag;
 use super::link::Party;
-use crate::testbed::host::local::process_table::{Census, Root, holds};
+use crate::testbed::host::local::process_table::{ProcessTable, Root, holds};
 
 /// The answer to who dialled.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ impl Diallers {
             }
         }
         // Not a first process of a node: perhaps one that it started.
-        let census = Census::take();
+        let census = ProcessTable::read();
         let started: Vec<u32> = known.iter().map(|(_, root)| root.pid).collect();
         for (party, root) in known.iter().filter(|(_, root)| root.pid != std::process::id()) {
             for member in census.node(root, &started) {

@@ -3,8 +3,8 @@
 //! One task a node, so that a paused node delays nobody else's sample. Faults aim by the picture
 //! it holds, conditions wait on it, and the journal gets every change.
 
-pub mod states;
 pub(crate) mod lag;
+pub mod states;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -15,10 +15,10 @@ use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::events::Journal;
+use super::events::EventLog;
+use crate::store::{NodeStatus, Position, Target, Topology};
 use crate::testbed::status::lag::Lags;
 use crate::testbed::status::states::States;
-use crate::store::{NodeStatus, Position, Target, Wiring};
 
 /// Time between two samples of a node. Ten samples fit into the shortest election time-out that
 /// survives a busy machine, and the cost is twenty small requests a second and node.
@@ -39,28 +39,32 @@ pub struct Sampler {
 
 impl Sampler {
     /// Begins to sample all nodes. A spare is in the picture only while it answers.
-    pub fn start(target: Arc<dyn Target>, wiring: Arc<Wiring>, journal: Arc<Journal>) -> Sampler {
+    pub fn start(
+        target: Arc<dyn Target>,
+        topology: Arc<Topology>,
+        events: Arc<EventLog>,
+    ) -> Sampler {
         let founders = target.nodes();
         let is_spare = move |node: NodeId| node.0 > founders;
-        let founders = wiring.nodes.keys().filter(|node| !is_spare(**node));
+        let founders = topology.nodes.keys().filter(|node| !is_spare(**node));
         let silent: Picture = founders.map(|node| (*node, None)).collect();
         let (sender, picture) = watch::channel(silent);
         let sender = Arc::new(sender);
         let seen = Arc::new(Mutex::new((States::default(), Lags::default())));
         let mut tasks = JoinSet::new();
-        for node in wiring.nodes.keys().copied().filter(|it| !wiring.beside.contains_key(it)) {
-            let (target, wiring) = (target.clone(), wiring.clone());
-            let (journal, sender) = (journal.clone(), sender.clone());
+        for node in topology.nodes.keys().copied().filter(|it| !topology.beside.contains_key(it)) {
+            let (target, topology) = (target.clone(), topology.clone());
+            let (events, sender) = (events.clone(), sender.clone());
             let seen = seen.clone();
             tasks.spawn(async move {
                 let mut said = is_spare(node).then(|| summary(None));
                 loop {
-                    let asked = journal.now();
-                    let status = target.status(&wiring, node, LIMIT).await;
+                    let asked = events.now();
+                    let status = target.status(&topology, node, LIMIT).await;
                     let says = summary(status.as_ref());
                     if said != Some(says) {
                         let (role, epoch, leader) = says;
-                        journal.report(Event::Role { node, role, epoch, leader });
+                        events.emit(Event::Role { node, role, epoch, leader });
                         said = Some(says);
                     }
                     sender.send_modify(|picture| match status {
@@ -71,10 +75,10 @@ impl Sampler {
                         let mut seen = seen.lock().expect("no holder of this lock panics");
                         let (states, lags) = &mut *seen;
                         let picture = sender.borrow();
-                        let lag = lags.look(&picture, node, asked, journal.now());
+                        let lag = lags.look(&picture, node, asked, events.now());
                         [states.look(&picture).map(Event::State), lag]
                     };
-                    new.into_iter().flatten().for_each(|event| journal.report(event));
+                    new.into_iter().flatten().for_each(|event| events.emit(event));
                     tokio::time::sleep(INTERVAL).await;
                 }
             });

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use super::process_table::Census;
+use super::process_table::ProcessTable;
 
 /// What the processors have done since the machine started, in clock ticks (proc_stat(5)).
 #[derive(Clone, Copy, Debug)]
@@ -17,7 +17,8 @@ pub struct ProcessorTime {
 impl ProcessorTime {
     /// Reads it now; `None` without a readable `/proc`.
     pub fn now() -> Option<ProcessorTime> {
-        let ours = Census::take().family(std::process::id()).iter().map(|entry| entry.ticks).sum();
+        let ours =
+            ProcessTable::read().family(std::process::id()).iter().map(|entry| entry.ticks).sum();
         let (all, idle) = parse(&fs::read_to_string("/proc/stat").ok()?)?;
         Some(ProcessorTime { all, idle, ours })
     }

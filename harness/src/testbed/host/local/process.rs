@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::message::{ExitStatus, Request};
 pub use super::message::{Owner, ProcessSpec};
-use super::process_table::{Census, Entry, Root};
+use super::process_table::{Entry, ProcessTable, Root};
 use super::reaper;
 use super::reaper_client::{Last, Shared, State, lock};
 use super::stopping::Stop;
@@ -255,7 +255,7 @@ impl Process {
 
     /// Itself and all that it started, as of now, whatever sessions and parents they have.
     pub fn family(&self) -> Vec<Entry> {
-        Census::take().node(&self.root, &self.shared.started())
+        ProcessTable::read().node(&self.root, &self.shared.started())
     }
 
     /// How it ended, if it has.

@@ -127,7 +127,7 @@ pub fn listening_at(address: SocketAddr) -> Option<Entry> {
             .then_some(fields.get(9)?.parse::<u32>().ok()?)
     });
     let inodes: Vec<u32> = inodes.collect();
-    let mut processes = Census::take().entries;
+    let mut processes = ProcessTable::read().entries;
     processes.sort_by_key(|entry| entry.started);
     processes.into_iter().find(|entry| inodes.iter().any(|inode| holds(entry.pid, *inode)))
 }
@@ -175,13 +175,13 @@ impl Root {
 
 /// All processes at about one moment; those that come or go while it is taken may be missed.
 #[derive(Clone, Debug)]
-pub struct Census {
+pub struct ProcessTable {
     entries: Vec<Entry>,
 }
 
-impl Census {
+impl ProcessTable {
     /// Takes the census. Without a readable `/proc` it is empty.
-    pub fn take() -> Census {
+    pub fn read() -> ProcessTable {
         let entries = fs::read_dir("/proc")
             .into_iter()
             .flatten()
@@ -189,7 +189,7 @@ impl Census {
             .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
             .filter_map(Entry::of)
             .collect();
-        Census { entries }
+        ProcessTable { entries }
     }
 
     /// A process, its descendants, and what is still in its process group though its parents are
@@ -282,6 +282,6 @@ mod tests {
     #[test]
     fn we_are_in_our_own_family() {
         let me = std::process::id();
-        assert!(Census::take().family(me).iter().any(|entry| entry.pid == me));
+        assert!(ProcessTable::read().family(me).iter().any(|entry| entry.pid == me));
     }
 }

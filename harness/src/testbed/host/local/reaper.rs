@@ -30,7 +30,7 @@ use super::ipc_cleanup;
 use super::launch;
 use super::message::{ExitStatus, LINE_LIMIT, ProcessSpec, Report, Request};
 use super::namespace;
-use super::process_table::{Census, Entry, MARK, Root};
+use super::process_table::{Entry, MARK, ProcessTable, Root};
 use super::stopping::{Stop, is_by_kill, is_program_error};
 use crate::results::nofollow::{self, Access};
 
@@ -253,7 +253,7 @@ impl Owner {
         let signal =
             Signal::try_from(stop.signal).map_err(|_| format!("no signal {}", stop.signal))?;
         let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
-        end_wrappers(&Census::take(), pid, signal);
+        end_wrappers(&ProcessTable::read(), pid, signal);
         child.stop = Some((stop, Instant::now()));
         signal_group(pid, signal)
     }
@@ -335,7 +335,7 @@ impl Owner {
         let me = std::process::id();
         let mut collected = Vec::new();
         loop {
-            for child in Census::take().children(me) {
+            for child in ProcessTable::read().children(me) {
                 let _ = kill(Pid::from_raw(child.pid as i32), Signal::SIGKILL);
             }
             loop {
@@ -369,7 +369,7 @@ fn signal_group(group: u32, signal: Signal) -> Result<u32, String> {
 /// Signals, from the top down, the parents in a group that will die of the signal, and waits for
 /// each. Otherwise such a wrapper could collect its child just before it dies itself, and the exit
 /// status of the real server would be lost.
-fn end_wrappers(census: &Census, pid: u32, signal: Signal) {
+fn end_wrappers(census: &ProcessTable, pid: u32, signal: Signal) {
     let Some(wrapper) = Entry::of(pid) else { return };
     let children = || census.children(pid).filter(|child| child.group == wrapper.group);
     if children().next().is_none() || wrapper.is_still() || wrapper.handles(signal) {
@@ -385,7 +385,7 @@ fn end_wrappers(census: &Census, pid: u32, signal: Signal) {
 
 /// Signals every living process of a node, and says how many there were.
 fn signal_all(root: &Root, started: &[u32], signal: Signal) -> usize {
-    let mut living = Census::take().node(root, started);
+    let mut living = ProcessTable::read().node(root, started);
     living.retain(|entry| !entry.is_dead());
     living.iter().for_each(|entry| entry.signal(signal));
     living.len()
