@@ -20,7 +20,7 @@ use splitbrain::store::disk::{DiskOrders, DiskReport};
 use splitbrain::store::files::{FilePattern, FileRole};
 use splitbrain::suite;
 use splitbrain::suite::plan;
-use splitbrain::suite::target::TargetKind;
+use splitbrain::store::spec::TargetKind;
 use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
 use splitbrain::testbed::host::local::process_table::Entry;

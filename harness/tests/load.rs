@@ -15,7 +15,7 @@ use splitbrain::run::{Surroundings, conduct};
 use splitbrain::store::{Client, NodeStatus, Target, Topology};
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
-use splitbrain::suite::target::TargetKind;
+use splitbrain::store::spec::TargetKind;
 use splitbrain::testbed::host::local::process::Reaper;
 use splitbrain_reports::record::{Event, Phase, Role, RunRecord, RunResult, TargetRecord};
 use splitbrain_workloads::history::Micros;

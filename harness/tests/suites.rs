@@ -9,7 +9,7 @@ use splitbrain::config::units::Time;
 use splitbrain::store::description::Description;
 use splitbrain::store::kinds_of;
 use splitbrain::suite::plan;
-use splitbrain::suite::target::TargetKind;
+use splitbrain::store::spec::TargetKind;
 use splitbrain_workloads::seed::Seed;
 
 /// What suites may say of each target, as the program under test describes them.

@@ -16,7 +16,7 @@ use crate::store;
 use crate::store::description::Description;
 use crate::suite::Suite;
 use crate::suite::plan::PlannedRun;
-use crate::suite::target::TargetKind;
+use crate::store::spec::TargetKind;
 
 pub(super) fn main(command: ClusterCommand) -> Ended {
     match command {

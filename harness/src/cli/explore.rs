@@ -37,8 +37,8 @@ use crate::suite::gates::Gates;
 use crate::suite::limits;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop;
-use crate::suite::target::TargetKind;
 use crate::testbed::clock::micros;
+use crate::store::spec::TargetKind;
 use crate::testbed::host::local::process::Processes;
 use crate::{store, suite};
 

@@ -10,7 +10,7 @@ use crate::run::result::ExitCode;
 use crate::store;
 use crate::suite::Suite;
 use crate::suite::plan::{self, PlannedRun};
-use crate::suite::target::TargetKind;
+use crate::store::spec::TargetKind;
 
 pub(super) fn main(args: &PlanArgs) -> Ended {
     let (suite, seed) = sources::one(args.suite.as_deref(), args.seed)?;

@@ -23,7 +23,7 @@ use crate::run::result::{self, ExitCode};
 use crate::store;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop;
-use crate::suite::target::TargetKind;
+use crate::store::spec::TargetKind;
 use crate::suite::{Suite, settings};
 use crate::testbed::host::local::process::Processes;
 

@@ -26,8 +26,8 @@ use crate::suite;
 use crate::suite::gates::Gates;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop as RunStop;
-use crate::suite::target::TargetKind;
 use crate::testbed::clock::micros;
+use crate::store::spec::TargetKind;
 
 /// The diary of the search in its folder.
 const DIARY: &str = "shrink.jsonl";

@@ -27,9 +27,9 @@ use crate::run::result::{self, ExitCode};
 use crate::store::{self, Target, Unusable};
 use crate::suite::limits::NAME_MAX;
 use crate::suite::plan::PlannedRun;
-use crate::suite::target::TargetSpec;
 use crate::testbed::Replacement;
 use crate::testbed::clock::micros;
+use crate::store::spec::TargetSpec;
 use crate::testbed::host::local::limits;
 use crate::testbed::host::local::process::Processes;
 

@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use super::described::Described;
+use super::target::Described;
 use super::description::Description;
 use super::{Target, Unusable};
 use crate::config::embedded;
-use crate::suite::target::{TargetKind, TargetSpec};
+use crate::store::spec::{TargetKind, TargetSpec};
 
 /// The descriptions of the targets that suites may name without bringing them along.
 fn known() -> impl Iterator<Item = Description> {

@@ -7,7 +7,7 @@ use crate::config::{self, Document, DocumentError, Problem, from_json, similar};
 use crate::store::description::{Description, to_json};
 use crate::store::keys::anchor_files;
 use crate::store::merge::merge;
-use crate::suite::target::TargetKind;
+use crate::store::spec::TargetKind;
 
 /// A description as it is written.
 pub(crate) struct Written<'a> {

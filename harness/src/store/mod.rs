@@ -5,10 +5,11 @@
 //! workload and no checker, and it starts nothing by itself: `run` asks it for command lines and hands
 //! them to the reaper.
 
+pub mod target;
+pub mod spec;
 mod answer;
 pub(crate) mod catalog;
 pub mod clock;
-pub mod described;
 pub mod description;
 pub mod disk;
 pub mod driver;

@@ -22,7 +22,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::shell::{self, Part};
 use super::template::{self, Place};
 use super::{PASSWORD_VARIABLE, Topology};
-use crate::suite::target::TargetSpec;
+use crate::store::spec::TargetSpec;
 
 /// What one node calls by which name.
 pub(super) struct Names<'a> {

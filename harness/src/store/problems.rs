@@ -11,7 +11,7 @@ use super::request::Request;
 use super::template;
 use crate::config::nearest;
 use crate::results::nofollow;
-use crate::suite::target::TargetSpec;
+use crate::store::spec::TargetSpec;
 
 /// A mistake: the keys that lead to it, and what is wrong.
 pub(crate) type Problem = (Vec<String>, String);

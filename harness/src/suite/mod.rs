@@ -25,7 +25,6 @@ pub mod schedule;
 pub mod schema;
 pub mod settings;
 pub mod stop;
-pub mod target;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod validate;
@@ -52,7 +51,7 @@ use mix::Mix;
 use regions::Regions;
 use require::Requirement;
 use stop::Stop;
-use target::{TargetKind, TargetSpec};
+use crate::store::spec::{TargetKind, TargetSpec};
 
 pub use crate::config::yaml::write;
 

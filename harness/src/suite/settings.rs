@@ -10,8 +10,8 @@ use std::str::FromStr;
 use splitbrain_reports::record::Expectation;
 
 use super::fault::FaultSpec;
-use super::target::{TargetKind, TargetSpec};
 use super::validate::validate;
+use crate::store::spec::{TargetKind, TargetSpec};
 use super::{Run, Suite, limits};
 use crate::config::{Problem, Step};
 

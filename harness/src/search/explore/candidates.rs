@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::faults::AnyFault;
 use crate::store::disk;
 use crate::suite::fault::FaultSpec;
-use crate::suite::target::TargetKind;
+use crate::store::spec::TargetKind;
 
 /// Every kind with the parameters that are worth drawing. What a kind lacks here is never explored,
 /// so a test holds that none is forgotten.

@@ -25,7 +25,7 @@ use crate::config::DocumentError;
 use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::suite;
 use crate::suite::plan::{self, PlannedRun};
-use crate::suite::target::TargetKind;
+use crate::store::spec::TargetKind;
 
 /// A recorded run.
 #[derive(Clone, Debug)]

@@ -24,7 +24,7 @@ use super::regions::Regions;
 use super::require::Requirement;
 use super::schedule::{Condition, Follow, Keep, Schedule};
 use super::stop::Stop;
-use super::target::{TargetKind, TargetSpec};
+use crate::store::spec::{TargetKind, TargetSpec};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
 use crate::config::nearest;
 use crate::config::units::{Rate, Time};

@@ -6,7 +6,7 @@ mod plans;
 
 use std::collections::BTreeMap;
 
-use super::target::{TargetKind, TargetSpec};
+use crate::store::spec::{TargetKind, TargetSpec};
 use super::{Suite, parse};
 
 /// Two kinds of target as the harness might have them.

@@ -19,7 +19,7 @@ use crate::config::{Path, Problem, Problems};
 
 use super::gates::{Bound, Gate, Metric};
 use super::stop::{Stop, shows_early};
-use super::target::{TargetKind, TargetSpec};
+use crate::store::spec::{TargetKind, TargetSpec};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 use crate::config::units::{Rate, Time};
 use crate::run::backup;

@@ -4,7 +4,7 @@ use super::target::placed;
 use crate::config::{Path, Problems};
 use crate::faults::Selector;
 use crate::store::description::Description;
-use crate::suite::target::TargetSpec;
+use crate::store::spec::TargetSpec;
 use crate::suite::{Run, Suite};
 
 pub(super) fn check(

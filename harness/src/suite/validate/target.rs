@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::config::similar;
 use crate::config::{Path, Problems};
 use crate::faults::KINDS;
-use crate::store::described;
+use crate::store::target;
 use crate::store::description::{Counted, Description, Setting};
 use crate::store::keys::{self, Scope};
 use crate::store::problems::{self, Known};
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
-use crate::suite::target::{SPARES, TargetKind, TargetSpec};
+use crate::store::spec::{SPARES, TargetKind, TargetSpec};
 
 pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &[TargetKind]) {
     let Some(kind) = spec.kind_in(kinds) else {
@@ -149,7 +149,7 @@ fn check_nodes(
 
 /// Whether the target itself would start so: it knows its values, and which do not go together.
 fn check_sense(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &TargetKind) {
-    let Err(why) = described::check(spec, &kind.description) else { return };
+    let Err(why) = target::check(spec, &kind.description) else { return };
     let (why, help) = match why.split_once("; help: ") {
         Some((why, help)) => (why, help),
         None => (why.as_str(), "`splitbrain list switches` explains each"),

@@ -29,7 +29,7 @@ use super::{
 };
 use super::{keys, role, shell, template};
 use crate::results::secret;
-use crate::suite::target::TargetSpec;
+use crate::store::spec::TargetSpec;
 
 /// How long a proxy may take to find out that nobody listens behind it: a connection on this machine.
 const HANGS_UP: Duration = Duration::from_millis(50);

@@ -17,7 +17,7 @@ use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_workloads::operation::Capability;
 
-use super::limits;
+use crate::suite::limits;
 use crate::config::tagged;
 use crate::store::description::{Description, Setting, to_json};
 
@@ -170,7 +170,7 @@ impl TargetSpec {
     }
 
     /// The same with a whole description of its own.
-    pub(super) fn with_description(
+    pub(crate) fn with_description(
         mut self,
         mut description: Description,
         kinds: &[TargetKind],
@@ -194,12 +194,12 @@ impl TargetSpec {
     }
 
     /// Moves the settings among `set` to the others, so that both ways to write one mean the same.
-    pub(super) fn sort_settings(&mut self, kind: &TargetKind) {
+    pub(crate) fn sort_settings(&mut self, kind: &TargetKind) {
         self.settings.extend(self.set.extract_if(.., |name, _| kind.settings.contains_key(name)));
     }
 
     /// What this comes to if it only changes another target: that one, changed.
-    pub(super) fn over(self, base: &TargetSpec, kinds: &[TargetKind]) -> TargetSpec {
+    pub(crate) fn over(self, base: &TargetSpec, kinds: &[TargetKind]) -> TargetSpec {
         if !self.kind.is_empty() {
             return self;
         }
