@@ -15,7 +15,7 @@ fn pair() -> Toy {
 
 fn with_side_channel(way: &str, address: &str) -> Toy {
     let line = format!("python3 \"{SCRIPT}\" {way} {{node}} {address} {{peer}}");
-    pair().target(&format!("beside: {{ side: '{line}' }}"))
+    pair().target(&format!("sidecars: {{ side: '{line}' }}"))
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
     let own = format!("python3 \"{SCRIPT}\" short {{node}} {{n1.dial}}");
     let idle = format!("python3 \"{SCRIPT}\" idle {{node}} {{n1.client}}");
     pair()
-        .target(&format!("beside: {{ own: '{own}', idle: '{idle}' }}"))
+        .target(&format!("sidecars: {{ own: '{own}', idle: '{idle}' }}"))
         // The set-up lasts until that connection has been used.
         .target("after: [{ command: 'test -e {n2.folder}/../idle-2/joined' }]")
         .run(CUT)

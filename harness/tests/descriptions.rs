@@ -102,7 +102,7 @@ fn a_name_without_a_meaning_is_refused_in_every_key() {
         ("consistency: { local: '{tpyo}' }", "`{tpyo}` means nothing"),
         ("headers: { token: '{login}' }", "`{login}` means nothing"),
         ("fails: [{ text: '{key}' }]", "only settings"),
-        ("shared: { locks: { run: 'l {tpyo}' } }", "`{tpyo}` means nothing"),
+        ("services: { locks: { run: 'l {tpyo}' } }", "`{tpyo}` means nothing"),
         ("set: { a: '{data}' }", "in the value of a setting"),
         ("set: { a: 1 }, when: { a: { 2: { first: '{tpyo}' } } }", "`{tpyo}` means nothing"),
         ("when: { a: { 2: { first: x } } }", "`a` is no setting"),
@@ -249,7 +249,7 @@ fn a_secret_reaches_the_store_and_is_saved_nowhere() {
   headers: { Authorization: "Bearer {env.KV_TOKEN}" }
   env: { TOKEN: "{env.KV_TOKEN}" }
   files: { kv.conf: "token = {env.KV_TOKEN}", login.conf: "{cluster.password}" }
-  beside: { talker: "sh -c 'echo $TOKEN; exec sleep 1000' {env.KV_TOKEN}" }
+  sidecars: { talker: "sh -c 'echo $TOKEN; exec sleep 1000' {env.KV_TOKEN}" }
   before: ["sh -c 'cat {folder}/kv.conf; printf %s {env.KV_TOKEN} | wc -c >{folder}/length'"]
   after: ["sh -c 'echo {env.KV_TOKEN:base64} {env.KV_TOKEN}; test -z \"$FAILS\" || exit 127'"]
 "#,
@@ -313,6 +313,7 @@ done"#;
 async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
     use splitbrain::store::driver::Driver;
     use splitbrain::store::{Endpoints, Topology};
+    use splitbrain::testbed::host::local::command::Commands;
     use splitbrain::testbed::host::local::process::Reaper;
     use splitbrain_workloads::operation::NodeId;
 
@@ -320,8 +321,9 @@ async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
     let target = splitbrain::store::open(&project.parse().unwrap().target.unwrap()).unwrap();
     let processes = Reaper::start_program(Path::new(SPLITBRAIN)).unwrap().into_async().unwrap();
     let words = ["sh", "-c", REFUSING].map(str::to_string);
-    let driver = Driver::start(&processes, &project.directory, &words, Default::default());
-    let driver = driver.await.unwrap();
+    let processes = std::sync::Arc::new(processes);
+    let commands = Commands::new(processes.clone(), project.directory.clone(), Default::default());
+    let driver = Driver::start(&commands, &project.directory, &words).await.unwrap();
     let address = "127.0.0.1:1".parse().unwrap();
     let nodes = [(NodeId(1), Endpoints::at(address, address))].into();
     let topology = Topology { nodes, driver: Some(driver.clone()), ..Topology::default() };

@@ -2,141 +2,56 @@
 //! clients that answer from memory, as late as the test says.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use splitbrain::results::directory::SuiteDirectory;
 use splitbrain::run::evaluate::examine;
 use splitbrain::run::{Surroundings, conduct};
-use splitbrain::store::{Client, NodeStatus, Target, Topology};
+use splitbrain::store;
 use splitbrain::suite;
-use splitbrain::suite::plan::{self, PlannedRun};
-use splitbrain::store::spec::TargetKind;
+use splitbrain::suite::plan::{self};
 use splitbrain::testbed::host::local::process::Reaper;
-use splitbrain_reports::record::{Event, Phase, Role, RunRecord, RunResult, TargetRecord};
+use splitbrain_reports::record::{Event, Phase, RunRecord, RunResult, TargetRecord};
 use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::{
-    Capability, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Value,
-};
+use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::seed::Seed;
 
-/// A right store in the memory of the test.
-#[derive(Clone, Default)]
-struct Memory {
-    values: Arc<Mutex<BTreeMap<Key, Value>>>,
-    /// How long an answer takes.
-    takes: Duration,
-    /// Whether no answer comes any more.
-    is_silent: Arc<AtomicBool>,
-}
-
-#[async_trait]
-impl Target for Memory {
-    fn name(&self) -> &'static str {
-        "memory"
-    }
-
-    fn nodes(&self) -> u16 {
-        3
-    }
-
-    fn program(&self) -> &Path {
-        Path::new("sleep")
-    }
-
-    fn version(&self) -> &str {
-        "1"
-    }
-
-    fn command(&self, _: NodeId, _: &Topology, _: bool) -> anyhow::Result<Vec<String>> {
-        Ok(vec!["sleep".to_string(), "600".to_string()])
-    }
-
-    async fn status(&self, _: &Topology, node: NodeId, _: Duration) -> Option<NodeStatus> {
-        Some(NodeStatus {
-            leader: Some(NodeId(1)),
-            ..NodeStatus::new(if node == NodeId(1) { Role::Leader } else { Role::Follower })
-        })
-    }
-
-    fn client(
-        &self,
-        _wiring: &Arc<Topology>,
-        _address: SocketAddr,
-        _others: &BTreeMap<NodeId, SocketAddr>,
-        limit: Duration,
-    ) -> Box<dyn Client> {
-        Box::new(Caller { memory: self.clone(), limit })
-    }
-}
-
-struct Caller {
-    memory: Memory,
-    limit: Duration,
-}
-
-#[async_trait]
-impl Client for Caller {
-    async fn call(&mut self, op: &Op) -> Outcome {
-        let is_silent = self.memory.is_silent.load(Ordering::SeqCst);
-        if is_silent || self.memory.takes > self.limit {
-            tokio::time::sleep(self.limit).await;
-            return Outcome::Info(Reason::new("timeout"));
-        }
-        tokio::time::sleep(self.memory.takes).await;
-        let mut values = self.memory.values.lock().unwrap();
-        Outcome::Ok(match op {
-            Op::Read { key, .. } => Reply::Read(values.get(key).copied()),
-            Op::Write { key, value } => {
-                values.insert(key.clone(), *value);
-                Reply::Written
-            }
-            Op::List { prefix, .. } => {
-                let listed =
-                    values.iter().filter(|(key, _)| key.as_str().starts_with(prefix.as_str()));
-                Reply::Listed(listed.map(|(_, value)| *value).collect())
-            }
-            other => panic!("nobody asks for {other}"),
-        })
-    }
-}
-
-/// The run of a suite with one.
-fn planned(run: &str) -> PlannedRun {
-    let kind = TargetKind {
-        name: "memory".to_string(),
-        capabilities: vec![Capability::AtomicList, Capability::LocalRead],
-        ..TargetKind::default()
-    };
-    let text = format!("suite: load\ntarget: memory\nruns:\n  - {{ name: it, {run} }}\n");
-    let suite = suite::parse("load.yaml", &text, std::slice::from_ref(&kind)).unwrap();
-    plan::expand(&suite, &[kind], Seed(1), None).unwrap().remove(0)
-}
-
-/// Carries out a run. With `falls_silent` nobody is answered once the load is over.
-async fn carried_out(memory: Memory, run: &str, falls_silent: bool) -> RunRecord {
+/// Runs one run against `memory_driver.py`, which answers after `delay_ms`. With `falls_silent`, it stops
+/// answering when the load ends.
+async fn carried_out(delay_ms: u64, run: &str, falls_silent: bool) -> RunRecord {
     let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
     let folder = tempfile::tempdir().unwrap();
     let directory = SuiteDirectory::at(folder.path()).run("it");
     let (_stop, interrupt) = tokio::sync::watch::channel(false);
-    let is_silent = memory.is_silent.clone();
+    let silence = folder.path().join("silence");
+    let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/memory_driver.py");
+    let text = format!(
+        "suite: load
+target:
+  run: sleep 600
+  driver: python3 {driver} {delay_ms} {}
+  can: [atomic-list, local-read]
+  status: {{ driver: status }}
+  leader: /leader
+runs: [{{ name: it, {run} }}]",
+        silence.display()
+    );
+    let suite = suite::parse("load.yaml", &text, &[]).unwrap();
+    let plan = plan::expand(&suite, &[], Seed(1), None).unwrap().remove(0);
     let surroundings = Surroundings {
-        target: Arc::new(memory),
+        target: store::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: directory.clone(),
         listener: Box::new(move |_, event, _| {
             if falls_silent && event == Some(&Event::Phase(Phase::CloseClients)) {
-                is_silent.store(true, Ordering::SeqCst);
+                std::fs::write(&silence, "").unwrap();
             }
         }),
         interrupt,
     };
-    let plan = planned(run);
     let traces = conduct(&plan, surroundings).await;
     assert_eq!(traces.trouble, None);
     processes.shutdown().await.unwrap();
@@ -155,7 +70,7 @@ async fn carried_out(memory: Memory, run: &str, falls_silent: bool) -> RunRecord
 #[tokio::test(flavor = "multi_thread")]
 async fn who_arrives_after_the_workload_has_ended_is_not_held_against_the_store() {
     let run = "workload: { set: { elements: 50, lists: 5 } }, rate: 500, duration: 2s";
-    let record = carried_out(Memory::default(), run, false).await;
+    let record = carried_out(0, run, false).await;
     let asked: u64 = record.operations.iter().map(|kind| kind.ok).sum();
     assert_eq!((asked, record.shed), (55, 0));
 }
@@ -163,10 +78,9 @@ async fn who_arrives_after_the_workload_has_ended_is_not_held_against_the_store(
 #[tokio::test(flavor = "multi_thread")]
 async fn who_waits_for_a_free_client_waits_for_the_store() {
     // Two clients carry out forty operations a second, and a hundred arrive.
-    let memory = Memory { takes: Duration::from_millis(50), ..Memory::default() };
     let run = "workload: { set: { lists: 0 } }, rate: 100, clients: 2, duration: 3s, \
                timeout: 1s, gates: { p50: \"<= 300ms\" }";
-    let record = carried_out(memory, run, false).await;
+    let record = carried_out(50, run, false).await;
     let [writes] = &record.operations[..] else { panic!("{:?}", record.operations) };
     assert_eq!(writes.kind, OpKind::Write);
     let p50 = writes.p50.unwrap();
@@ -182,7 +96,7 @@ async fn a_store_that_answers_nobody_in_the_end_does_not_hold_the_run() {
          liveness: 1s";
     // Nine questions for each key and three for each at every node would take nine minutes.
     let bound = Duration::from_secs(90);
-    let record = tokio::time::timeout(bound, carried_out(Memory::default(), run, true)).await;
+    let record = tokio::time::timeout(bound, carried_out(0, run, true)).await;
     let record = record.expect("the run ends");
     let questions = record.evidence.iter().find(|question| question.name == "final-reads").unwrap();
     assert_eq!((questions.is_missed(), &questions.observed[..]), (true, "0 of 120"));

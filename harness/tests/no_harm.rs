@@ -57,7 +57,7 @@ fn names_in_a_description_do_not_lead_out_of_the_directory_of_a_node() {
         for key in [format!("files: {{ {theirs}/file: x }}"), "files: { ../x: x }".to_string()] {
             Toy::new().target(&key).ends(USAGE, &["leads out of the node's directory"]);
         }
-        Toy::new().target("beside: { ../../x: sleep 9 }").ends(USAGE, &["../../x"]);
+        Toy::new().target("sidecars: { ../../x: sleep 9 }").ends(USAGE, &["../../x"]);
     });
 }
 

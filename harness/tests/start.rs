@@ -1,23 +1,18 @@
 //! A cluster that does not start leaves nothing, and says at once why; a node that does not come back
 //! after a fault is a finding about the store.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
-use async_trait::async_trait;
 use splitbrain::results::directory::SuiteDirectory;
 use splitbrain::run::recording::Listener;
 use splitbrain::run::{Surroundings, Traces, conduct};
-use splitbrain::store::{Client, NodeStatus, Target, Topology, Unanswered};
+use splitbrain::store;
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain::testbed::clock::Clock;
-use splitbrain::store::spec::TargetKind;
 use splitbrain::testbed::cluster::Cluster;
 use splitbrain::testbed::events::EventLog;
 use splitbrain::testbed::host::local::process::Reaper;
@@ -26,57 +21,6 @@ use splitbrain_reports::record::{Event, ProcessChange};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 use tokio::sync::watch::{self, Receiver};
-
-/// Nodes of a shell that do nothing, or say why they will not start. They never join each other.
-struct Sleeper {
-    script: &'static str,
-}
-
-#[async_trait]
-impl Target for Sleeper {
-    fn name(&self) -> &'static str {
-        "sleeper"
-    }
-
-    fn nodes(&self) -> u16 {
-        3
-    }
-
-    fn program(&self) -> &Path {
-        Path::new("sh")
-    }
-
-    fn version(&self) -> &str {
-        "1"
-    }
-
-    fn command(&self, _: NodeId, _: &Topology, _: bool) -> anyhow::Result<Vec<String>> {
-        Ok(["sh", "-c", self.script].map(str::to_string).to_vec())
-    }
-
-    async fn status(&self, _: &Topology, _: NodeId, _: Duration) -> Option<NodeStatus> {
-        None
-    }
-
-    async fn join(
-        &self,
-        _: &Topology,
-        _: usize,
-        _: Duration,
-    ) -> Option<Result<String, Unanswered>> {
-        Some(Err(Unanswered::NotYet("not yet".to_string())))
-    }
-
-    fn client(
-        &self,
-        _wiring: &Arc<Topology>,
-        _address: SocketAddr,
-        _others: &BTreeMap<NodeId, SocketAddr>,
-        _limit: Duration,
-    ) -> Box<dyn Client> {
-        unreachable!("nobody calls a node that only sleeps")
-    }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_of_which_one_node_cannot_start_leaves_no_process() {
@@ -90,9 +34,10 @@ async fn a_cluster_of_which_one_node_cannot_start_leaves_no_process() {
     let mut subscription = events.subscribe();
     let token = "start".to_string();
     let (_stop, interrupt) = watch::channel(false);
+    let plan = planned("sleep 60");
     let cluster = Cluster::start(
-        Arc::new(Sleeper { script: "sleep 60" }),
-        planned().cluster_spec(),
+        store::open(&plan.target).unwrap(),
+        plan.cluster_spec(),
         processes.clone(),
         directory,
         Arc::new(events),
@@ -116,15 +61,18 @@ async fn a_cluster_of_which_one_node_cannot_start_leaves_no_process() {
     processes.shutdown().await.unwrap();
 }
 
-fn planned() -> PlannedRun {
-    let kind = TargetKind {
-        name: "sleeper".to_string(),
-        capabilities: vec![splitbrain_workloads::operation::Capability::AtomicList],
-        ..TargetKind::default()
-    };
-    let text = "suite: start\ntarget: sleeper\nruns:\n  - { name: it, workload: set }\n";
-    let suite = suite::parse("start.yaml", text, std::slice::from_ref(&kind)).unwrap();
-    plan::expand(&suite, &[kind], Seed(1), None).unwrap().remove(0)
+/// Plans a run whose nodes execute a shell script and never form a cluster.
+fn planned(script: &str) -> PlannedRun {
+    let text = format!(
+        "suite: start
+target:
+  run: sh -c '{script}'
+  after: [{{ POST: /join }}]
+  http: {{ read: {{ GET: /key }}, write: {{ PUT: /key }} }}
+runs: [{{ name: it, workload: register }}]"
+    );
+    let suite = suite::parse("start.yaml", &text, &[]).unwrap();
+    plan::expand(&suite, &[], Seed(1), None).unwrap().remove(0)
 }
 
 /// Tries to carry out a run on nodes with such a script.
@@ -132,14 +80,15 @@ async fn tried(script: &'static str, listener: Listener, interrupt: Receiver<boo
     let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
     let folder = tempfile::tempdir().unwrap();
+    let plan = planned(script);
     let surroundings = Surroundings {
-        target: Arc::new(Sleeper { script }),
+        target: store::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: SuiteDirectory::at(folder.path()).run("it"),
         listener,
         interrupt,
     };
-    let traces = conduct(&planned(), surroundings).await;
+    let traces = conduct(&plan, surroundings).await;
     processes.shutdown().await.unwrap();
     traces
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use splitbrain::config::units::Time;
 use splitbrain::store::description::Description;
 use splitbrain::store::kinds_of;
-use splitbrain::suite::plan;
 use splitbrain::store::spec::TargetKind;
+use splitbrain::suite::plan;
 use splitbrain_workloads::seed::Seed;
 
 /// What suites may say of each target, as the program under test describes them.

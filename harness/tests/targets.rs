@@ -268,7 +268,7 @@ fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
 #[test]
 fn an_agent_and_a_lock_service_are_hit_alone() {
     let folder = tempfile::tempdir().unwrap();
-    let description = "like: store\nbeside: { agent: sleep 1000 }\n";
+    let description = "like: store\nsidecars: { agent: sleep 1000 }\n";
     fs::write(folder.path().join("with-agent.yaml"), description).unwrap();
     let suite = "suite: beside\ntarget: { with-agent.yaml: { set: { election: lease } } }\nruns:\n\
                  - name: locks-and-agent\n  workload: { register: { keys: 4 } }\n  duration: 7s\n  \

@@ -5,7 +5,7 @@ suite: object-store
 target:
   name: objects
   about: nodes without data of their own; every value is an object of SeaweedFS
-  shared:
+  services:
     objects:
       run: >-
         weed -logtostderr server -dir {folder} -ip {client.host} -ip.bind {client.host} -master.port 29333

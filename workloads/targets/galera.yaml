@@ -24,7 +24,7 @@ first: --wsrep-new-cluster
 one-by-one: true
 # A joining server gets a copy of the data at a port of its own, or what it lacks at another. Processes
 # that sleep have the addresses for them.
-beside: { copy: sleep infinity, rest: sleep infinity }
+sidecars: { copy: sleep infinity, rest: sleep infinity }
 before: ["sh {folder}/prepare.sh"]
 links: namespaces
 start-timeout: 50s

@@ -18,7 +18,7 @@ set:
     default: "false"
     values: ["false", "true"]
     about: whether a primary goes on without etcd while it reaches all members (failsafe_mode)
-shared:
+services:
   etcd:
     run: >-
       etcd --name etcd --data-dir {data} --listen-client-urls http://{client} --advertise-client-urls http://{client}
@@ -28,7 +28,7 @@ shared:
     ready: { log: enabled capabilities for version }
 # The agent starts the server, which outlives it.
 run: sleep infinity
-beside:
+sidecars:
   agent: sh {folder}/agent.sh
 before: ["sh {folder}/protect-etcd.sh"]
 after:

@@ -7,7 +7,7 @@ set:
   queue: { default: quorum, values: [quorum, classic], about: "the type of the queue; a classic queue is on one node" }
   messages: { default: persistent, values: [persistent, transient], about: "whether publishers ask for messages that survive a restart" }
 host: 127.0.0.1
-shared:
+services:
   epmd: { run: "epmd -address {client.host} -port {client.port}" }
 before: ["sh {folder}/prepare.sh"]
 run: sh {folder}/server.sh

@@ -12,7 +12,7 @@ set:
   backup-of: { default: master, values: [master, replica], about: "whether the first master is backed up or n2, a replica" }
 run: "{program}-server {folder}/redis.conf [{options}...]"
 # A Sentinel that starts before the replicas are known asks for them again after ten seconds only.
-beside:
+sidecars:
   sentinel: sh -c "until [ -e {folder}/attached ]; do sleep 0.1; done; exec {program}-server {folder}/sentinel.conf --sentinel"
 on-disk: { log: "*.incr.aof", snapshot: "*.rdb", metadata: "*.manifest" }
 version: sh -c "{program}-server --version | sed s/.*v=//"

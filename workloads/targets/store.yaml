@@ -123,7 +123,7 @@ when:
   routing: { redirect: { redirect: /leader } }
   election:
     lease:
-      shared:
+      services:
         locks:
           run: >-
             {splitbrain} node --id n1 --cluster {cluster}-locks --data-dir {data}

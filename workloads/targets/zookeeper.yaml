@@ -12,7 +12,7 @@ run: >-
   -Dorg.slf4j.simpleLogger.showDateTime=true -cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar
   org.apache.zookeeper.server.quorum.QuorumPeerMain {folder}/zoo.cfg"
 # A server has a second port, for elections. A process that sleeps has the address for it.
-beside: { election: sleep infinity }
+sidecars: { election: sleep infinity }
 before: ["cc -shared -fPIC -O2 -o {folder}/proxied.so {folder}/proxied.c -ldl"]
 env: { LD_PRELOAD: "{folder}/proxied.so" }
 links: namespaces

@@ -14,9 +14,9 @@ use crate::run::recording::Listener;
 use crate::run::result::ExitCode;
 use crate::store;
 use crate::store::description::Description;
+use crate::store::spec::TargetKind;
 use crate::suite::Suite;
 use crate::suite::plan::PlannedRun;
-use crate::store::spec::TargetKind;
 
 pub(super) fn main(command: ClusterCommand) -> Ended {
     match command {

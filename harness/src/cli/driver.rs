@@ -13,6 +13,7 @@ use super::{DriverCommand, Ended, Failure, clusters, print};
 use crate::run::result::ExitCode;
 use crate::store::driver::Driver;
 use crate::store::keys::file_named;
+use crate::testbed::host::local::command::Commands;
 
 /// How long an operation may take. The first ones wait until the program has started.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -38,7 +39,8 @@ pub(super) fn main(command: DriverCommand) -> Ended {
                 None => word.clone(),
             };
             let words: Vec<String> = args.command.iter().map(anchored).collect();
-            let driver = Driver::start(&lanes[0], folder, &words, Default::default()).await?;
+            let commands = Commands::new(lanes[0].clone(), folder.into(), Default::default());
+            let driver = Driver::start(&commands, folder, &words).await?;
             let tried = match args.node {
                 Some(node) => with_a_node(&driver, node).await,
                 None => without_a_node(&driver).await,

@@ -13,7 +13,7 @@ use super::{Ended, ExplainArgs, Failure, list, print, terms};
 use crate::config::embedded;
 use crate::faults::KINDS;
 use crate::run::result::ExitCode;
-use crate::store::catalog::{self, Bug, Profile, Switch, Told};
+use crate::store::catalog::{self, Bug, Profile, StoreMetadata, Switch};
 use crate::suite;
 use crate::suite::gates::Metric;
 use crate::suite::manual;
@@ -65,7 +65,7 @@ fn glossary() -> impl Iterator<Item = (&'static str, String)> {
 }
 
 /// Everything that `list` names, the words of reports, and other words of the glossary.
-fn topics(store: &Told) -> Result<Vec<Topic<'_>>, Failure> {
+fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
     let mut topics = Vec::new();
     for (file, text) in suite::shipped() {
         let name = file.trim_end_matches(".yaml");
@@ -180,7 +180,7 @@ fn flow(value: &Value) -> String {
     signs.iter().fold(value.to_string(), |text, (json, yaml)| text.replace(json, yaml))
 }
 
-fn profile(profile: &Profile, store: &Told) -> String {
+fn profile(profile: &Profile, store: &StoreMetadata) -> String {
     let mut text = paragraph(&format!("profile {}: ", profile.name), &profile.meaning);
     text.push('\n');
     match &profile.may_show[..] {
@@ -211,7 +211,7 @@ fn profile(profile: &Profile, store: &Told) -> String {
     text + &format!("\n  target: {{ store: {{ nodes: 3, profile: {name} }} }}\n")
 }
 
-fn switch(switch: &Switch, store: &Told) -> String {
+fn switch(switch: &Switch, store: &StoreMetadata) -> String {
     let name = &switch.name;
     let mut text = paragraph(&format!("switch {name}: "), &switch.meaning);
     text.push_str(&paragraph("Values    ", &switch.values));
@@ -268,7 +268,7 @@ fn names(kind: AnomalyKind) -> BTreeSet<String> {
     BTreeSet::from([kind.name().to_string(), counted(1), counted(2)])
 }
 
-fn anomaly(kind: AnomalyKind, store: &Told) -> String {
+fn anomaly(kind: AnomalyKind, store: &StoreMetadata) -> String {
     let mut text = paragraph(&format!("anomaly {kind}: "), kind.meaning());
     text.push_str(&format!("\n{}\n", kind.explain()));
     let shows = |profile: &&Profile| profile.may_show.iter().any(|it| it.anomaly == kind.name());

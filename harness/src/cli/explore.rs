@@ -33,12 +33,12 @@ use crate::run::job::Origin;
 use crate::run::result::ExitCode;
 use crate::search::explore::checkpoint::{self, Entry};
 use crate::search::explore::{Search, palette};
+use crate::store::spec::TargetKind;
 use crate::suite::gates::Gates;
 use crate::suite::limits;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop;
 use crate::testbed::clock::micros;
-use crate::store::spec::TargetKind;
 use crate::testbed::host::local::process::Processes;
 use crate::{store, suite};
 

@@ -17,7 +17,7 @@ use crate::run::batch::Targets;
 use crate::run::interactive::{Endpoint, stand};
 use crate::run::result::ExitCode;
 use crate::store::description::Description;
-use crate::store::request::{Answered, Request, send};
+use crate::store::request::{Request, Response, send};
 use crate::store::{self, http, template};
 use crate::suite;
 use crate::suite::plan::PlannedRun;
@@ -171,7 +171,7 @@ async fn look(
     let node =
         nodes.iter().find(|node| node.leads).or(nodes.first()).context("there is no node")?;
     let base = format!("http://{}", node.address);
-    let ask = async |request: &Json, key: &str| -> anyhow::Result<Answered> {
+    let ask = async |request: &Json, key: &str| -> anyhow::Result<Response> {
         let request: Request = crate::config::from_json(request).map_err(anyhow::Error::msg)?;
         let values =
             |name: &str| Some(if name == "key" { json!(key) } else { json!(PROBE.to_string()) });

@@ -666,8 +666,8 @@ impl From<anyhow::Error> for Failure {
     }
 }
 
-impl From<crate::store::Unusable> for Failure {
-    fn from(unusable: crate::store::Unusable) -> Failure {
+impl From<crate::store::SetupError> for Failure {
+    fn from(unusable: crate::store::SetupError) -> Failure {
         Failure::new(ExitCode::Environment, format!("error: {unusable}"))
     }
 }

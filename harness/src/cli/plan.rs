@@ -8,9 +8,9 @@ use splitbrain_workloads::seed::Seed;
 use super::{Ended, Failure, PlanArgs, print, sources};
 use crate::run::result::ExitCode;
 use crate::store;
+use crate::store::spec::TargetKind;
 use crate::suite::Suite;
 use crate::suite::plan::{self, PlannedRun};
-use crate::store::spec::TargetKind;
 
 pub(super) fn main(args: &PlanArgs) -> Ended {
     let (suite, seed) = sources::one(args.suite.as_deref(), args.seed)?;

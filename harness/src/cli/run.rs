@@ -21,9 +21,9 @@ use crate::run::batch::{Progress, Series, Targets};
 use crate::run::job::Origin;
 use crate::run::result::{self, ExitCode};
 use crate::store;
+use crate::store::spec::TargetKind;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop;
-use crate::store::spec::TargetKind;
 use crate::suite::{Suite, settings};
 use crate::testbed::host::local::process::Processes;
 

@@ -13,8 +13,8 @@ use splitbrain_reports::record::ShardRecord;
 use splitbrain_workloads::seed::Seed;
 
 use crate::results::hash::{hash, hexadecimal};
-use crate::suite::plan::PlannedRun;
 use crate::store::spec::TargetSpec;
+use crate::suite::plan::PlannedRun;
 use crate::suite::{self, Suite, limits};
 
 /// One of several machines that share a suite, written `2/5`.

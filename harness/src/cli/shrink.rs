@@ -22,12 +22,12 @@ use crate::search::shrink::checkpoint::{self, Entry};
 use crate::search::shrink::hints::hints;
 use crate::search::shrink::{Candidate, Search, Trial, smaller};
 use crate::store;
+use crate::store::spec::TargetKind;
 use crate::suite;
 use crate::suite::gates::Gates;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop as RunStop;
 use crate::testbed::clock::micros;
-use crate::store::spec::TargetKind;
 
 /// The diary of the search in its folder.
 const DIARY: &str = "shrink.jsonl";

@@ -47,7 +47,7 @@ impl Run<'_> {
         let topology = self.cluster.topology();
         let line = self.target.description().backup.as_deref();
         let line = line.context("the description of the target has no `backup`")?;
-        let words = self.target.words(line, OPERATOR, &topology)?;
+        let words = self.target.argv(line, OPERATOR, &topology)?;
         let commands = topology.commands.as_ref().context("no command can be run")?;
         let (status, text) = commands.run(&words, BOUND).await?;
         if status != 0 {

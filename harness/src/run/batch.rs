@@ -24,12 +24,12 @@ use crate::results::directory::SuiteDirectory;
 use crate::results::hash::hash;
 use crate::run::recording::Listener;
 use crate::run::result::{self, ExitCode};
-use crate::store::{self, Target, Unusable};
+use crate::store::spec::TargetSpec;
+use crate::store::{self, SetupError, Target};
 use crate::suite::limits::NAME_MAX;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::Replacement;
 use crate::testbed::clock::micros;
-use crate::store::spec::TargetSpec;
 use crate::testbed::host::local::limits;
 use crate::testbed::host::local::process::Processes;
 
@@ -63,7 +63,7 @@ pub struct Series {
 }
 
 /// A target that was made ready, and its record.
-type Ready = (Arc<dyn Target>, TargetRecord);
+type Ready = (Arc<Target>, TargetRecord);
 
 /// The targets of a suite, each made ready once.
 pub struct Targets {
@@ -76,9 +76,9 @@ impl Targets {
     ///
     /// # Errors
     ///
-    /// [`Unusable`] for the first that cannot be used on this machine, for a program that a fault
+    /// [`SetupError`] for the first that cannot be used on this machine, for a program that a fault
     /// needs and that cannot be executed, and for more clients than may have connections.
-    pub fn open(runs: &[PlannedRun], at_a_time: u16) -> Result<Targets, Unusable> {
+    pub fn open(runs: &[PlannedRun], at_a_time: u16) -> Result<Targets, SetupError> {
         for fault in runs.iter().flat_map(|run| &run.faults) {
             if let Some(Replacement::File(program)) = fault.fault.replacement() {
                 executable(&program)?;
@@ -86,7 +86,7 @@ impl Targets {
             for (_, line) in fault.fault.command_lines() {
                 let help = || "set it where splitbrain is started".to_string();
                 store::template::require_environment(line)
-                    .map_err(|what| Unusable { what, help: help() })?;
+                    .map_err(|what| SetupError { what, help: help() })?;
             }
         }
         let mut ready = Vec::new();
@@ -104,7 +104,7 @@ impl Targets {
             let (target, _) = targets.of(run);
             for fault in run.faults.iter().map(|planned| &planned.fault) {
                 if let Some(why) = target.refuses(fault.kind(), fault.form()) {
-                    return Err(Unusable {
+                    return Err(SetupError {
                         what: format!(
                             "{}: the target does not support {}: {why}",
                             run.name,
@@ -151,7 +151,7 @@ impl Targets {
 
 /// Refuses a run whose connections could take more open files than the harness may have: a client that
 /// gets none would look like one that the target keeps out.
-fn enough_files(run: &PlannedRun, target: &dyn Target, at_a_time: u16) -> Result<(), Unusable> {
+fn enough_files(run: &PlannedRun, target: &Target, at_a_time: u16) -> Result<(), SetupError> {
     /// Of a client's way to a node: a listener, and three ends of connections.
     const OF_EACH_LANE: u64 = 4;
     /// Of a directed pair of nodes: a listener, and the ends of a few connections.
@@ -163,7 +163,7 @@ fn enough_files(run: &PlannedRun, target: &dyn Target, at_a_time: u16) -> Result
     let lanes = u64::from(run.clients) * if redirects { nodes } else { 1 };
     let of_one = OF_EACH_RUN + lanes * OF_EACH_LANE + nodes * nodes * OF_EACH_PAIR;
     let needed = of_one * u64::from(at_a_time);
-    let unusable = |what| Unusable {
+    let unusable = |what| SetupError {
         what,
         help: format!(
             "raise the hard limit where splitbrain is started (`ulimit -Hn {needed}` as root, \
@@ -198,9 +198,9 @@ pub fn numbered(plan: &PlannedRun, times: u32, fresh: bool) -> Vec<PlannedRun> {
 }
 
 /// Whether a program could be started.
-fn executable(program: &Path) -> Result<(), Unusable> {
+fn executable(program: &Path) -> Result<(), SetupError> {
     use std::os::unix::fs::PermissionsExt;
-    let unusable = |why: String| Unusable {
+    let unusable = |why: String| SetupError {
         what: format!("cannot upgrade to {}: {why}", program.display()),
         help: "give the path of an executable file on this machine, or `copy`".to_string(),
     };
@@ -213,16 +213,16 @@ fn executable(program: &Path) -> Result<(), Unusable> {
 
 fn describe(
     spec: &TargetSpec,
-    target: &dyn Target,
+    target: &Target,
     hashes: &mut BTreeMap<PathBuf, String>,
-) -> Result<TargetRecord, Unusable> {
+) -> Result<TargetRecord, SetupError> {
     let program = target.program();
     if program == Path::new("") {
         // Somebody else starts it.
         hashes.insert(program.to_path_buf(), String::new());
     }
     if !hashes.contains_key(program) {
-        let hash = hash(program).map_err(|error| Unusable {
+        let hash = hash(program).map_err(|error| SetupError {
             what: format!("cannot read {}: {error}", program.display()),
             help: "splitbrain reads the program of a target once, to identify its version"
                 .to_string(),

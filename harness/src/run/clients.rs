@@ -30,7 +30,7 @@ use crate::testbed::network::{Bypass, Lane};
 /// What all clients of a run share.
 pub struct Callers {
     /// Who is called.
-    pub target: Arc<dyn Target>,
+    pub target: Arc<Target>,
     /// Where its nodes are.
     pub topology: Arc<Topology>,
     /// Where every operation is recorded.
@@ -45,7 +45,7 @@ pub struct Callers {
 impl Callers {
     /// Nobody has called yet.
     pub fn new(
-        target: Arc<dyn Target>,
+        target: Arc<Target>,
         topology: Arc<Topology>,
         recorder: Arc<Recorder>,
         timeout: Duration,
@@ -118,7 +118,7 @@ impl Caller {
         recorder.invoke(self.id, node, is_final, waited, op);
         let (before, began) = (self.lane.forwarded(), Instant::now());
         let mut outcome = match is_final {
-            true => self.client.call_finally(op).await,
+            true => self.client.call_final(op).await,
             false => self.client.call(op).await,
         };
         if matches!(outcome, Outcome::Ok(_)) && self.lane.forwarded() == before {
@@ -145,11 +145,11 @@ impl Caller {
             outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
         }
         recorder.complete(self.id, node, op, &outcome);
-        let seen = self.client.seen();
+        let seen = self.client.session_position();
         self.client = self.callers.connect(&self.lane, &self.others);
         if not_sent {
             // The same client over another connection: what it knows goes with it.
-            self.client.goes_on_from(seen);
+            self.client.resume_session(seen);
         } else {
             self.id = self.callers.next_id();
         }

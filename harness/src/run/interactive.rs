@@ -101,7 +101,7 @@ impl Run<'_> {
         let through =
             Topology { nodes, password: topology.password.clone(), ..Topology::default() };
         let line = |line: &Option<String>| {
-            let words = self.target.words(line.as_ref()?, node, &through).ok()?;
+            let words = self.target.argv(line.as_ref()?, node, &through).ok()?;
             let words: Vec<String> =
                 words.iter().map(|word| crate::results::secret::masked(word)).collect();
             shlex::try_join(words.iter().map(String::as_str)).ok()
@@ -117,7 +117,7 @@ impl Run<'_> {
         let key = Key::new("k");
         let write = Op::Write { key: key.clone(), value: Value(7) };
         let read = Op::Read { key, consistency: Consistency::Linearizable };
-        let by_hand = [write, read].into_iter().filter_map(|op| client.by_hand(&op));
+        let by_hand = [write, read].into_iter().filter_map(|op| client.as_curl(&op));
         line(console).into_iter().chain(by_hand).chain(driver).collect()
     }
 }

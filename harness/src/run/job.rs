@@ -45,7 +45,7 @@ pub struct Attempt {
     /// What is to be done.
     pub plan: PlannedRun,
     /// On what.
-    pub target: Arc<dyn Target>,
+    pub target: Arc<Target>,
     /// The same, for the record.
     pub record: TargetRecord,
     /// Where it leaves what it saw.

@@ -5,19 +5,19 @@
 use std::sync::OnceLock;
 
 use crate::store::description::{Description, Links};
-use crate::store::{Unusable, disk};
+use crate::store::{SetupError, disk};
 use crate::suite::plan::PlannedRun;
 use crate::testbed::host::local::namespace::{self, Namespace};
 
 /// What the machine does not allow a run on such a target; `None` if it allows everything.
-pub fn forbids(run: &PlannedRun, description: &Description) -> Option<Unusable> {
+pub fn forbids(run: &PlannedRun, description: &Description) -> Option<SetupError> {
     /// Tried once.
     static WHY: OnceLock<Option<String>> = OnceLock::new();
     if description.links == Links::Namespaces
         && let Some(why) = WHY.get_or_init(|| Some(Namespace::make().err()?.to_string()))
     {
         let what = format!("{}: each node needs a network of its own: {why}", run.name);
-        return Some(Unusable { what, help: namespace::HELP.to_string() });
+        return Some(SetupError { what, help: namespace::HELP.to_string() });
     }
     let injected = run.faults.iter().map(|planned| &planned.fault).find_map(|fault| {
         let why = disk::cannot_inject(fault.kind(), fault.form(), description)?;
@@ -25,5 +25,5 @@ pub fn forbids(run: &PlannedRun, description: &Description) -> Option<Unusable> 
     });
     let help = "run splitbrain as root; a container also needs `--device /dev/fuse --cap-add SYS_ADMIN`; \
                 or leave this run out with --only";
-    injected.map(|what| Unusable { what, help: help.to_string() })
+    injected.map(|what| SetupError { what, help: help.to_string() })
 }

@@ -80,7 +80,7 @@ const SETTLED_FOR: Duration = Duration::from_millis(300);
 /// What a run needs beside its plan.
 pub struct Surroundings {
     /// The system under test.
-    pub target: Arc<dyn Target>,
+    pub target: Arc<Target>,
     /// Where processes are started.
     pub processes: Arc<Processes>,
     /// Where the run leaves what it saw.
@@ -265,7 +265,7 @@ async fn begin(
 /// One run at work.
 struct Run<'a> {
     plan: &'a PlannedRun,
-    target: Arc<dyn Target>,
+    target: Arc<Target>,
     clock: Clock,
     events: Arc<EventLog>,
     directory: RunDirectory,
@@ -393,7 +393,7 @@ impl Run<'_> {
     /// Waits for one leader whom all follow. A process that ends meanwhile ends the wait at once:
     /// nothing will start it again.
     async fn ready(&self) -> anyhow::Result<()> {
-        let bound = self.target.description().start_bound(READY_BOUND);
+        let bound = self.target.description().start_timeout_or(READY_BOUND);
         let held = tokio::select! {
             held = self.hold(bound, status::ready) => held,
             ended = self.cluster.unasked_end() => anyhow::bail!(ended),
@@ -414,7 +414,7 @@ impl Run<'_> {
                     "= help: see the logs in nodes/ of the run".to_string(),
                 ),
             };
-            let misread = self.target.misread(&self.cluster.topology(), true, bound).await;
+            let misread = self.target.diagnose_status(&self.cluster.topology(), true, bound).await;
             let misread = misread.map_or_else(String::new, |misread| format!("; {misread}"));
             anyhow::bail!("{what} within {} s of the start{misread}\n  {cause}", bound.as_secs());
         }

@@ -34,7 +34,7 @@ impl Run<'_> {
     /// When no node answers as it must, with the last answer.
     pub(super) async fn preflight(&self) -> anyhow::Result<()> {
         let topology = self.cluster.topology();
-        if let Some(misread) = self.target.misread(&topology, false, BOUND).await {
+        if let Some(misread) = self.target.diagnose_status(&topology, false, BOUND).await {
             bail!("{misread}\n  = help: docs/targets.md explains the keys of a description");
         }
         self.try_list().await?;
@@ -63,7 +63,7 @@ impl Run<'_> {
                 }
                 let Some((op, expected, got)) = wrong else { return Ok(()) };
                 let (expected, got) = (said(&expected[0]), said(&got));
-                let answer = client.answered();
+                let answer = client.last_answer();
                 problem = match topology.driver {
                     Some(_) => format!(
                         "the driver answered `{op}` on {node} with {answer}; expected {expected}"
@@ -130,13 +130,13 @@ impl Run<'_> {
                 continue;
             }
             let deadline = Instant::now() + BOUND;
-            while client.call_finally(&read).await == Outcome::Ok(Reply::Listed(Vec::new())) {
+            while client.call_final(&read).await == Outcome::Ok(Reply::Listed(Vec::new())) {
                 if Instant::now() > deadline {
                     bail!(
                         "the store or its description is wrong, before any fault: after `{write}`, \
                          {node} answered `{read}` with {}, in which `values` finds no element\n  \
                          = help: docs/targets.md explains `values`",
-                        client.answered()
+                        client.last_answer()
                     );
                 }
                 tokio::time::sleep(AGAIN).await;

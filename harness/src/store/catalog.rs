@@ -9,9 +9,8 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use super::target::Described;
 use super::description::Description;
-use super::{Target, Unusable};
+use super::{SetupError, Target};
 use crate::config::embedded;
 use crate::store::spec::{TargetKind, TargetSpec};
 
@@ -26,23 +25,23 @@ fn known() -> impl Iterator<Item = Description> {
 ///
 /// # Errors
 ///
-/// [`Unusable`] when the program is missing or does not run.
-pub fn open(spec: &TargetSpec) -> Result<Arc<dyn Target>, Unusable> {
+/// [`SetupError`] when the program is missing or does not run.
+pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, SetupError> {
     let own = spec.own.as_ref().map(|own| Description::clone(&own.description));
     let description = own.or_else(|| known().find(|known| known.name() == spec.kind));
-    let description = description.ok_or_else(|| Unusable {
+    let description = description.ok_or_else(|| SetupError {
         what: format!("unknown target {}", spec.kind),
         help: "`splitbrain list targets` prints all targets".to_string(),
     })?;
-    Ok(Arc::new(Described::open(spec, &description)?))
+    Ok(Arc::new(Target::open(spec, &description)?))
 }
 
 /// What suites may say of each target that is known by name, and what each can do.
 ///
 /// # Errors
 ///
-/// [`Unusable`] when the built-in store cannot say what it accepts.
-pub fn kinds() -> Result<Vec<TargetKind>, Unusable> {
+/// [`SetupError`] when the built-in store cannot say what it accepts.
+pub fn kinds() -> Result<Vec<TargetKind>, SetupError> {
     kinds_of(&program()?)
 }
 
@@ -51,7 +50,7 @@ pub fn kinds() -> Result<Vec<TargetKind>, Unusable> {
 /// # Errors
 ///
 /// As [`kinds`].
-pub fn kinds_of(program: &Path) -> Result<Vec<TargetKind>, Unusable> {
+pub fn kinds_of(program: &Path) -> Result<Vec<TargetKind>, SetupError> {
     let mut kinds: Vec<TargetKind> = known().map(TargetKind::of).collect();
     let store = described_by(program)?;
     let names = [
@@ -67,7 +66,7 @@ pub fn kinds_of(program: &Path) -> Result<Vec<TargetKind>, Unusable> {
 
 /// The part of the description that somebody reads.
 #[derive(Deserialize)]
-pub(crate) struct Told {
+pub(crate) struct StoreMetadata {
     /// Named settings of all protections.
     pub(crate) profiles: Vec<Profile>,
     /// Single protections.
@@ -84,12 +83,12 @@ pub(crate) struct Profile {
     /// Every switch by name.
     pub(crate) settings: BTreeMap<String, String>,
     /// What may go wrong with it, predicted from its settings.
-    pub(crate) may_show: Vec<Predicted>,
+    pub(crate) may_show: Vec<PredictedAnomaly>,
 }
 
 /// An anomaly that may occur.
 #[derive(Deserialize)]
-pub(crate) struct Predicted {
+pub(crate) struct PredictedAnomaly {
     pub(crate) anomaly: String,
     pub(crate) why: String,
     /// The switches that let it happen.
@@ -119,10 +118,10 @@ pub(crate) struct Bug {
 
 /// What may go wrong in a cluster of three with one switch of a profile set otherwise, as the store
 /// says; `None` for what it refuses.
-pub(crate) fn predicted(profile: &str, set: &str) -> Option<Vec<Predicted>> {
+pub(crate) fn predicted(profile: &str, set: &str) -> Option<Vec<PredictedAnomaly>> {
     #[derive(Deserialize)]
     struct Prediction {
-        may_show: Vec<Predicted>,
+        may_show: Vec<PredictedAnomaly>,
     }
     let mut command = Command::new(program().ok()?);
     command.args(["node", "--predict", "3", "--profile", profile, "--set", set]);
@@ -136,17 +135,17 @@ pub(crate) fn predicted(profile: &str, set: &str) -> Option<Vec<Predicted>> {
 /// # Errors
 ///
 /// When it cannot be started or says something else.
-pub(crate) fn describe() -> Result<Told, Unusable> {
+pub(crate) fn describe() -> Result<StoreMetadata, SetupError> {
     described_by(&program()?)
 }
 
-fn described_by(program: &Path) -> Result<Told, Unusable> {
+fn described_by(program: &Path) -> Result<StoreMetadata, SetupError> {
     let output = Command::new(program).args(["node", "--describe"]).output();
     let described = match &output {
         Ok(output) if output.status.success() => serde_json::from_slice(&output.stdout).ok(),
         _ => None,
     };
-    described.ok_or_else(|| Unusable {
+    described.ok_or_else(|| SetupError {
         what: format!(
             "{} node --describe printed no valid description of the store",
             program.display()
@@ -155,8 +154,8 @@ fn described_by(program: &Path) -> Result<Told, Unusable> {
     })
 }
 
-fn program() -> Result<PathBuf, Unusable> {
-    std::env::current_exe().map_err(|error| Unusable {
+fn program() -> Result<PathBuf, SetupError> {
+    std::env::current_exe().map_err(|error| SetupError {
         what: format!("cannot find the running program: {error}"),
         help: "start splitbrain by its path, on a machine where /proc is mounted".to_string(),
     })

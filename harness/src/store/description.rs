@@ -47,9 +47,9 @@ pub struct Description {
     /// The command line of a node that joins later, which is a spare.
     pub spare: Option<String>,
     /// More processes of each node, by name, such as an agent.
-    pub beside: BTreeMap<String, String>,
+    pub sidecars: BTreeMap<String, String>,
     /// Processes that all nodes share, by name, such as a lock service.
-    pub shared: BTreeMap<String, Shared>,
+    pub services: BTreeMap<String, Service>,
     /// Environment variables.
     pub env: BTreeMap<String, String>,
     /// Files that are written into the folder of a node before its first start.
@@ -201,7 +201,7 @@ pub struct Setting {
     pub values: Vec<String>,
     /// What it counts, if the cluster has only so many.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub counts: Option<Counted>,
+    pub counts: Option<Quantity>,
     /// One line for `list`.
     pub about: String,
 }
@@ -209,7 +209,7 @@ pub struct Setting {
 /// What a setting can count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Counted {
+pub enum Quantity {
     /// All nodes.
     Nodes,
     /// The nodes beside the one that leads.
@@ -223,7 +223,7 @@ impl<'de> Deserialize<'de> for Setting {
         struct Whole {
             default: String,
             values: Vec<String>,
-            counts: Option<Counted>,
+            counts: Option<Quantity>,
             about: String,
         }
         match Json::deserialize(deserializer)? {
@@ -240,7 +240,7 @@ impl<'de> Deserialize<'de> for Setting {
 /// A process that all nodes share.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Shared {
+pub struct Service {
     /// Its command line.
     pub run: String,
     /// The request that it answers when it is ready.
@@ -320,25 +320,25 @@ impl Description {
     /// The processes that are no nodes. Their numbers follow those of so many members and spares: first
     /// those that all share, then the agents.
     pub fn beside(&self, members: u16) -> BTreeMap<NodeId, Sidecar> {
-        let shared = self.shared.keys().map(|name| Sidecar { name: name.clone(), of: None });
-        let agents = self.beside.keys().flat_map(|name| {
+        let services = self.services.keys().map(|name| Sidecar { name: name.clone(), of: None });
+        let agents = self.sidecars.keys().flat_map(|name| {
             NodeId::first(members).map(|node| Sidecar { name: name.clone(), of: Some(node) })
         });
-        (members + 1..).map(NodeId).zip(shared.chain(agents)).collect()
+        (members + 1..).map(NodeId).zip(services.chain(agents)).collect()
     }
 
     /// How long a node may take to be ready where this is the usual bound.
-    pub fn start_bound(&self, usual: Duration) -> Duration {
+    pub fn start_timeout_or(&self, usual: Duration) -> Duration {
         self.start_timeout.map_or(usual, |timeout| timeout.duration().max(usual))
     }
 
     /// Whether nodes say who leads.
-    pub fn tells_leader(&self) -> bool {
+    pub fn reports_leader(&self) -> bool {
         self.leader.is_some() || self.role.is_some()
     }
 
     /// Whether nodes say how far they are.
-    pub fn tells_position(&self) -> bool {
+    pub fn reports_position(&self) -> bool {
         self.lag.is_some() || (self.applied.is_some() && self.committed.is_some())
     }
 
@@ -458,10 +458,10 @@ mod tests {
         let usual = Duration::from_secs(15);
         let bound = |timeout: &str| {
             let text = format!(r#"{{"start-timeout": "{timeout}"}}"#);
-            serde_json::from_str::<Description>(&text).unwrap().start_bound(usual)
+            serde_json::from_str::<Description>(&text).unwrap().start_timeout_or(usual)
         };
         assert_eq!(bound("50s"), Duration::from_secs(50));
         assert_eq!(bound("1s"), usual);
-        assert_eq!(Description::default().start_bound(usual), usual);
+        assert_eq!(Description::default().start_timeout_or(usual), usual);
     }
 }

@@ -9,7 +9,7 @@
 //! docs/drivers.md has the protocol. If the driver breaks it, the outcome is unknown and the run
 //! blames the driver. What a successful answer contains comes from the store, and is judged so.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,10 +29,9 @@ use tokio::task::AbortHandle;
 
 use super::answer::{Answer, malformed};
 use super::program::program_of;
-use super::request::Answered;
-use super::{Client, Unanswered};
+use super::request::Response;
+use super::{Child, Client, Launcher, RequestError};
 use crate::results::secret;
-use crate::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes};
 
 /// How much later than its timeout an answer may come: a driver answers `unknown` when the time is
 /// over, and needs a moment to say so.
@@ -47,7 +46,7 @@ const SILENCES_MAX: u64 = 20;
 
 /// A driver at work, for all clients of a run.
 pub struct Driver {
-    process: Process,
+    process: Box<dyn Child>,
     /// To it and from it.
     pipes: [PathBuf; 2],
     requests: tokio::sync::Mutex<pipe::Sender>,
@@ -74,10 +73,9 @@ impl Driver {
     ///
     /// When a pipe cannot be made or the program not started.
     pub async fn start(
-        processes: &Processes,
+        launcher: &dyn Launcher,
         folder: &Path,
         words: &[String],
-        env: BTreeMap<String, String>,
     ) -> anyhow::Result<Arc<Driver>> {
         let folder = std::path::absolute(folder)?;
         let (input, output) = (folder.join("driver.in"), folder.join("driver.out"));
@@ -90,27 +88,12 @@ impl Driver {
         let open = || pipe::OpenOptions::new().read_write(true).clone();
         let requests = open().open_sender(&input).context("cannot open a pipe")?;
         let from = open().open_receiver(&output).context("cannot open a pipe")?;
-        let mut args = vec![
-            "-c".to_string(),
-            "exec \"$@\" <driver.in >driver.out".to_string(),
-            "sh".to_string(),
-        ];
-        args.extend(words.iter().cloned());
-        // Beside splitbrain a shell would not look for it.
-        if let Ok(program) = program_of(&words[0]) {
-            args[3] = program.display().to_string();
-        }
+        // A shell would not look for the program in splitbrain's own directory.
+        let program = program_of(&words[0]).map_or(words[0].clone(), |at| at.display().to_string());
+        let shell = ["sh", "-c", "exec \"$@\" <driver.in >driver.out", "sh", &program];
+        let argv = [&shell.map(str::to_string), &words[1..]].concat();
+        let process = launcher.spawn(&argv, &folder, &folder.join("driver.log")).await?;
         let pipes = [input, output];
-        let spec = ProcessSpec {
-            owner: Owner::Command,
-            program: "sh".into(),
-            args,
-            env,
-            cwd: folder.clone(),
-            stdout: folder.join("driver.log"),
-            stderr: folder.join("driver.log"),
-        };
-        let process = processes.spawn(spec).await?;
         let (started, driver) = oneshot::channel::<std::sync::Weak<Driver>>();
         let reader = tokio::spawn(async move {
             let Ok(driver) = driver.await else { return };
@@ -170,8 +153,7 @@ impl Driver {
 
     /// Ends it.
     pub async fn stop(&self) {
-        // What cannot be killed is found when the reaper is to end.
-        self.process.kill().await.ok();
+        self.process.kill().await;
         // Whoever reads a pipe that nobody writes to waits for ever.
         for pipe in &self.pipes {
             std::fs::remove_file(pipe).ok();
@@ -188,17 +170,17 @@ impl Driver {
         address: SocketAddr,
         what: &str,
         limit: Duration,
-    ) -> Result<Answered, Unanswered> {
+    ) -> Result<Response, RequestError> {
         let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
             return Err(match self.process.exit_status() {
-                Some(status) => Unanswered::Never(format!("the driver has ended ({status})")),
-                None => Unanswered::NotYet("the driver did not answer".to_string()),
+                Some(status) => RequestError::Permanent(format!("the driver has ended ({status})")),
+                None => RequestError::Transient("the driver did not answer".to_string()),
             });
         };
         let text = answer.to_string();
         match answer["ok"].as_bool() {
-            Some(true) => Ok(Answered::new(200, text)),
-            _ => Err(Unanswered::NotYet(format!("the driver answered {}", excerpt(&text)))),
+            Some(true) => Ok(Response::new(200, text)),
+            _ => Err(RequestError::Transient(format!("the driver answered {}", excerpt(&text)))),
         }
     }
 
@@ -303,11 +285,11 @@ impl Client for DriverClient {
         self.ask(op, false).await
     }
 
-    async fn call_finally(&mut self, op: &Op) -> Outcome {
+    async fn call_final(&mut self, op: &Op) -> Outcome {
         self.ask(op, true).await
     }
 
-    fn answered(&self) -> String {
+    fn last_answer(&self) -> String {
         self.last.as_ref().map_or("nothing".to_string(), |answer| excerpt(&answer.to_string()))
     }
 }

@@ -12,7 +12,7 @@ use object::Endianness;
 use object::elf::{DT_NEEDED, FileHeader64, PT_INTERP};
 use object::read::elf::{Dyn as _, FileHeader as _, ProgramHeader as _, SectionHeader as _};
 
-use super::Unusable;
+use super::SetupError;
 use super::clock::ClockControl;
 
 /// Where distributions put the library; `LIBFAKETIME` names another place.
@@ -35,16 +35,16 @@ impl Faketime {
     ///
     /// # Errors
     ///
-    /// [`Unusable`] without the library, and for a program whose clocks it cannot make wrong.
-    pub(super) fn for_program(program: &Path) -> Result<Faketime, Unusable> {
-        let bytes = std::fs::read(program).map_err(|error| Unusable {
+    /// [`SetupError`] without the library, and for a program whose clocks it cannot make wrong.
+    pub(super) fn for_program(program: &Path) -> Result<Faketime, SetupError> {
+        let bytes = std::fs::read(program).map_err(|error| SetupError {
             what: format!("cannot read {}: {error}", program.display()),
             help: "splitbrain reads the program once, to see whether libfaketime can change its \
                    time"
                 .into(),
         })?;
         if let Some(why) = no_hold(&bytes) {
-            return Err(Unusable {
+            return Err(SetupError {
                 what: format!("libfaketime cannot change the time of {}: {why}", program.display()),
                 help: "remove the clock faults, or use a program that is linked with the shared \
                        glibc"
@@ -53,7 +53,7 @@ impl Faketime {
         }
         let named = std::env::var_os("LIBFAKETIME").map(PathBuf::from);
         let places = named.map_or_else(|| PLACES.map(PathBuf::from).to_vec(), |path| vec![path]);
-        let library = places.iter().find(|place| place.is_file()).ok_or_else(|| Unusable {
+        let library = places.iter().find(|place| place.is_file()).ok_or_else(|| SetupError {
             what: format!("libfaketime was not found at {}", places[0].display()),
             help: "install it (apt-get install libfaketime), or set LIBFAKETIME to its path"
                 .to_string(),

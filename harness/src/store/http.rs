@@ -21,7 +21,7 @@ use splitbrain_workloads::operation::{
 
 use super::answer::{Answer, malformed};
 use super::description::Description;
-use super::request::{self, Answered, Check, Request, find, pointer};
+use super::request::{self, Check, Request, Response, find, pointer};
 use super::{Client, Topology, template};
 use crate::results::secret;
 
@@ -82,19 +82,19 @@ pub(super) struct HttpClient {
     /// What the store gave this client for its login.
     pub(super) login: Option<Json>,
     /// The last answer.
-    pub(super) last: Answered,
+    pub(super) last: Response,
 }
 
 #[async_trait]
 impl Client for HttpClient {
-    fn answered(&self) -> String {
+    fn last_answer(&self) -> String {
         match self.last.status {
             0 => "nothing".to_string(),
             status => format!("status {status} and {}", self.last.excerpt()),
         }
     }
 
-    fn by_hand(&self, op: &Op) -> Option<String> {
+    fn as_curl(&self, op: &Op) -> Option<String> {
         let description = &*self.description;
         let asked = request_of(description, op)?;
         let until = Instant::now() + BY_HAND;
@@ -128,11 +128,11 @@ impl Client for HttpClient {
         shlex::try_join(words.iter().map(String::as_str)).ok()
     }
 
-    fn seen(&self) -> Option<String> {
+    fn session_position(&self) -> Option<String> {
         self.seen.clone()
     }
 
-    fn goes_on_from(&mut self, seen: Option<String>) {
+    fn resume_session(&mut self, seen: Option<String>) {
         self.seen = seen;
     }
 
@@ -154,7 +154,7 @@ impl HttpClient {
     /// What became of the operation, if that is known without looking at an answer's parts.
     async fn carry_out(&mut self, op: &Op, until: Instant) -> Result<Answer, Outcome> {
         // An operation that gets no answer must not be explained by an earlier one.
-        self.last = Answered::default();
+        self.last = Response::default();
         let description = self.description.clone();
         let request =
             request_of(&description, op).ok_or(Outcome::Fail(Reason::new("not-offered")))?;
@@ -209,7 +209,7 @@ impl HttpClient {
         op: &Op,
         version: &Json,
         until: Instant,
-    ) -> Result<Answered, Outcome> {
+    ) -> Result<Response, Outcome> {
         let Description { headers, once, redirect, .. } = &*self.description;
         let mut headers = headers.clone();
         if let (Op::Once { request, .. }, Some(header)) = (op, once) {
@@ -233,13 +233,13 @@ impl HttpClient {
         Ok(answer)
     }
 
-    fn has_failed(&self, request: &Request, answer: &Answered) -> bool {
+    fn has_failed(&self, request: &Request, answer: &Response) -> bool {
         let mut fails = request.fails.iter().chain(&self.description.fails);
         fails.any(|check| check.holds(answer))
     }
 
     /// What an answer says, or that it says nothing certain.
-    fn parts(&self, request: &Request, op: &Op, answer: &Answered) -> Result<Answer, Outcome> {
+    fn parts(&self, request: &Request, op: &Op, answer: &Response) -> Result<Answer, Outcome> {
         let Description { ok, .. } = &*self.description;
         let is_read = matches!(op.kind(), OpKind::Read | OpKind::ReadGuarded);
         let is_absent = match request.absent.is_given() {
@@ -307,7 +307,7 @@ impl HttpClient {
     }
 
     /// Why, in one short word for counting.
-    fn reason(&self, answer: &Answered) -> Reason {
+    fn reason(&self, answer: &Response) -> Reason {
         let told = match &self.description.reason {
             Some(at) => answer.find(at),
             None => ["/error", "/message"]
@@ -454,7 +454,7 @@ impl HttpClient {
 
 /// The outcome of an answer with a successful status whose body is not the JSON that it should be.
 /// Pointers find nothing in such a body, which would be read as "absent" or "not done".
-fn unparsable(request: &Request, ok: &Check, op: &Op, answer: &Answered) -> Option<Outcome> {
+fn unparsable(request: &Request, ok: &Check, op: &Op, answer: &Response) -> Option<Outcome> {
     if !(200..300).contains(&answer.status) || answer.is_json() || answer.is_an_error() {
         return None;
     }

@@ -59,13 +59,13 @@ fn scope(path: &[&str]) -> Scope {
         ["disk"] => Scope::Constant(&["folder"]),
         ["clock"] => Scope::Constant(&["file"]),
         ["run" | "first" | "spare" | "console" | "backup" | "driver"]
-        | ["beside" | "env" | "files" | "before" | "after", _]
-        | ["shared", _, "run"] => Scope::Node(&[]),
+        | ["sidecars" | "env" | "files" | "before" | "after", _]
+        | ["services", _, "run"] => Scope::Node(&[]),
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
         ["add" | "remove", key, ..] => of_operator(key, &["timeout-ms", "member"]),
         ["ready" | "status" | "promote", key, ..]
         | ["after", _, key, ..]
-        | ["shared", _, "ready", key, ..] => of_operator(key, &["timeout-ms"]),
+        | ["services", _, "ready", key, ..] => of_operator(key, &["timeout-ms"]),
         ["http", kind, "create", key, ..] | ["http", kind, key, ..] => {
             of_client(key, serde_json::from_value(Json::from(*kind)).ok())
         }

@@ -10,7 +10,7 @@ use crate::store::merge::merge;
 use crate::store::spec::TargetKind;
 
 /// A description as it is written.
-pub(crate) struct Written<'a> {
+pub(crate) struct Source<'a> {
     /// The file that contains it.
     pub document: &'a Document,
     /// Its path in that file.
@@ -19,7 +19,7 @@ pub(crate) struct Written<'a> {
     pub own: &'a Description,
 }
 
-impl Written<'_> {
+impl Source<'_> {
     /// The description with everything that it inherits. `including` are the files that lead here
     /// through `like`.
     pub(crate) fn whole(
@@ -90,7 +90,7 @@ pub(crate) fn in_file(
     }
     let text = std::fs::read_to_string(file).unwrap_or_default();
     let (own, document) = config::parse::<Description>(&file.display().to_string(), &text)?;
-    let whole = Written { document: &document, at: config::Path::root(), own: &own }
+    let whole = Source { document: &document, at: config::Path::root(), own: &own }
         .whole(kinds, including)?;
     let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
     Ok(Some(Description { name: own.name.or(stem), ..whole }))

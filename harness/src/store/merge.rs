@@ -43,7 +43,7 @@ fn alternatives(path: &[&str]) -> &'static [&'static str] {
     match path {
         [] => &["run", "addresses"],
         ["ready" | "status" | "promote" | "add" | "remove" | "login"]
-        | ["shared", _, "ready"]
+        | ["services", _, "ready"]
         | ["http", _]
         | ["http", _, "create"] => &KINDS,
         _ => &[],

@@ -5,8 +5,6 @@
 //! workload and no checker, and it starts nothing by itself: `run` asks it for command lines and hands
 //! them to the reaper.
 
-pub mod target;
-pub mod spec;
 mod answer;
 pub(crate) mod catalog;
 pub mod clock;
@@ -17,6 +15,7 @@ mod faketime;
 pub mod files;
 pub(crate) mod http;
 pub(crate) mod keys;
+mod launcher;
 pub(crate) mod like;
 pub(crate) mod merge;
 mod names;
@@ -26,37 +25,37 @@ pub(crate) mod program;
 pub(crate) mod request;
 mod role;
 mod shell;
+pub mod spec;
+pub mod target;
 pub(crate) mod template;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{Read, Seek, SeekFrom};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
-use anyhow::Context as _;
 use async_trait::async_trait;
 use splitbrain_reports::record::Role;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 use thiserror::Error;
 
-use self::clock::{ClockControl, NodeClock};
-use self::description::Description;
 use self::driver::Driver;
 use crate::results::secret;
-use crate::testbed::host::local::command::Commands;
 
 pub use catalog::{kinds, kinds_of, open};
+pub use launcher::{Child, Launcher};
 pub use position::Position;
+pub use target::Target;
 
 /// A target that cannot be used on this machine. The exit code is 4.
 #[derive(Debug, Error)]
 #[error("{what}\n  = help: {help}")]
-pub struct Unusable {
+pub struct SetupError {
     /// What is missing.
     pub what: String,
     /// The line that mends it.
@@ -145,7 +144,7 @@ pub struct Topology {
     /// Which of them are no nodes. Faults know them by their number.
     pub beside: BTreeMap<NodeId, Sidecar>,
     /// Runs commands, for what can only be asked so.
-    pub commands: Option<Commands>,
+    pub commands: Option<Arc<dyn Launcher>>,
     /// The program that carries out the operations of clients, if that is not done here.
     pub driver: Option<Arc<Driver>>,
     /// By which other names nodes call each other.
@@ -266,215 +265,17 @@ pub enum MemberChange {
 
 /// Why a request to a node did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unanswered {
+pub enum RequestError {
     /// It may succeed later.
-    NotYet(String),
+    Transient(String),
     /// It cannot succeed, for example because its program does not exist.
-    Never(String),
+    Permanent(String),
 }
 
-impl From<Unanswered> for String {
-    fn from((Unanswered::NotYet(why) | Unanswered::Never(why)): Unanswered) -> String {
+impl From<RequestError> for String {
+    fn from((RequestError::Transient(why) | RequestError::Permanent(why)): RequestError) -> String {
         why
     }
-}
-
-/// A system under test. [`described`] has the one for all descriptions; tests have others.
-#[async_trait]
-pub trait Target: Send + Sync {
-    /// Its name in suites and reports.
-    fn name(&self) -> &str;
-
-    /// How many nodes it is to have.
-    fn nodes(&self) -> u16;
-
-    /// How many more nodes may be started that are no members at first. They come after the
-    /// others in number.
-    fn spares(&self) -> u16 {
-        0
-    }
-
-    /// How many processes there are in all: nodes, spares, what they share, and their agents.
-    fn processes(&self) -> u16 {
-        self.nodes() + self.spares() + self.beside().len() as u16
-    }
-
-    /// The processes that are no nodes, behind the others in number.
-    fn beside(&self) -> BTreeMap<NodeId, Sidecar> {
-        self.description().beside(self.nodes() + self.spares())
-    }
-
-    /// What the suite set, for the report.
-    fn settings(&self) -> BTreeMap<String, String> {
-        BTreeMap::new()
-    }
-
-    /// The program of every node.
-    fn program(&self) -> &Path;
-
-    /// The version the program reports.
-    fn version(&self) -> &str;
-
-    /// What else is known of it.
-    fn description(&self) -> &Description {
-        static NOTHING: LazyLock<Description> = LazyLock::new(Description::default);
-        &NOTHING
-    }
-
-    /// Whether a node can be asked for what it holds itself.
-    fn reads_locally(&self) -> bool {
-        true
-    }
-
-    /// Whether, as it is set, it promises to serve as long as a majority of its nodes is up and
-    /// connected, without anybody's help.
-    fn promises_progress(&self) -> bool {
-        false
-    }
-
-    /// The program and the arguments that start one node.
-    ///
-    /// # Errors
-    ///
-    /// When they cannot be made of the description.
-    fn command(
-        &self,
-        node: NodeId,
-        topology: &Topology,
-        is_first: bool,
-    ) -> anyhow::Result<Vec<String>>;
-
-    /// Environment variables of a node.
-    fn environment(&self, _node: NodeId, _wiring: &Topology) -> BTreeMap<String, String> {
-        BTreeMap::new()
-    }
-
-    /// The files that a node finds in its folder at its first start.
-    ///
-    /// # Errors
-    ///
-    /// When a value cannot be put into a script safely.
-    fn files(&self, _node: NodeId, _wiring: &Topology) -> anyhow::Result<BTreeMap<String, String>> {
-        Ok(BTreeMap::new())
-    }
-
-    /// The words of a command line that is about a node.
-    ///
-    /// # Errors
-    ///
-    /// For a line without words.
-    fn words(&self, line: &str, _node: NodeId, _wiring: &Topology) -> anyhow::Result<Vec<String>> {
-        shlex::split(line).with_context(|| format!("expected a command line, got `{line}`"))
-    }
-
-    /// The arguments that give a node a file layer which takes its orders from a folder; `None` when
-    /// the target has no such layer.
-    fn disk_layer(&self, _folder: &Path) -> Option<Vec<String>> {
-        None
-    }
-
-    /// The arguments that give a node clocks which a file makes wrong; `None` when the target has no
-    /// such clocks.
-    fn clock_control(&self, _file: &Path) -> Option<Vec<String>> {
-        None
-    }
-
-    /// The environment variables that let a file make a node's wall clock wrong, for one that is
-    /// given no arguments for it; none by default.
-    fn clock_environment(&self, _file: &Path) -> Vec<(String, String)> {
-        Vec::new()
-    }
-
-    /// How that file says how wrong the clocks are.
-    fn clock_words(&self, control: &ClockControl) -> String {
-        control.words()
-    }
-
-    /// Why, as it is set, it cannot be put under a fault of this kind and form that its kind of
-    /// target can be put under; `None` if it can.
-    fn refuses(&self, _kind: &str, _form: &str) -> Option<String> {
-        None
-    }
-
-    /// What one node says of its clocks, asked at its real port. Nothing by default.
-    async fn clock(&self, _: &Topology, _: NodeId, _limit: Duration) -> Option<NodeClock> {
-        None
-    }
-
-    /// What one node says of itself, asked at its real port; `None` when it does not answer
-    /// within `limit`.
-    async fn status(
-        &self,
-        topology: &Topology,
-        node: NodeId,
-        limit: Duration,
-    ) -> Option<NodeStatus>;
-
-    /// Asks whether a node that was started is ready.
-    ///
-    /// # Errors
-    ///
-    /// Why it is not: what the node, the command or the driver answered.
-    async fn ready(
-        &self,
-        topology: &Topology,
-        node: NodeId,
-        limit: Duration,
-    ) -> Result<(), String> {
-        self.status(topology, node, limit).await.map(drop).ok_or_else(|| "no answer".to_string())
-    }
-
-    /// Tries one step of `after`, and returns its answer; `None` when there is no such step.
-    async fn join(
-        &self,
-        _wiring: &Topology,
-        _step: usize,
-        _limit: Duration,
-    ) -> Option<Result<String, Unanswered>> {
-        None
-    }
-
-    /// What the description says of the status and no node says, though all are well. Of a cluster
-    /// that `is_late` at least what was answered.
-    async fn misread(
-        &self,
-        _wiring: &Topology,
-        _is_late: bool,
-        _limit: Duration,
-    ) -> Option<String> {
-        None
-    }
-
-    /// Tells one node to lead, at its real port. A target that cannot refuses the fault.
-    ///
-    /// # Errors
-    ///
-    /// The answer of a target that refused, or why no answer came.
-    async fn promote(&self, _: &Topology, _: NodeId, _limit: Duration) -> Result<(), String> {
-        Err("the target has no `promote`".to_string())
-    }
-
-    /// Asks one node for a change of the members, at its real port. The error is its answer.
-    async fn change_members(
-        &self,
-        _wiring: &Topology,
-        _via: NodeId,
-        _change: MemberChange,
-        _limit: Duration,
-    ) -> Result<(), String> {
-        Err("the target cannot change its members".to_string())
-    }
-
-    /// A client that talks to one node through the given address, a proxy, and gives up after
-    /// `limit`. `others` are its ways to the other nodes, for a target that redirects: one hop, since
-    /// who redirects has done nothing.
-    fn client(
-        &self,
-        topology: &Arc<Topology>,
-        address: SocketAddr,
-        others: &BTreeMap<NodeId, SocketAddr>,
-        limit: Duration,
-    ) -> Box<dyn Client>;
 }
 
 /// A connection of one logical client to one node.
@@ -486,25 +287,25 @@ pub trait Client: Send {
 
     /// Carries out one of the last reads of a run, which decide what was lost. So it gets the newest value,
     /// even if the target is set to answer other reads with old ones.
-    async fn call_finally(&mut self, op: &Op) -> Outcome {
+    async fn call_final(&mut self, op: &Op) -> Outcome {
         self.call(op).await
     }
 
     /// The last answer, as the store gave it.
-    fn answered(&self) -> String {
+    fn last_answer(&self) -> String {
         "no text".to_string()
     }
 
     /// The command line that asks the same, for people.
-    fn by_hand(&self, _op: &Op) -> Option<String> {
+    fn as_curl(&self, _op: &Op) -> Option<String> {
         None
     }
 
     /// How far it has seen, in the target's own words, if it keeps count for session reads.
-    fn seen(&self) -> Option<String> {
+    fn session_position(&self) -> Option<String> {
         None
     }
 
     /// It goes on for a client that has seen so much.
-    fn goes_on_from(&mut self, _seen: Option<String>) {}
+    fn resume_session(&mut self, _seen: Option<String>) {}
 }

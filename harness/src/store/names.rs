@@ -20,7 +20,7 @@ use serde_json::Value as Json;
 use splitbrain_workloads::operation::NodeId;
 
 use super::shell::{self, Part};
-use super::template::{self, Place};
+use super::template::{self, Placeholder};
 use super::{PASSWORD_VARIABLE, Topology};
 use crate::store::spec::TargetSpec;
 
@@ -139,7 +139,7 @@ impl Names<'_> {
         (0..lengths.map(|items| items.len()).next().unwrap_or(1)).map(copy).collect()
     }
 
-    fn text_of(&self, place: &Place<'_>) -> String {
+    fn text_of(&self, place: &Placeholder<'_>) -> String {
         template::plain(&place.value(&|name| self.value(name).map(Json::String)))
     }
 

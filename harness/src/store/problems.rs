@@ -24,7 +24,7 @@ pub(crate) fn problems(
     switches: &[String],
 ) -> Vec<Problem> {
     let of = |settings: &BTreeMap<String, String>| match description.with(settings) {
-        Ok(description) => Known { description: &description, spec, switches }.problems(),
+        Ok(description) => NameChecker { description: &description, spec, switches }.problems(),
         Err(why) => vec![(vec!["when".to_string()], why)],
     };
     let mut all = of(&spec.all_settings());
@@ -52,7 +52,7 @@ pub(crate) fn problems(
 }
 
 /// The names that the texts of one target can have.
-pub(crate) struct Known<'a> {
+pub(crate) struct NameChecker<'a> {
     /// With the patches of `when` applied.
     pub(crate) description: &'a Description,
     pub(crate) spec: &'a TargetSpec,
@@ -65,7 +65,7 @@ const OF_A_PROCESS: [&str; 5] = ["node", "id", "folder", "data", "log"];
 const BEFORE_CLUSTER: [&str; 4] = ["nodes", "set", "splitbrain", "user"];
 const OF_THE_CLUSTER: [&str; 2] = ["cluster", "cluster.password"];
 
-impl Known<'_> {
+impl NameChecker<'_> {
     fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut add = |keys: &[&str], what: String| {
@@ -83,7 +83,7 @@ impl Known<'_> {
     }
 
     fn check_keys(&self, add: &mut impl FnMut(&[&str], String)) {
-        let Description { run, spare, addresses, http, driver, files, beside, shared, .. } =
+        let Description { run, spare, addresses, http, driver, files, sidecars, services, .. } =
             self.description;
         if run.is_none() && addresses.is_empty() {
             add(&["name"], "a target needs `run`, the command that starts a node".into());
@@ -107,8 +107,9 @@ impl Known<'_> {
             add(&["set", "splitbrain"], "`splitbrain` cannot be the name of a setting".into());
         }
         let files = files.keys().map(|name| ("files", name));
-        let processes = beside.keys().map(|name| ("beside", name));
-        for (key, name) in files.chain(processes).chain(shared.keys().map(|name| ("shared", name)))
+        let processes = sidecars.keys().map(|name| ("sidecars", name));
+        for (key, name) in
+            files.chain(processes).chain(services.keys().map(|name| ("services", name)))
         {
             if !nofollow::stays_below(Path::new(name)) {
                 add(
@@ -279,7 +280,7 @@ impl Known<'_> {
 
     /// Whether a name has the form `[NODES.][PROCESS.]PROPERTY[.host|.port]`.
     fn is_of_a_process(&self, name: &str, has_member: bool) -> bool {
-        let Description { shared, beside, .. } = self.description;
+        let Description { services, sidecars, .. } = self.description;
         let members = self.spec.nodes + self.spec.spares();
         let processes = usize::from(members) + self.description.beside(members).len();
         let is_node = |word: &str| {
@@ -290,7 +291,7 @@ impl Known<'_> {
         };
         let parts: Vec<&str> = name.split('.').collect();
         let parts = &parts[usize::from(is_node(parts[0]))..];
-        let is_beside = |word: &&str| shared.contains_key(*word) || beside.contains_key(*word);
+        let is_beside = |word: &&str| services.contains_key(*word) || sidecars.contains_key(*word);
         match parts[usize::from(parts.first().is_some_and(is_beside))..] {
             [property] => ADDRESSES.contains(&property) || OF_A_PROCESS.contains(&property),
             [address, "host" | "port"] => ADDRESSES.contains(&address),

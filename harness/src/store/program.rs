@@ -5,20 +5,20 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::Unusable;
+use super::SetupError;
 use crate::results::secret;
 
 /// How long `version` and `check` may take. A Java program on a busy machine takes some seconds.
 const BOUND: Duration = Duration::from_secs(60);
 
 /// A program by its path, or by its name on `PATH` or beside splitbrain, where its drivers are.
-pub(crate) fn program_of(word: &str) -> Result<PathBuf, Unusable> {
+pub(crate) fn program_of(word: &str) -> Result<PathBuf, SetupError> {
     let (found, what) = match word.contains('/') {
         true => (Some(word.into()), format!("there is no program {word}")),
         false => (on_path(word), format!("{word} is neither on PATH nor beside splitbrain")),
     };
     let found = found.and_then(|path| std::path::absolute(path).ok());
-    found.filter(|path| path.is_file()).ok_or_else(|| Unusable {
+    found.filter(|path| path.is_file()).ok_or_else(|| SetupError {
         what,
         help: "install it, or give its path; a path begins where splitbrain is started".to_string(),
     })

@@ -141,13 +141,13 @@ impl Check {
     }
 
     /// Whether an answer has something else than a boolean where this check compares with one.
-    pub(super) fn finds_wrong_type(&self, answer: &Answered) -> bool {
+    pub(super) fn finds_wrong_type(&self, answer: &Response) -> bool {
         let is_wrong = |found: Json| !["", "true", "false"].contains(&&*template::plain(&found));
         self.0.iter().any(|(place, wanted)| wanted.is_boolean() && is_wrong(answer.find(place)))
     }
 
     /// Whether an answer says all of it.
-    pub(super) fn holds(&self, answer: &Answered) -> bool {
+    pub(super) fn holds(&self, answer: &Response) -> bool {
         self.0.iter().all(|(place, wanted)| match (place.as_str(), wanted) {
             ("status", Json::Array(several)) => several.contains(&answer.status.into()),
             ("status", one) => one.as_u64() == Some(answer.status.into()),
@@ -165,7 +165,7 @@ impl Check {
 
 /// An answer that was read to its end.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Answered {
+pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) text: String,
     /// `null` when the text is no JSON.
@@ -174,10 +174,10 @@ pub(crate) struct Answered {
     pub(crate) is_close_delimited: bool,
 }
 
-impl Answered {
-    pub(crate) fn new(status: u16, text: String) -> Answered {
+impl Response {
+    pub(crate) fn new(status: u16, text: String) -> Response {
         let json = serde_json::from_str(&text).unwrap_or_default();
-        Answered { status, text, json, is_close_delimited: false }
+        Response { status, text, json, is_close_delimited: false }
     }
 
     /// The beginning of its text without secrets, for messages.
@@ -219,7 +219,7 @@ impl Answered {
     }
 }
 
-/// What a pointer leads to from a value; see [`Answered::find`]. Behind it may stand `:base64`.
+/// What a pointer leads to from a value; see [`Response::find`]. Behind it may stand `:base64`.
 pub(super) fn find(json: &Json, pointer: &str) -> Json {
     if let Some(pointer) = pointer.strip_suffix(":base64") {
         return decoded(find(json, pointer));
@@ -351,7 +351,7 @@ impl Request {
 /// The outcome of an operation that got no answer. It is always indefinite: behind a proxy of ours
 /// even a refused connection says nothing by itself, and the caller, who can ask the proxy, turns it
 /// into "not sent" where that is proven.
-pub(crate) async fn send(request: RequestBuilder) -> Result<Answered, Outcome> {
+pub(crate) async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     let response = request.send().await.map_err(|error| indefinite(&error))?;
     let status = response.status().as_u16();
     // RFC 9112, section 6.3.
@@ -360,11 +360,11 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<Answered, Outcome> {
     let url = tracing::enabled!(tracing::Level::DEBUG).then(|| response.url().to_string());
     let bytes = response.bytes().await.map_err(|error| indefinite(&error))?;
     let text = String::from_utf8_lossy(&bytes).into_owned();
-    let answer = Answered::new(status, text);
+    let answer = Response::new(status, text);
     if let Some(url) = url {
         tracing::debug!("{}: status {status}, {}", secret::masked(&url), answer.excerpt());
     }
-    Ok(Answered { is_close_delimited, ..answer })
+    Ok(Response { is_close_delimited, ..answer })
 }
 
 fn indefinite(error: &reqwest::Error) -> Outcome {
@@ -390,16 +390,16 @@ mod tests {
 
     use super::*;
 
-    fn check(check: Json, answer: &Answered) -> bool {
+    fn check(check: Json, answer: &Response) -> bool {
         serde_json::from_value::<Check>(check).unwrap().holds(answer)
     }
 
     #[test]
     fn a_check_looks_at_status_text_and_places_and_all_must_hold() {
-        let answer = Answered::new(503, r#"{"error":{"code":"14"},"kvs":[]}"#.to_string());
+        let answer = Response::new(503, r#"{"error":{"code":"14"},"kvs":[]}"#.to_string());
         assert!(answer.is_an_error());
-        assert!(Answered::new(200, "Error: database is locked".to_string()).is_an_error());
-        assert!(!Answered::new(200, "done".to_string()).is_an_error());
+        assert!(Response::new(200, "Error: database is locked".to_string()).is_an_error());
+        assert!(!Response::new(200, "done".to_string()).is_an_error());
         assert!(check(json!({ "status": [500, 503], "text": "code", "/error/code": 14 }), &answer));
         assert!(!check(json!({ "status": 503, "/error/code": 15 }), &answer));
         assert!(check(json!({ "/header": "", "/kvs": "*" }), &answer));
@@ -408,12 +408,12 @@ mod tests {
 
     #[test]
     fn a_star_leads_to_every_item_of_a_list_or_map() {
-        let answer = Answered::new(200, r#"{"kvs":[{"v":"1"},{}],"all":{"b":2,"a":1}}"#.into());
+        let answer = Response::new(200, r#"{"kvs":[{"v":"1"},{}],"all":{"b":2,"a":1}}"#.into());
         assert_eq!(answer.find("/kvs/*/v"), json!(["1", null]));
         assert_eq!(answer.find("/all/*"), json!([1, 2]));
         assert_eq!(answer.find("/none/*"), Json::Null);
-        assert_eq!(Answered::new(200, " 7\n".into()).find(""), json!(7));
-        assert_eq!(Answered::new(200, "done".into()).find(""), json!("done"));
+        assert_eq!(Response::new(200, " 7\n".into()).find(""), json!(7));
+        assert_eq!(Response::new(200, "done".into()).find(""), json!("done"));
         assert_eq!(pointer("/{key}", &|_| Some(json!("s/1"))), "/s~11");
     }
 }

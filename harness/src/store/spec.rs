@@ -17,7 +17,6 @@ use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_workloads::operation::Capability;
 
-use crate::suite::limits;
 use crate::config::tagged;
 use crate::store::description::{Description, Setting, to_json};
 
@@ -35,6 +34,9 @@ pub struct TargetSpec {
     /// The kind itself, where the suite brings its description along.
     pub own: Option<Arc<TargetKind>>,
 }
+
+/// The default cluster size: the smallest with a minority.
+pub const DEFAULT_NODES: u16 = 3;
 
 /// The setting that says how many nodes may join later, of the kinds that have it.
 pub const SPARES: &str = "spares";
@@ -114,7 +116,7 @@ fn refusals(it: &Description) -> Vec<Refusal> {
     ];
     let clocks = ["clock-drift", "clock-jump"];
     let needs: [(bool, &str, &[&str]); 8] = [
-        (it.tells_position(), "`applied` and `committed`", &["wipe"]),
+        (it.reports_position(), "`applied` and `committed`", &["wipe"]),
         (it.promote.is_some(), "`promote`", &["promote"]),
         (it.spare.is_some(), "`spare`, `add` and `remove`", &["membership"]),
         (it.clock.is_some(), "`clock`", &clocks),
@@ -141,7 +143,7 @@ impl TargetSpec {
     pub fn of_kind(kind: impl Into<String>) -> TargetSpec {
         TargetSpec {
             kind: kind.into(),
-            nodes: limits::NODES,
+            nodes: DEFAULT_NODES,
             settings: BTreeMap::new(),
             set: BTreeMap::new(),
             own: None,

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use async_trait::async_trait;
 use serde_json::Value as Json;
 use splitbrain_reports::record::Role;
 use splitbrain_workloads::history::Micros;
@@ -23,9 +22,9 @@ use super::faketime::{self, Faketime};
 use super::http::{self, HttpClient};
 use super::names::Names;
 use super::program::{output, program_of};
-use super::request::{self, Answered, Request};
+use super::request::{self, Request, Response};
 use super::{
-    Client, MemberChange, NodeStatus, Position, Sidecar, Target, Topology, Unanswered, Unusable,
+    Client, MemberChange, NodeStatus, Position, RequestError, SetupError, Sidecar, Topology,
 };
 use super::{keys, role, shell, template};
 use crate::results::secret;
@@ -41,7 +40,7 @@ const LIBFAKETIME: &str = "libfaketime";
 const LAST_LEADER: &str = "the last leader";
 
 /// A target as its description says.
-pub struct Described {
+pub struct Target {
     spec: TargetSpec,
     settings: Arc<BTreeMap<String, String>>,
     description: Arc<Description>,
@@ -53,13 +52,10 @@ pub struct Described {
     sampler: reqwest::Client,
 }
 
-impl Described {
+impl Target {
     /// Finds the program, and asks for its version.
-    pub(super) fn open(
-        spec: &TargetSpec,
-        description: &Description,
-    ) -> Result<Described, Unusable> {
-        let unusable = |what: String| Unusable {
+    pub(super) fn open(spec: &TargetSpec, description: &Description) -> Result<Target, SetupError> {
+        let unusable = |what: String| SetupError {
             what: secret::masked(&what),
             help: "see the keys of a target description in docs/targets.md".to_string(),
         };
@@ -72,7 +68,7 @@ impl Described {
             Some(line) => names.words(line).map(Some).map_err(unusable),
             None => Ok(None),
         };
-        let missing = |missing: Unusable| Unusable {
+        let missing = |missing: SetupError| SetupError {
             help: description.install.clone().unwrap_or(missing.help),
             what: missing.what,
         };
@@ -93,7 +89,7 @@ impl Described {
             Some(words) => {
                 let refused =
                     |why| format!("the target `{}` refuses these settings: {why}", spec.kind);
-                let answer = Answered::new(0, output(&words).map_err(refused).map_err(unusable)?);
+                let answer = Response::new(0, output(&words).map_err(refused).map_err(unusable)?);
                 description.progress || answer.find("/progress") == Json::Bool(true)
             }
             None => description.progress,
@@ -102,7 +98,7 @@ impl Described {
             Some(LIBFAKETIME) => Some(Faketime::for_program(&program)?),
             _ => None,
         };
-        Ok(Described {
+        Ok(Target {
             spec: spec.clone(),
             settings: Arc::new(spec.all_settings()),
             sampler: http::client(Duration::from_secs(1), &description)
@@ -127,25 +123,25 @@ impl Described {
         node: NodeId,
         member: Option<NodeId>,
         limit: Duration,
-    ) -> Result<Answered, Unanswered> {
-        use Unanswered::{Never, NotYet};
+    ) -> Result<Response, RequestError> {
+        use RequestError::{Permanent, Transient};
         let names = Names { topology, node, spec: &self.spec, member };
         let endpoints = &topology.nodes[&node];
         if let Some(text) = &request.log {
-            let is_logged = endpoints.logged(&names.text(text)).then(Answered::default);
-            return is_logged.ok_or_else(|| NotYet(format!("{text:?} is not in its log")));
+            let is_logged = endpoints.logged(&names.text(text)).then(Response::default);
+            return is_logged.ok_or_else(|| Transient(format!("{text:?} is not in its log")));
         }
         let (answer, success) = if let Some(command) = &request.command {
             let commands =
-                topology.commands.as_ref().ok_or(Never("no command can be run".into()))?;
-            let words = names.words(command).map_err(Never)?;
-            program_of(&words[0]).map_err(|missing| Never(secret::masked(&missing.what)))?;
+                topology.commands.as_ref().ok_or(Permanent("no command can be run".into()))?;
+            let words = names.words(command).map_err(Permanent)?;
+            program_of(&words[0]).map_err(|missing| Permanent(secret::masked(&missing.what)))?;
             let ended = commands.run(&words, limit).await;
-            let (status, text) = ended.map_err(|error| NotYet(format!("{error:#}")))?;
-            (Answered::new(status, text), 0..1)
+            let (status, text) = ended.map_err(|error| Transient(format!("{error:#}")))?;
+            (Response::new(status, text), 0..1)
         } else if let Some(operation) = &request.driver {
             let driver =
-                topology.driver.as_ref().ok_or(Never("the target has no `driver`".into()))?;
+                topology.driver.as_ref().ok_or(Permanent("the target has no `driver`".into()))?;
             (driver.tell(endpoints.client, operation, limit).await?, 200..300)
         } else if request.line().is_none() {
             let connected = tokio::net::TcpStream::connect(endpoints.client);
@@ -159,8 +155,8 @@ impl Described {
                 },
                 _ => false,
             };
-            let closed = || NotYet(format!("nothing listens at {}", endpoints.client));
-            return is_open.then(Answered::default).ok_or_else(closed);
+            let closed = || Transient(format!("nothing listens at {}", endpoints.client));
+            return is_open.then(Response::default).ok_or_else(closed);
         } else {
             let base = self.description.base(endpoints.client);
             let values = |name: &str| match name {
@@ -170,7 +166,7 @@ impl Described {
             let headers = &self.description.headers;
             let built = request.build(&self.sampler, (&base, headers), &values, limit);
             let answer = request::send(built.expect("the request has a method")).await;
-            let silent = |_| NotYet(format!("no answer within {} ms", limit.as_millis()));
+            let silent = |_| Transient(format!("no answer within {} ms", limit.as_millis()));
             (answer.map_err(silent)?, 200..300)
         };
         let is_success = request.ok.0.contains_key("status") || success.contains(&answer.status);
@@ -179,66 +175,86 @@ impl Described {
         }
         let (status, text) = (answer.status, answer.excerpt());
         Err(match (&request.command, status) {
-            (None, _) => NotYet(format!("status {status}: {text}")),
+            (None, _) => Transient(format!("status {status}: {text}")),
             // What a shell returns for a command that it cannot find or execute.
-            (Some(_), 126 | 127) => Never(format!("exit code {status}: {text}")),
-            (Some(_), _) if text.is_empty() => NotYet(format!("exit code {status} and no output")),
-            (Some(_), _) => NotYet(format!("exit code {status}: {text}")),
+            (Some(_), 126 | 127) => Permanent(format!("exit code {status}: {text}")),
+            (Some(_), _) if text.is_empty() => {
+                Transient(format!("exit code {status} and no output"))
+            }
+            (Some(_), _) => Transient(format!("exit code {status}: {text}")),
         })
     }
-}
 
-#[async_trait]
-impl Target for Described {
-    fn name(&self) -> &str {
+    /// Returns the name used in suites and reports.
+    pub fn name(&self) -> &str {
         &self.spec.kind
     }
 
-    fn nodes(&self) -> u16 {
+    /// Returns the number of initial members.
+    pub fn nodes(&self) -> u16 {
         self.spec.nodes
     }
 
-    fn spares(&self) -> u16 {
+    /// Returns the number of nodes that can join later. They are numbered after the initial members.
+    pub fn spares(&self) -> u16 {
         self.spec.spares()
     }
 
-    fn settings(&self) -> BTreeMap<String, String> {
+    /// Returns the number of all processes: members, spares, services and sidecars.
+    pub fn processes(&self) -> u16 {
+        self.nodes() + self.spares() + self.beside().len() as u16
+    }
+
+    /// Returns the services and sidecars. They are numbered after the members and spares.
+    pub fn beside(&self) -> BTreeMap<NodeId, Sidecar> {
+        self.description.beside(self.nodes() + self.spares())
+    }
+
+    /// Returns the settings that have a value, for the report.
+    pub fn settings(&self) -> BTreeMap<String, String> {
         let settings = self.spec.all_settings().into_iter();
         settings.filter(|(_, value)| !value.is_empty()).collect()
     }
 
-    fn program(&self) -> &Path {
+    /// Returns the path of the node program; empty for an external cluster.
+    pub fn program(&self) -> &Path {
         &self.program
     }
 
-    fn version(&self) -> &str {
+    /// Returns the version that the program reports.
+    pub fn version(&self) -> &str {
         &self.version
     }
 
-    fn description(&self) -> &Description {
+    /// Returns the description, with the settings applied.
+    pub fn description(&self) -> &Description {
         &self.description
     }
 
-    fn reads_locally(&self) -> bool {
+    /// Returns whether a client can read a node's local state.
+    pub fn reads_locally(&self) -> bool {
         self.description.capabilities().contains(&Capability::LocalRead)
     }
 
-    fn promises_progress(&self) -> bool {
+    /// Returns whether the store promises to serve, without an operator, while a majority is up and
+    /// connected.
+    pub fn promises_progress(&self) -> bool {
         self.progress
     }
 
-    fn command(
+    /// Returns the command line that starts a node, sidecar or service.
+    pub fn command(
         &self,
         node: NodeId,
         topology: &Topology,
         is_first_start: bool,
     ) -> anyhow::Result<Vec<String>> {
-        let Description { run, first, spare, shared, beside, .. } = &*self.description;
+        let Description { run, first, spare, services, sidecars, .. } = &*self.description;
         let names = Names { topology, node: topology.owner(node), spec: &self.spec, member: None };
         let more = first.as_ref().filter(|_| node == NodeId(1) && is_first_start);
         let line = match topology.beside.get(&node) {
-            Some(Sidecar { name, of: None }) => Some(&shared[name].run),
-            Some(Sidecar { name, .. }) => Some(&beside[name]),
+            Some(Sidecar { name, of: None }) => Some(&services[name].run),
+            Some(Sidecar { name, .. }) => Some(&sidecars[name]),
             None if node.0 > self.spec.nodes => spare.as_ref(),
             None => run.as_ref(),
         };
@@ -251,19 +267,35 @@ impl Target for Described {
         Ok(words)
     }
 
-    fn environment(&self, node: NodeId, topology: &Topology) -> BTreeMap<String, String> {
+    /// Returns the environment variables of a node, sidecar or service.
+    pub fn environment(&self, node: NodeId, topology: &Topology) -> BTreeMap<String, String> {
         let names = Names { topology, node: topology.owner(node), spec: &self.spec, member: None };
         let env = self.description.env.iter();
         let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
         topology.environment().into_iter().chain(own).collect()
     }
 
-    fn words(&self, line: &str, node: NodeId, topology: &Topology) -> anyhow::Result<Vec<String>> {
+    /// Expands a command line template for a node.
+    pub fn argv(
+        &self,
+        line: &str,
+        node: NodeId,
+        topology: &Topology,
+    ) -> anyhow::Result<Vec<String>> {
         let names = Names { topology, node, spec: &self.spec, member: None };
         names.words(line).map_err(anyhow::Error::msg)
     }
 
-    fn files(&self, node: NodeId, topology: &Topology) -> anyhow::Result<BTreeMap<String, String>> {
+    /// Returns the files to write into a node's directory before its first start, by name.
+    ///
+    /// # Errors
+    ///
+    /// If a value cannot be inserted into a script safely.
+    pub fn files(
+        &self,
+        node: NodeId,
+        topology: &Topology,
+    ) -> anyhow::Result<BTreeMap<String, String>> {
         let names = Names { topology, node, spec: &self.spec, member: None };
         let mut callers = Vec::new();
         keys::visit(&mut to_json(&self.description), &mut |_, _, text| callers.push(text.clone()));
@@ -276,34 +308,47 @@ impl Target for Described {
         self.description.files.iter().map(file).collect()
     }
 
-    fn disk_layer(&self, folder: &Path) -> Option<Vec<String>> {
+    /// Returns the arguments that enable the store's own disk fault layer, which is controlled through
+    /// files in `folder`; `None` if the store has no such layer.
+    pub fn disk_layer(&self, folder: &Path) -> Option<Vec<String>> {
         let folder = folder.display().to_string();
         let disk = self.description.disk.as_ref()?;
         Some(disk.split_whitespace().map(|word| word.replace("{folder}", &folder)).collect())
     }
 
-    fn clock_control(&self, file: &Path) -> Option<Vec<String>> {
+    /// Returns the arguments that make a node read its clock offsets from `file`; `None` if the store
+    /// does not support that.
+    pub fn clock_control(&self, file: &Path) -> Option<Vec<String>> {
         let file = file.display().to_string();
         let clock = self.description.clock.as_ref().filter(|_| self.faketime.is_none())?;
         Some(clock.split_whitespace().map(|word| word.replace("{file}", &file)).collect())
     }
 
-    fn clock_environment(&self, file: &Path) -> Vec<(String, String)> {
+    /// Returns the environment variables that make libfaketime read `file`, if the target uses it.
+    pub fn clock_environment(&self, file: &Path) -> Vec<(String, String)> {
         self.faketime.as_ref().map_or_else(Vec::new, |faketime| faketime.environment(file))
     }
 
-    fn clock_words(&self, control: &ClockControl) -> String {
+    /// Returns the contents of the clock control file.
+    pub fn clock_file_contents(&self, control: &ClockControl) -> String {
         match self.faketime {
             Some(_) => faketime::words(control),
             None => control.words(),
         }
     }
 
-    fn refuses(&self, kind: &str, form: &str) -> Option<String> {
+    /// Returns why a fault is not possible with the current settings.
+    pub fn refuses(&self, kind: &str, form: &str) -> Option<String> {
         self.faketime.as_ref().and_then(|_| faketime::refuses(kind, form))
     }
 
-    async fn clock(&self, topology: &Topology, node: NodeId, limit: Duration) -> Option<NodeClock> {
+    /// Reads a node's clocks, bypassing the proxies.
+    pub async fn clock(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Option<NodeClock> {
         let Description { status, running, time, .. } = &*self.description;
         let answer = self.ask(status.as_ref()?, topology, node, None, limit).await.ok()?;
         let time = template::plain(&answer.find(time.as_ref()?));
@@ -314,17 +359,18 @@ impl Target for Described {
         })
     }
 
-    async fn ready(
+    /// Probes whether a process is ready. The error quotes its answer.
+    pub async fn ready(
         &self,
         topology: &Topology,
         node: NodeId,
         limit: Duration,
     ) -> Result<(), String> {
-        let Description { shared, ready, status, .. } = &*self.description;
+        let Description { services, ready, status, .. } = &*self.description;
         let request = match topology.beside.get(&node) {
             // An agent need not listen anywhere.
             Some(Sidecar { of: Some(_), .. }) => return Ok(()),
-            Some(Sidecar { name, .. }) => shared[name].ready.as_ref(),
+            Some(Sidecar { name, .. }) => services[name].ready.as_ref(),
             None => ready.as_ref().or(status.as_ref()),
         };
         let request = request.cloned().unwrap_or_default();
@@ -332,7 +378,8 @@ impl Target for Described {
         answer.map(drop).map_err(|why| format!("`{}`: {}", request.title(), String::from(why)))
     }
 
-    async fn status(
+    /// Reads the status of a node, bypassing the proxies; `None` if it does not answer within `limit`.
+    pub async fn status(
         &self,
         topology: &Topology,
         node: NodeId,
@@ -398,7 +445,14 @@ impl Target for Described {
         })
     }
 
-    async fn misread(&self, topology: &Topology, is_late: bool, limit: Duration) -> Option<String> {
+    /// Reports a status pointer that matches nothing at any node. After a start timeout (`is_late`),
+    /// falls back to quoting the last status.
+    pub async fn diagnose_status(
+        &self,
+        topology: &Topology,
+        is_late: bool,
+        limit: Duration,
+    ) -> Option<String> {
         let Description { status, leader, role, epoch, applied, committed, lag, .. } =
             &*self.description;
         let (mut answers, mut refused) = (Vec::new(), None);
@@ -431,7 +485,8 @@ impl Target for Described {
         nowhere.or(no_time).or(is_late.then(|| format!("the last status was {}", last.excerpt())))
     }
 
-    async fn promote(
+    /// Asks a node to become the leader, bypassing the proxies. The error quotes its answer.
+    pub async fn promote(
         &self,
         topology: &Topology,
         node: NodeId,
@@ -441,7 +496,8 @@ impl Target for Described {
         self.ask(request, topology, node, None, limit).await.map(drop).map_err(String::from)
     }
 
-    async fn change_members(
+    /// Asks the node `via` to change the membership, bypassing the proxies. The error quotes its answer.
+    pub async fn change_members(
         &self,
         topology: &Topology,
         via: NodeId,
@@ -456,17 +512,20 @@ impl Target for Described {
         self.ask(request, topology, via, Some(node), limit).await.map(drop).map_err(String::from)
     }
 
-    async fn join(
+    /// Tries one step of `after` and returns its output; `None` if there is no such step.
+    pub async fn join(
         &self,
         topology: &Topology,
         step: usize,
         limit: Duration,
-    ) -> Option<Result<String, Unanswered>> {
+    ) -> Option<Result<String, RequestError>> {
         let request = self.description.after.get(step)?;
         Some(self.ask(request, topology, NodeId(1), None, limit).await.map(|answer| answer.text))
     }
 
-    fn client(
+    /// Creates a client that sends requests to `address`, with the timeout `limit`. It follows at most
+    /// one redirect, to the proxy that `others` gives for the new node.
+    pub fn client(
         &self,
         topology: &Arc<Topology>,
         address: SocketAddr,
@@ -487,7 +546,7 @@ impl Target for Described {
             limit,
             seen: None,
             login: None,
-            last: Answered::default(),
+            last: Response::default(),
         })
     }
 }

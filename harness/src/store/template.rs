@@ -27,7 +27,7 @@ const FILE: &str = "file://";
 const SPECIAL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// A placeholder, and the text around it.
-pub(super) struct Place<'t> {
+pub(super) struct Placeholder<'t> {
     pub(super) before: &'t str,
     pub(super) name: &'t str,
     pub(super) filter: Option<&'t str>,
@@ -60,10 +60,15 @@ fn parse(word: &str) -> Option<(&str, Option<&str>)> {
 }
 
 /// The first placeholder of a text.
-pub(super) fn next_place(text: &str) -> Option<Place<'_>> {
+pub(super) fn next_place(text: &str) -> Option<Placeholder<'_>> {
     braced(text).find_map(|(open, word)| {
         let (name, filter) = parse(word)?;
-        Some(Place { before: &text[..open], name, filter, rest: &text[open + word.len() + 2..] })
+        Some(Placeholder {
+            before: &text[..open],
+            name,
+            filter,
+            rest: &text[open + word.len() + 2..],
+        })
     })
 }
 
@@ -116,10 +121,10 @@ pub(super) fn setting(value: &str) -> String {
     text(value, &|_| None)
 }
 
-impl Place<'_> {
+impl Placeholder<'_> {
     /// Its value after the filter; `null` if there is none.
     pub(super) fn value(&self, values: Values<'_>) -> Json {
-        let Place { name, filter, .. } = *self;
+        let Placeholder { name, filter, .. } = *self;
         if filter == Some("literal") {
             return Json::String(format!("{{{name}}}"));
         }
@@ -140,7 +145,7 @@ impl Place<'_> {
 }
 
 /// The text with each placeholder replaced by what `replacement` returns for it.
-pub(super) fn replace(mut text: &str, replacement: impl Fn(&Place<'_>) -> String) -> String {
+pub(super) fn replace(mut text: &str, replacement: impl Fn(&Placeholder<'_>) -> String) -> String {
     let mut out = String::with_capacity(text.len() + 16);
     while let Some(place) = next_place(text) {
         out.push_str(place.before);
@@ -197,7 +202,7 @@ pub(super) fn url(template: &str, values: Values<'_>, raw: &str) -> String {
 pub(super) fn json(template: &Json, values: Values<'_>) -> Json {
     match template {
         Json::String(text) => match next_place(text) {
-            Some(place @ Place { before: "", rest: "", .. }) => place.value(values),
+            Some(place @ Placeholder { before: "", rest: "", .. }) => place.value(values),
             _ => Json::String(self::text(text, values)),
         },
         Json::Array(items) => items.iter().map(|item| json(item, values)).collect(),

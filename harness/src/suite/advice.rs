@@ -8,7 +8,7 @@ use splitbrain_workloads::verdict::AnomalyKind;
 use super::fault::FaultSpec;
 use super::gates::Metric;
 use super::schedule::Schedule;
-use super::{Suite, limits, workload};
+use super::{Suite, workload};
 use crate::config::Step;
 use crate::config::nearest;
 use crate::config::tree::{ITEM, Node, Value};
@@ -384,7 +384,7 @@ fn nodes(path: &[Step], root: &Node) -> u16 {
         };
         nodes(target).or_else(|| nodes(inner?))
     };
-    said(run).or_else(|| said(root)).unwrap_or(limits::NODES)
+    said(run).or_else(|| said(root)).unwrap_or(crate::store::spec::DEFAULT_NODES)
 }
 
 /// The keys of a fault beside those of its schedule, as its type says them to whoever gives a wrong

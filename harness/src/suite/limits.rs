@@ -12,8 +12,6 @@ pub const RATE: Rate = Rate::PerSecond(500);
 pub const DURATION: Time = Time::from_secs(20);
 /// Timeout of an operation of a run that names none: longer than an election should take.
 pub const TIMEOUT: Time = Time::from_secs(1);
-/// Nodes of a target that names none: the smallest cluster with a minority.
-pub const NODES: u16 = 3;
 
 /// No faults so early: the clients must have written something that can be lost.
 pub const LEAD_IN: Time = Time::from_secs(1);

@@ -44,6 +44,7 @@ use splitbrain_workloads::workload::WorkloadSpec;
 use crate::config::form::Mistake;
 use crate::config::tree::Node;
 use crate::config::units::{Rate, Time};
+use crate::store::spec::{TargetKind, TargetSpec};
 use fault::FaultSpec;
 use gates::Gates;
 use known::Known;
@@ -51,7 +52,6 @@ use mix::Mix;
 use regions::Regions;
 use require::Requirement;
 use stop::Stop;
-use crate::store::spec::{TargetKind, TargetSpec};
 
 pub use crate::config::yaml::write;
 
@@ -282,13 +282,16 @@ fn complete_targets(
         let Some(spec) = target else { return Ok(()) };
         let whole = match &spec.own {
             Some(own) => {
-                let written = like::Written { document, at, own: &own.description };
+                let written = like::Source { document, at, own: &own.description };
                 Some(written.whole(kinds, &[])?)
             }
             None => like::in_file(&file.with_file_name(&spec.kind), kinds, &[])?,
         };
         if spec.nodes == 0 && !spec.kind.is_empty() {
-            spec.nodes = whole.as_ref().and_then(Description::size).unwrap_or(limits::NODES);
+            spec.nodes = whole
+                .as_ref()
+                .and_then(Description::size)
+                .unwrap_or(crate::store::spec::DEFAULT_NODES);
         }
         if let Some(whole) = whole {
             *spec = spec.clone().with_description(whole, kinds);

@@ -14,10 +14,10 @@ use super::Suite;
 use super::advice::quoted;
 use super::gates::Metric;
 use crate::config::Step;
-use crate::store::spec::TargetKind;
 use crate::config::form;
 use crate::config::tree::{Entry, Node, Scalar, Value};
 use crate::faults::KINDS;
+use crate::store::spec::TargetKind;
 
 /// No name of anything in a suite.
 const NOTHING: &str = "?";

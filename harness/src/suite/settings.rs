@@ -11,9 +11,9 @@ use splitbrain_reports::record::Expectation;
 
 use super::fault::FaultSpec;
 use super::validate::validate;
-use crate::store::spec::{TargetKind, TargetSpec};
 use super::{Run, Suite, limits};
 use crate::config::{Problem, Step};
+use crate::store::spec::{TargetKind, TargetSpec};
 
 /// A setting of a target and its value, written `NAME=VALUE`. The name `nodes` is the size of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -207,7 +207,7 @@ runs:
     #[test]
     fn the_number_of_nodes_stays_where_a_fault_names_an_agent() {
         let text =
-            SUITE.replace("driver: d", "driver: d, beside: { agent: a }").replace("n3", "n4");
+            SUITE.replace("driver: d", "driver: d, sidecars: { agent: a }").replace("n3", "n4");
         let error = planned_in(&text, &["nodes=5"]).unwrap_err();
         assert!(error.contains("`killed` names a process beside the nodes"), "{error}");
         assert!(planned_in(&text, &["nodes=3", "sync=0"]).is_ok());

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use crate::faults::AnyFault;
 use crate::store::disk;
-use crate::suite::fault::FaultSpec;
 use crate::store::spec::TargetKind;
+use crate::suite::fault::FaultSpec;
 
 /// Every kind with the parameters that are worth drawing. What a kind lacks here is never explored,
 /// so a test holds that none is forgotten.
@@ -72,7 +72,7 @@ fn everything() -> Vec<(&'static str, Value)> {
 /// The faults that make sense for so many nodes of this kind of target.
 pub fn palette(kind: &TargetKind, nodes: u16) -> Vec<AnyFault> {
     let refused = |fault: &AnyFault| {
-        let needs_a_leader = fault.needs_a_leader() && !kind.description.tells_leader();
+        let needs_a_leader = fault.needs_a_leader() && !kind.description.reports_leader();
         let (name, form) = (fault.kind(), fault.form());
         needs_a_leader
             || kind.refusal(name, form).is_some()

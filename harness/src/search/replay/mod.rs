@@ -23,9 +23,9 @@ pub use by_role::by_role;
 
 use crate::config::DocumentError;
 use crate::results::directory::{RunDirectory, SuiteDirectory};
+use crate::store::spec::TargetKind;
 use crate::suite;
 use crate::suite::plan::{self, PlannedRun};
-use crate::store::spec::TargetKind;
 
 /// A recorded run.
 #[derive(Clone, Debug)]

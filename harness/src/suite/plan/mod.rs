@@ -24,11 +24,11 @@ use super::regions::Regions;
 use super::require::Requirement;
 use super::schedule::{Condition, Follow, Keep, Schedule};
 use super::stop::Stop;
-use crate::store::spec::{TargetKind, TargetSpec};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
 use crate::config::nearest;
 use crate::config::units::{Rate, Time};
 use crate::faults::AnyFault;
+use crate::store::spec::{TargetKind, TargetSpec};
 use crate::testbed::cluster::ClusterSpec;
 
 pub use text::render;

@@ -6,8 +6,8 @@ mod plans;
 
 use std::collections::BTreeMap;
 
-use crate::store::spec::{TargetKind, TargetSpec};
 use super::{Suite, parse};
+use crate::store::spec::{TargetKind, TargetSpec};
 
 /// Two kinds of target as the harness might have them.
 pub(crate) fn kinds() -> Vec<TargetKind> {
@@ -105,7 +105,7 @@ fn the_reference_names_every_key_default_and_limit() {
         ("rate", limits::RATE.to_string()),
         ("duration", limits::DURATION.to_string()),
         ("timeout", limits::TIMEOUT.to_string()),
-        ("nodes", limits::NODES.to_string()),
+        ("nodes", crate::store::spec::DEFAULT_NODES.to_string()),
     ] {
         words.push(format!("default of `{what}`: {value}"));
     }

@@ -19,11 +19,11 @@ use crate::config::{Path, Problem, Problems};
 
 use super::gates::{Bound, Gate, Metric};
 use super::stop::{Stop, shows_early};
-use crate::store::spec::{TargetKind, TargetSpec};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 use crate::config::units::{Rate, Time};
 use crate::run::backup;
-use crate::store::problems::Known;
+use crate::store::problems::NameChecker;
+use crate::store::spec::{TargetKind, TargetSpec};
 
 /// Everything that makes no sense in a suite for these kinds of target; empty when all is well.
 pub(super) fn validate(suite: &Suite, kinds: &[TargetKind]) -> Vec<Problem> {
@@ -147,7 +147,7 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     if let Some(kind) = kind {
         target::check_files(problems, path, run, &description);
         let switches = kind.switches.as_deref().unwrap_or_default();
-        let known = Known { description: &description, spec, switches };
+        let known = NameChecker { description: &description, spec, switches };
         target::check_commands(problems, path, run, &known);
     }
     regions::check(problems, path, suite, run, (spec, &description));
@@ -203,7 +203,8 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
         {
             let label = format!("under `{level}` an overwritten write may have been lost before");
             (label, "choose the workload `set`, which overwrites nothing, or remove the gate")
-        } else if metric == Metric::LeaderChanges && kind.is_some() && !description.tells_leader() {
+        } else if metric == Metric::LeaderChanges && kind.is_some() && !description.reports_leader()
+        {
             let label = format!("the description of {} does not say who leads", spec.kind);
             (label, "add `leader` or `role` to the description, or remove the gate")
         } else if metric == Metric::Lag && kind.is_some() && description.committed.is_none() {

@@ -21,7 +21,7 @@ pub(super) fn check(
             None => Path::root().key("regions"),
         };
         let members = target.nodes + target.spares();
-        let all = members + description.shared.len() as u16;
+        let all = members + description.services.len() as u16;
         problems.add_under(&path, regions.problems(target.nodes, all));
         if !description.addresses.is_empty() {
             let message = "the nodes of this target cannot be put into regions";

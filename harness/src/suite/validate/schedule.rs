@@ -8,9 +8,9 @@ use crate::config::units::Time;
 use crate::config::{Path, Problems};
 use crate::faults::{Selector, View};
 use crate::store::description::Description;
+use crate::store::spec::TargetSpec;
 use crate::suite::fault::FaultSpec;
 use crate::suite::schedule::{Condition, Keep};
-use crate::store::spec::TargetSpec;
 use crate::suite::{Run, limits, plan};
 
 /// Faults that need nothing of a node but that it is a process.
@@ -39,7 +39,7 @@ pub(super) fn check(
             {
                 node.0
             }
-            _ if spec.fault.form() == "links" => members + description.shared.len() as u16,
+            _ if spec.fault.form() == "links" => members + description.services.len() as u16,
             _ => nodes,
         };
         check_parameters(problems, &path, spec, beside);

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::config::similar;
 use crate::config::{Path, Problems};
 use crate::faults::KINDS;
-use crate::store::target;
-use crate::store::description::{Counted, Description, Setting};
+use crate::store::description::{Description, Quantity, Setting};
 use crate::store::keys::{self, Scope};
-use crate::store::problems::{self, Known};
+use crate::store::problems::{self, NameChecker};
+use crate::store::spec::{SPARES, TargetKind, TargetSpec};
+use crate::store::target;
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
-use crate::store::spec::{SPARES, TargetKind, TargetSpec};
 
 pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &[TargetKind]) {
     let Some(kind) = spec.kind_in(kinds) else {
@@ -66,7 +66,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
             problems.add(place, problem).help("docs/targets.md explains every key");
         }
     }
-    let known = Known { description: &kind.description, spec, switches };
+    let known = NameChecker { description: &kind.description, spec, switches };
     for (name, value) in spec.all_settings() {
         for problem in known.unknown_in(&value, Scope::Setting) {
             problems.add(path.key(&name), problem).help("docs/targets.md explains settings");
@@ -120,8 +120,8 @@ fn check_nodes(
 ) {
     let nodes = u64::from(spec.nodes);
     let most = match setting.counts {
-        Some(Counted::Nodes) => nodes,
-        Some(Counted::Others) => nodes.saturating_sub(1),
+        Some(Quantity::Nodes) => nodes,
+        Some(Quantity::Others) => nodes.saturating_sub(1),
         None => u64::MAX,
     };
     if value.parse::<u64>().is_ok_and(|number| number > most) {
@@ -204,7 +204,7 @@ pub(super) fn placed<'r>(path: &Path, run: &'r Run) -> impl Iterator<Item = (Pat
 pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind: &TargetKind) {
     for (path, spec) in placed(path, run) {
         let (name, form) = (spec.fault.kind(), spec.fault.form());
-        let needs_a_leader = spec.needs_a_leader() && !kind.description.tells_leader();
+        let needs_a_leader = spec.needs_a_leader() && !kind.description.reports_leader();
         let why = match kind.refusal(name, form) {
             Some(refusal) => refusal.why.clone(),
             None if needs_a_leader => {
@@ -225,7 +225,12 @@ pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind
 }
 
 /// Whether the names in the command lines of faults have a meaning.
-pub(super) fn check_commands(problems: &mut Problems, path: &Path, run: &Run, known: &Known<'_>) {
+pub(super) fn check_commands(
+    problems: &mut Problems,
+    path: &Path,
+    run: &Run,
+    known: &NameChecker<'_>,
+) {
     for (path, spec) in placed(path, run) {
         for (key, line) in spec.fault.command_lines() {
             for problem in known.unknown_in(line, keys::FAULT) {

@@ -26,7 +26,7 @@ use crate::testbed::network::Network;
 
 /// Gives every process its addresses, and opens the proxies between them.
 pub(super) async fn wire(
-    target: &dyn Target,
+    target: &Target,
     network: &Network,
     address: &RunAddress,
     directory: &RunDirectory,

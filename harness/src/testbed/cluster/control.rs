@@ -337,7 +337,7 @@ impl Testbed for Cluster {
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
         let pid = Testbed::process(self, node).map_or(0, |process| process.pid);
         let line = line.replace("{pid}", &pid.to_string());
-        let words = self.target.words(&line, node, &self.topology)?;
+        let words = self.target.argv(&line, node, &self.topology)?;
         let commands = self.topology.commands.as_ref().context("no command can be run")?;
         let (status, text) = commands.run(&words, END_BOUND).await?;
         Ok((status, crate::results::secret::masked(&text)))

@@ -16,7 +16,7 @@ use super::{ASK_BOUND, Cluster};
 use crate::results::nofollow::{self, Access};
 use crate::results::secret;
 use crate::store::clock::{self, ClockControl};
-use crate::store::{Unanswered, disk};
+use crate::store::{RequestError, disk};
 use crate::testbed::host::local::process::{Owner, ProcessSpec};
 use crate::testbed::host::local::process_table::Root;
 use crate::testbed::log_tail::{log_tail, tail_of_node};
@@ -68,7 +68,7 @@ impl Cluster {
 
     /// Runs the steps of `after`, each until it succeeds.
     async fn join_all(&self) -> anyhow::Result<()> {
-        let bound = self.target.description().start_bound(STEP_BOUND);
+        let bound = self.target.description().start_timeout_or(STEP_BOUND);
         let log = self.directory.path().join("after.log");
         let mut unready: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
         for step in 0.. {
@@ -81,8 +81,8 @@ impl Cluster {
                 let (why, is_final) = match self.target.join(&self.topology, step, STEP_TRY).await {
                     None => return Ok(()),
                     Some(Ok(answer)) => break note(&log, &format!("{title} succeeded: {answer}"))?,
-                    Some(Err(Unanswered::NotYet(why))) => (why, false),
-                    Some(Err(Unanswered::Never(why))) => (why, true),
+                    Some(Err(RequestError::Transient(why))) => (why, false),
+                    Some(Err(RequestError::Permanent(why))) => (why, true),
                 };
                 if why != last {
                     note(&log, &format!("{title} failed: {why}"))?;
@@ -138,7 +138,7 @@ impl Cluster {
             written.with_context(|| format!("cannot write `{name}` in {}", folder.display()))?;
         }
         for line in &self.target.description().before {
-            let words = self.target.words(line, node, &self.topology)?;
+            let words = self.target.argv(line, node, &self.topology)?;
             let commands = self.topology.commands.as_ref().context("no command can be run")?;
             let failed = || format!("`before` of {node} failed: `{line}`");
             let (status, text) = commands.run(&words, STEP_BOUND).await.with_context(failed)?;
@@ -257,13 +257,13 @@ impl Cluster {
         let clock = clocks.entry(node).or_default();
         change(clock);
         let file = self.directory.clock(node);
-        clock::tell(&file, &self.target.clock_words(clock))
+        clock::tell(&file, &self.target.clock_file_contents(clock))
             .with_context(|| format!("cannot write {}", file.display()))
     }
 
     /// Waits until a node answers; `false` when its process ends instead.
     pub(super) async fn answers(&self, node: NodeId) -> anyhow::Result<bool> {
-        let bound = self.target.description().start_bound(ANSWER_BOUND);
+        let bound = self.target.description().start_timeout_or(ANSWER_BOUND);
         let deadline = Instant::now() + bound;
         while !self.is_ready(node).await {
             if Testbed::process(self, node).is_none() {

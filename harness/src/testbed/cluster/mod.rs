@@ -59,7 +59,7 @@ pub struct ClusterSpec {
 
 /// A running cluster.
 pub struct Cluster {
-    target: Arc<dyn Target>,
+    target: Arc<Target>,
     topology: Arc<Topology>,
     network: Network,
     processes: Arc<Processes>,
@@ -89,7 +89,7 @@ impl Cluster {
     ///
     /// When an address, a port or a process cannot be had.
     pub async fn start(
-        target: Arc<dyn Target>,
+        target: Arc<Target>,
         spec: ClusterSpec,
         processes: Arc<Processes>,
         directory: RunDirectory,
@@ -106,11 +106,11 @@ impl Cluster {
             network.set_distance(link, distance)?;
         }
         let folder = directory.path().to_path_buf();
-        topology.commands = Some(Commands::new(processes.clone(), folder, topology.environment()));
+        let commands = Arc::new(Commands::new(processes.clone(), folder, topology.environment()));
+        topology.commands = Some(commands.clone());
         if let Some(line) = &target.description().driver {
-            let words = target.words(line, NodeId(1), &topology)?;
-            let driver =
-                Driver::start(&processes, directory.path(), &words, topology.environment()).await?;
+            let words = target.argv(line, NodeId(1), &topology)?;
+            let driver = Driver::start(&*commands, directory.path(), &words).await?;
             network.set_client(driver.pid());
             topology.driver = Some(driver);
         }

@@ -3,7 +3,6 @@
 use anyhow::Context as _;
 
 use super::Cluster;
-use crate::testbed::host::local::command::Commands;
 use crate::testbed::network::{Bypass, DroppedUdp, Monitor};
 
 /// A watch that has begun.
@@ -47,6 +46,6 @@ impl Cluster {
     }
 
     fn commands_started(&self) -> Option<u64> {
-        self.topology.commands.as_ref().map(Commands::started)
+        self.topology.commands.as_ref().map(|commands| commands.started())
     }
 }

@@ -39,11 +39,7 @@ pub struct Sampler {
 
 impl Sampler {
     /// Begins to sample all nodes. A spare is in the picture only while it answers.
-    pub fn start(
-        target: Arc<dyn Target>,
-        topology: Arc<Topology>,
-        events: Arc<EventLog>,
-    ) -> Sampler {
+    pub fn start(target: Arc<Target>, topology: Arc<Topology>, events: Arc<EventLog>) -> Sampler {
         let founders = target.nodes();
         let is_spare = move |node: NodeId| node.0 > founders;
         let founders = topology.nodes.keys().filter(|node| !is_spare(**node));

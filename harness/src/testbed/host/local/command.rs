@@ -2,16 +2,18 @@
 //! under the reaper like every process, so that none outlives the harness.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use async_trait::async_trait;
 
 use super::ExitStatus;
-use super::process::{Owner, ProcessSpec, Processes};
+use super::process::{Owner, Process, ProcessSpec, Processes};
 use crate::results::secret;
+use crate::store::{Child, Launcher};
 
 /// Runs commands in a folder. Cheap to clone.
 #[derive(Clone)]
@@ -32,36 +34,25 @@ impl Commands {
         Commands { processes, folder, env, number: Arc::default() }
     }
 
-    /// How many commands were started so far.
-    pub fn started(&self) -> u64 {
-        self.number.load(Ordering::Relaxed)
-    }
-
-    /// Runs a command to its end: its exit code, and what it printed. A signal counts as 128 and its
-    /// number, as in a shell.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be started, or does not end in time; it is then killed, also if nobody waits any more.
-    pub async fn run(&self, words: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
-        let (commands, words) = (self.clone(), words.to_vec());
-        tokio::spawn(async move { commands.run_to_end(&words, limit).await }).await?
-    }
-
-    async fn run_to_end(&self, words: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
-        let (program, args) = words.split_first().context("there is no command to run")?;
-        let number = self.number.fetch_add(1, Ordering::Relaxed);
-        let log = self.folder.join(format!("command-{number}.log"));
+    async fn start(&self, argv: &[String], cwd: &Path, log: &Path) -> anyhow::Result<Process> {
+        let (program, args) = argv.split_first().context("there is no command to run")?;
         let spec = ProcessSpec {
             owner: Owner::Command,
             program: program.into(),
             args: args.to_vec(),
             env: self.env.clone(),
-            cwd: std::env::current_dir().context("the working directory is gone")?,
-            stdout: log.clone(),
-            stderr: log.clone(),
+            cwd: cwd.into(),
+            stdout: log.into(),
+            stderr: log.into(),
         };
-        let process = self.processes.spawn(spec).await?;
+        Ok(self.processes.spawn(spec).await?)
+    }
+
+    async fn run_to_end(&self, words: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
+        let number = self.number.fetch_add(1, Ordering::Relaxed);
+        let log = self.folder.join(format!("command-{number}.log"));
+        let cwd = std::env::current_dir().context("the working directory is gone")?;
+        let process = self.start(words, &cwd, &log).await?;
         let ended = process.wait(limit).await;
         if ended.is_err() {
             process.kill().await.ok();
@@ -76,5 +67,42 @@ impl Commands {
             ExitStatus::Code(code) => (u16::try_from(code).unwrap_or(u16::MAX), text),
             ExitStatus::Signal(signal) => (128 + u16::try_from(signal).unwrap_or(0), text),
         })
+    }
+}
+
+#[async_trait]
+impl Launcher for Commands {
+    async fn run(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
+        let (commands, argv) = (self.clone(), argv.to_vec());
+        tokio::spawn(async move { commands.run_to_end(&argv, limit).await }).await?
+    }
+
+    fn started(&self) -> u64 {
+        self.number.load(Ordering::Relaxed)
+    }
+
+    async fn spawn(
+        &self,
+        argv: &[String],
+        directory: &Path,
+        log: &Path,
+    ) -> anyhow::Result<Box<dyn Child>> {
+        Ok(Box::new(self.start(argv, directory, log).await?))
+    }
+}
+
+#[async_trait]
+impl Child for Process {
+    fn pid(&self) -> u32 {
+        Process::pid(self)
+    }
+
+    fn exit_status(&self) -> Option<String> {
+        Process::exit_status(self).map(|status| status.to_string())
+    }
+
+    async fn kill(&self) {
+        // The reaper reports a process that survives when it shuts down.
+        Process::kill(self).await.ok();
     }
 }

@@ -1,0 +1,39 @@
+"""A driver that is itself a correct in-memory store: memory_driver.py DELAY_MS SILENCE_FILE
+
+Every operation takes DELAY_MS. Once SILENCE_FILE exists, every operation times out.
+"""
+
+import json
+import os
+import sys
+import threading
+
+delay, silence = int(sys.argv[1]) / 1000, sys.argv[2]
+values, lock = {}, threading.Lock()
+
+
+def execute(request):
+    if "status" in request:
+        return {"ok": True, "leader": "n1"}
+    if "read" in request:
+        return {"ok": True, "value": values.get(request["read"]["key"])}
+    if "write" in request:
+        values[request["write"]["key"]] = request["write"]["value"]
+        return {"ok": True}
+    prefix = request["list"]["prefix"]
+    return {"ok": True, "values": [v for key, v in sorted(values.items()) if key.startswith(prefix)]}
+
+
+def answer(request, respond):
+    with lock:
+        print(json.dumps({"id": request["id"], **respond(request)}), flush=True)
+
+
+for request in map(json.loads, sys.stdin):
+    if "status" in request:
+        answer(request, execute)
+    elif os.path.exists(silence):
+        timed_out = lambda _: {"unknown": "timeout"}
+        threading.Timer(request["timeout_ms"] / 1000, answer, [request, timed_out]).start()
+    else:
+        threading.Timer(delay, answer, [request, execute]).start()
