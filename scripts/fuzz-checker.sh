@@ -34,7 +34,7 @@ mkdir -p "$(dirname "$record")"
 touch "$record"
 tests=$(cargo test --release --quiet -p splitbrain-workloads --lib --no-run --message-format json |
   sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
-name=checker::fuzz::a_batch_of_random_histories_is_judged_as_every_order_judges_it
+name=checker::tests::fuzz::a_batch_of_random_histories_is_judged_as_every_order_judges_it
 for model in "${models[@]}"; do
   end=$((SECONDS + seconds))
   while [ $SECONDS -lt $end ]; do

@@ -94,7 +94,7 @@ fuzz() { # MODEL SEED COUNT
   tests=$(judge_tests)
   : >"$record"
   SPLITBRAIN_FUZZ="$1 $2 $3" SPLITBRAIN_FUZZ_RECORD=$record "$tests" --ignored --exact --nocapture \
-    checker::fuzz::a_batch_of_random_histories_is_judged_as_every_order_judges_it >&2
+    checker::tests::fuzz::a_batch_of_random_histories_is_judged_as_every_order_judges_it >&2
   awk '$1 == "parsers" { printf "%d damaged files, seed %d, %d refused, each with a line, no panic\n", $3, $2, $4; next }
     { printf "%d histories of %s, seed %d, %d impossible, no disagreement\n", $3, $1, $2, $4 }' "$record"
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::checker::staleness;
+use splitbrain_workloads::checker::staleness::k_atomicity;
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::NodeId;
 
@@ -54,7 +54,7 @@ pub fn longest(nodes: u16, events: &[EventRecord], load: Window) -> Option<Micro
 /// How old what clients read from each node was at most.
 pub fn read(history: &History) -> BTreeMap<NodeId, Micros> {
     let mut oldest = BTreeMap::new();
-    for (read, age) in staleness::ages(history) {
+    for (read, age) in k_atomicity::ages(history) {
         if let Some(node) = history.operations[read.0 as usize].node {
             let most: &mut Micros = oldest.entry(node).or_default();
             *most = (*most).max(age);

@@ -16,7 +16,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_workloads::checker::lost_write;
+use splitbrain_workloads::checker::final_state::lost_write;
 use splitbrain_workloads::history::{History, Micros, Operation, OperationId};
 use splitbrain_workloads::operation::{NodeId, Op, Reply, Value};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};

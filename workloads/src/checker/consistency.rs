@@ -7,12 +7,11 @@
 use std::fmt;
 
 use super::recheck::minimal;
-use super::support::{elements, truncated};
+use super::staleness::{bounded, k_atomicity};
+use super::support::elements;
 use super::transactions::{self, Kept, Read, STRICT, forbidden_by, forbids, misses_rows};
-use super::{
-    bank, bounded_staleness, counter, guarded, linearizable, list, queue, rw_register, sessions,
-    staleness,
-};
+use super::truncated;
+use super::{bank, counter, guarded, linearizable, list, queue, rw_register, sessions};
 use crate::history::History;
 use crate::operation::{Key, Op};
 use crate::verdict::level::{Bound, Level, Of, ROWS, Row, Rule, implies};
@@ -33,9 +32,9 @@ pub fn judge(history: &History, level: Level) -> Judgement {
             unknown if unknown.verdict == Verdict::Unknown => by_dependencies(history, level),
             judgement => judgement,
         },
-        (Rule::Atomicity, Some(Bound::Versions(versions))) => staleness::check(history, versions),
-        (Rule::Stale, Some(Bound::Age(age))) => bounded_staleness::check(name, history, Some(age)),
-        (Rule::Stale, _) => bounded_staleness::check(name, history, None),
+        (Rule::Atomicity, Some(Bound::Versions(versions))) => k_atomicity::check(history, versions),
+        (Rule::Stale, Some(Bound::Age(age))) => bounded::check(name, history, Some(age)),
+        (Rule::Stale, _) => bounded::check(name, history, None),
         (Rule::Linearizable, _) if !has_transactions(history) => {
             Judgement { checker: name.to_string(), ..each_object(history) }
         }

@@ -7,7 +7,7 @@ use crate::verdict::Verdict;
 use crate::workload::{self, judge};
 
 /// Everything that is found in a history, checker by checker, and who proves it.
-pub(super) fn told(workload: &str, lines: &str) -> String {
+pub(crate) fn told(workload: &str, lines: &str) -> String {
     let history = history(workload, lines);
     let mut text = String::new();
     for judgement in judge(&history) {

@@ -5,7 +5,7 @@ use super::testing;
 use crate::verdict::Verdict;
 use crate::workload;
 
-pub(super) fn told(workload: &str, level: &str, lines: &str) -> String {
+pub(crate) fn told(workload: &str, level: &str, lines: &str) -> String {
     let history = testing::history(workload, lines);
     let judgement = judge(&history, level.parse().unwrap());
     let mut text = format!("{}: {}\n", judgement.verdict, judgement.summary);

@@ -14,11 +14,11 @@ const GOLDENS: [&str; 12] = [
     include_str!("golden_queue.rs"),
     include_str!("golden_searched.rs"),
     include_str!("lock/tests.rs"),
-    include_str!("bounded_staleness/tests.rs"),
+    include_str!("staleness/bounded/tests.rs"),
     include_str!("golden_levels.rs"),
-    include_str!("jobs/tests.rs"),
-    include_str!("log/tests.rs"),
-    include_str!("watches/tests.rs"),
+    include_str!("streams/jobs/tests.rs"),
+    include_str!("streams/log/tests.rs"),
+    include_str!("streams/watches/tests.rs"),
     include_str!("../import/tests_foreign.rs"),
 ];
 
@@ -36,8 +36,8 @@ const CHECKERS: [(&str, &[&str], &[&str]); 16] = [
         &["register"],
     ),
     ("linearizable", &[include_str!("linearizable/set.rs")], &["set"]),
-    ("lost-write", &[include_str!("lost_write.rs")], &["register", "set", "append"]),
-    ("agreement", &[include_str!("agreement.rs")], &["register", "set"]),
+    ("lost-write", &[include_str!("final_state/lost_write.rs")], &["register", "set", "append"]),
+    ("agreement", &[include_str!("final_state/agreement.rs")], &["register", "set"]),
     ("list", &[include_str!("list.rs")], &["append"]),
     (
         "transactions",
@@ -47,35 +47,31 @@ const CHECKERS: [(&str, &[&str], &[&str]); 16] = [
     ("counter", &[include_str!("counter/mod.rs")], &["counter"]),
     ("unique-ids", &[include_str!("unique_ids.rs")], &["unique-ids"]),
     ("bank", &[include_str!("bank.rs")], &["bank"]),
-    (
-        "queue",
-        &[include_str!("queue/mod.rs"), include_str!("support/search_adapter.rs")],
-        &["queue"],
-    ),
+    ("queue", &[include_str!("queue/mod.rs"), include_str!("search/adapter.rs")], &["queue"]),
     (
         "lock",
         &[
             include_str!("lock/tenure.rs"),
             include_str!("lock/succession.rs"),
             include_str!("lock/fencing.rs"),
-            include_str!("support/search_adapter.rs"),
+            include_str!("search/adapter.rs"),
         ],
         &["lock"],
     ),
     ("sessions", &[include_str!("sessions.rs")], &["sessions"]),
-    ("jobs", &[include_str!("jobs/mod.rs")], &["jobs"]),
+    ("jobs", &[include_str!("streams/jobs/mod.rs")], &["jobs"]),
     (
         "log",
         &[
-            include_str!("log/commits.rs"),
-            include_str!("log/consumers.rs"),
-            include_str!("log/producers.rs"),
-            include_str!("log/stored.rs"),
+            include_str!("streams/log/commits.rs"),
+            include_str!("streams/log/consumers.rs"),
+            include_str!("streams/log/producers.rs"),
+            include_str!("streams/log/stored.rs"),
         ],
         &["log"],
     ),
-    ("watch", &[include_str!("watches/mod.rs")], &["watch"]),
-    ("stale-reads", &[include_str!("staleness.rs")], &["k-atomicity"]),
+    ("watch", &[include_str!("streams/watches/mod.rs")], &["watch"]),
+    ("stale-reads", &[include_str!("staleness/k_atomicity.rs")], &["k-atomicity"]),
 ];
 
 /// One golden text: who says what of which model.

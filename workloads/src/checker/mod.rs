@@ -27,19 +27,15 @@
 //! [`replay`] does the like for a pass: it walks along an order that a checker gives for it.
 //! `workload` says which checkers a workload has and calls [`run_all`].
 
-pub mod agreement;
 pub mod answers;
 pub mod bank;
-pub mod bounded_staleness;
 pub mod consistency;
 pub mod counter;
+pub mod final_state;
 pub mod insertion_order;
-pub mod jobs;
 pub mod linearizable;
 pub mod list;
 pub mod lock;
-pub mod log;
-pub mod lost_write;
 pub mod observation;
 pub mod queue;
 pub mod recheck;
@@ -47,12 +43,13 @@ pub mod rw_register;
 pub mod search;
 pub mod sessions;
 pub mod staleness;
+pub mod streams;
 pub mod support;
 pub mod transactions;
+pub(crate) mod truncated;
 pub mod unique_ids;
-pub mod watches;
 
-use crate::checker::support::truncated;
+use crate::checker::final_state::agreement;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::counted;
@@ -132,8 +129,6 @@ pub(crate) fn without_panic<T>(check: impl FnOnce() -> T) -> Result<T, String> {
 }
 
 #[cfg(test)]
-mod fuzz;
-#[cfg(test)]
 pub(crate) mod golden;
 #[cfg(test)]
 mod golden_levels;
@@ -149,19 +144,3 @@ mod golden_searched;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod tests_levels;
-#[cfg(test)]
-mod tests_models;
-#[cfg(test)]
-mod tests_monotonic;
-#[cfg(test)]
-mod tests_plain;
-#[cfg(test)]
-mod tests_second_checker;
-#[cfg(test)]
-mod tests_strangers;
-#[cfg(test)]
-mod tests_weak_levels;
-#[cfg(test)]
-mod tests_windows;

@@ -10,12 +10,13 @@ use std::str::FromStr;
 
 use crate::checker::consistency::{self, Standing};
 use crate::checker::counter::additions::{self, Contradiction};
+use crate::checker::final_state::lost_write;
 use crate::checker::linearizable::Shown;
 use crate::checker::search::{self, Budget, Decision, Overrun, Refusal};
-use crate::checker::support::truncated;
+use crate::checker::truncated;
 use crate::checker::{
-    bank, insertion_order, linearizable, lost_write, queue as queue_checker, rw_register,
-    transactions, unique_ids,
+    bank, insertion_order, linearizable, queue as queue_checker, rw_register, transactions,
+    unique_ids,
 };
 use crate::history::History;
 use crate::import::events::line;
@@ -66,11 +67,11 @@ pub enum ModelName {
     UniqueIds,
     /// [`insertion_order`].
     InsertionOrder,
-    /// [`crate::checker::log`].
+    /// [`crate::checker::streams::log`].
     Log,
-    /// [`crate::checker::jobs`].
+    /// [`crate::checker::streams::jobs`].
     Jobs,
-    /// [`crate::checker::watches`].
+    /// [`crate::checker::streams::watches`].
     Watch,
 }
 

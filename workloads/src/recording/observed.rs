@@ -2,7 +2,7 @@
 
 use super::{ExplainedCall, Explanation, ModelName};
 use crate::checker::observation::Observation;
-use crate::checker::{jobs, log, watches};
+use crate::checker::streams::{jobs, log, watches};
 use crate::history::OperationId;
 use crate::verdict::{Anomaly, Judgement};
 

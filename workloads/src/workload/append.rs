@@ -23,8 +23,8 @@ pub(super) const SUMMARY: &str = "appends to lists and reads of lists, alone or 
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "list", check: checker::list::check },
     Checker { name: "transactions", check: checker::transactions::check },
-    Checker { name: "lost-write", check: checker::lost_write::check_lists },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "lost-write", check: checker::final_state::lost_write::check_lists },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `append` workload.

@@ -26,7 +26,7 @@ pub(super) const SUMMARY: &str = "transfers between accounts and reads of all ac
 /// What must hold of a history of a bank.
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "bank", check: checker::bank::check },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `bank` workload.

@@ -20,8 +20,8 @@ pub(super) const SUMMARY: &str = "writes of registers, and reads that may be sta
 
 /// What must hold of a history of bounded reads.
 pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "bounded-staleness", check: checker::bounded_staleness::check_bounds },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "bounded-staleness", check: checker::staleness::bounded::check_bounds },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `bounded-reads` workload.

@@ -19,7 +19,7 @@ pub(super) const SUMMARY: &str = "increments by one and reads of a few counters"
 /// What must hold of a history of counters.
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "counter", check: checker::counter::check },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `counter` workload.

@@ -22,7 +22,7 @@ pub(super) const SUMMARY: &str = "writes, reads and deletes of many keys";
 /// final reads alone, and they cannot tell a lost write from a deleted one.
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "linearizable", check: checker::linearizable::check_registers },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `deletes` workload.

@@ -27,8 +27,8 @@ pub(super) const SUMMARY: &str =
 /// What must hold of a history of requests that are sent again.
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "list", check: checker::list::check },
-    Checker { name: "lost-write", check: checker::lost_write::check_lists },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "lost-write", check: checker::final_state::lost_write::check_lists },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `idempotent-retry` workload.

@@ -28,7 +28,7 @@ pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "lock", check: checker::lock::check },
     Checker { name: "linearizable", check: checker::lock::check_values },
     Checker { name: "lost-write", check: checker::lock::check_lost },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `lock` workload.

@@ -21,7 +21,7 @@ pub(super) const SUMMARY: &str = "adds elements to queues and takes them out, fi
 /// What must hold of a history of queues.
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "queue", check: checker::queue::check },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `queue` workload.

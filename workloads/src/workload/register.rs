@@ -20,8 +20,8 @@ pub(super) const SUMMARY: &str = "reads, writes and compare-and-sets of a few ke
 /// What must hold of a history of registers.
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "linearizable", check: checker::linearizable::check_registers },
-    Checker { name: "lost-write", check: checker::lost_write::check_registers },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "lost-write", check: checker::final_state::lost_write::check_registers },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `register` workload.

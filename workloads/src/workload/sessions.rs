@@ -22,7 +22,7 @@ pub(super) const SUMMARY: &str = "each client writes its own keys and reads the 
 /// What must hold of a history of sessions.
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "sessions", check: checker::sessions::check },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// Parameters of the `sessions` workload.

@@ -18,8 +18,8 @@ pub(super) const SUMMARY: &str = "adds of unique elements, and sometimes a read 
 /// What must hold of a history of a set.
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "linearizable", check: checker::linearizable::check_set },
-    Checker { name: "lost-write", check: checker::lost_write::check_set },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "lost-write", check: checker::final_state::lost_write::check_set },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// The common beginning of the keys of all elements.

@@ -16,7 +16,7 @@ pub(super) const SUMMARY: &str = "takes IDs from a counter; no ID may be given o
 /// What must hold of a history of ids.
 pub(super) const CHECKERS: &[Checker] = &[
     Checker { name: "unique-ids", check: checker::unique_ids::check },
-    Checker { name: "agreement", check: checker::agreement::check },
+    Checker { name: "agreement", check: checker::final_state::agreement::check },
 ];
 
 /// The counter.

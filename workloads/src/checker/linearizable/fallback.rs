@@ -1,10 +1,10 @@
 //! The keys that the near-linear algorithm leaves over, handed to the general search: values that
 //! repeat, deletes, and refusals that do not say what was seen. Called by `linearizable` alone.
 
+use crate::checker::search::adapter::Searched;
 use crate::checker::search::{self, Budget, Core, Decision, Overrun};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::Findings;
-use crate::checker::support::search_adapter::Searched;
 use crate::checker::support::versions::Versions;
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::model::register::{self, Register};

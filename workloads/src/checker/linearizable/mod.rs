@@ -24,9 +24,9 @@ mod zones;
 
 use rustc_hash::FxHashSet;
 
+use crate::checker::search::adapter::Searched;
 use crate::checker::search::{Budget, Decision, Overrun, Refusal};
 use crate::checker::support::findings::{Candidate, Findings, Rank, with_searched};
-use crate::checker::support::search_adapter::Searched;
 use crate::checker::support::versions::{Oddity, Versions, beyond_registers, by_key};
 use crate::checker::unjudged;
 use crate::counted;

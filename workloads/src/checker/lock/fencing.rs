@@ -22,9 +22,9 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use super::{Proof, push};
+use crate::checker::search::adapter::{self, Searched};
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::findings::Findings;
-use crate::checker::support::search_adapter::{self, Searched};
 use crate::checker::support::versions::{Place, begin, end};
 use crate::history::{History, Operation, OperationId};
 use crate::model::guarded::{Guarded, Input, Output};
@@ -119,7 +119,7 @@ pub(super) fn check(history: &History, findings: &mut Findings<Proof>) -> Fenced
         if findings.count() > before || resource.is_refused_for_a_reason() {
             continue;
         }
-        match search_adapter::search(&Guarded, history, key, call) {
+        match adapter::search(&Guarded, history, key, call) {
             Searched::Explained => {}
             Searched::Impossible(anomaly) => found.push(anomaly),
             Searched::Undecided(why) => undecided.push(format!("{key} is undecided: {why}")),

@@ -24,10 +24,11 @@ use std::collections::BTreeMap;
 
 use succession::{Wait, Why};
 
+use super::final_state::lost_write;
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank, with_searched};
 use super::support::versions::Place;
-use super::{linearizable, lost_write, unjudged};
+use super::{linearizable, unjudged};
 use crate::counted;
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Token};

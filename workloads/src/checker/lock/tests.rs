@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 use rand::RngExt;
 
 use crate::checker::golden::told;
-use crate::checker::support::truncated::tests::stays_proven;
 use crate::checker::testing::{file, header, history, is_possible};
+use crate::checker::truncated::tests::stays_proven;
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{

@@ -2,7 +2,7 @@
 //! twice, reads of all that are not the last thing, and what dequeues of unknown outcome may have taken.
 //! Called by [`crate::checker::queue`] alone.
 
-use crate::checker::support::search_adapter::{self, Searched};
+use crate::checker::search::adapter::{self, Searched};
 use crate::history::{History, Operation};
 use crate::model::queue::{Input, Order, Output, Queue};
 use crate::model::{Call, CallOf};
@@ -12,7 +12,7 @@ const QUEUE: Queue = Queue { order: Order::FirstIn };
 
 /// Searches for an order of the operations of one queue.
 pub(crate) fn search(history: &History, key: &Key) -> Searched {
-    search_adapter::search(&QUEUE, history, key, call)
+    adapter::search(&QUEUE, history, key, call)
 }
 
 /// A call of the model; `None` for what did nothing.

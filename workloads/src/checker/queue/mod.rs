@@ -24,9 +24,9 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
+use super::search::adapter::Searched;
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank, with_searched};
-use super::support::search_adapter::Searched;
 use super::support::versions::{NEVER, Place, begin, end};
 use super::unjudged;
 use crate::counted;

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::checker::agreement::only_in;
+use crate::checker::final_state::agreement::only_in;
 use crate::checker::{Checker, run};
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Value};

@@ -21,6 +21,7 @@
 //! [`core`] then makes the few calls of a counterexample. Independent parts, such as the keys of a
 //! map, are judged one by one (M. Herlihy and J. Wing, "Linearizability", 1990).
 
+pub(crate) mod adapter;
 mod ahead;
 mod configuration;
 mod counterexample;

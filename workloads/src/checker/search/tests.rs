@@ -7,10 +7,10 @@ use std::sync::{Arc, LazyLock};
 use rand::RngExt;
 
 use super::{Budget, Decision, core, decide, witness};
-use crate::checker::fuzz::agree;
 use crate::checker::recheck::replay::{replay, replay_calls};
-use crate::checker::support::truncated::tests::stays_proven;
 use crate::checker::testing::{self, file, random};
+use crate::checker::tests::fuzz::agree;
+use crate::checker::truncated::tests::stays_proven;
 use crate::history::{History, OperationId, Operations};
 use crate::long_tests::cases;
 use crate::model::counter::{self, Counter};

@@ -5,6 +5,4 @@ pub(crate) mod elements;
 pub(crate) mod explanation;
 pub(crate) mod findings;
 pub(crate) mod rows;
-pub(crate) mod search_adapter;
-pub(crate) mod truncated;
 pub(crate) mod versions;

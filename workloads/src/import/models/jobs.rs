@@ -12,7 +12,7 @@
 //! may say when it ended (`:end`); without that it is not over. Called by [`super`] alone.
 
 use super::whole_value;
-use crate::checker::jobs::{Action, Operation};
+use crate::checker::streams::jobs::{Action, Operation};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};

@@ -14,7 +14,7 @@
 use rustc_hash::FxHashMap;
 
 use super::{text_key, whole_value};
-use crate::checker::log::{Action, History, How, LogId, Message, Operation, Step};
+use crate::checker::streams::log::{Action, History, How, LogId, Message, Operation, Step};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};

@@ -10,7 +10,7 @@
 //! the `:log`. Called by [`super`] alone.
 
 use super::whole_value;
-use crate::checker::watches::{Action, Operation};
+use crate::checker::streams::watches::{Action, Operation};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};

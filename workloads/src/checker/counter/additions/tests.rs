@@ -6,10 +6,10 @@ use std::sync::LazyLock;
 use rand::RngExt;
 
 use super::{Decision, decide, explain};
-use crate::checker::fuzz::agree;
 use crate::checker::search::Budget;
 use crate::checker::search::tests::{any_order, edit, random_calls};
 use crate::checker::testing::key;
+use crate::checker::tests::fuzz::agree;
 use crate::long_tests::cases;
 use crate::model::CallOf;
 use crate::model::counter::{Action, Counter, Input, Output};

@@ -6,9 +6,9 @@ use std::sync::LazyLock;
 use rand::RngExt;
 
 use super::fuzz::agree;
-use super::support::truncated::tests::stays_proven;
-use super::testing::{self, file, header, is_possible};
 use crate::checker;
+use crate::checker::testing::{self, file, header, is_possible};
+use crate::checker::truncated::tests::stays_proven;
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{
@@ -193,7 +193,7 @@ fn answer(op: &Op, lists: &mut [Vec<Value>; 2], sum: &mut i64) -> Reply {
 }
 
 /// Moves the beginning or the end of one operation to a place that is free.
-pub(super) fn move_end(random: &mut Stream, operations: &mut [Operation], index: usize) {
+pub(crate) fn move_end(random: &mut Stream, operations: &mut [Operation], index: usize) {
     // The odd places are then free.
     let place = |stamp: &mut Stamp| stamp.seq = 2 * stamp.seq + 2;
     for operation in operations.iter_mut() {
@@ -283,23 +283,23 @@ fn judged(stream: &mut Stream, model: Model, case: usize) -> Result<(bool, bool)
     Ok((is_impossible, is_found))
 }
 
-pub(super) fn list_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn list_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     judged(stream, Model::List, case).map(|(is_impossible, _)| is_impossible)
 }
 
-pub(super) fn retry_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn retry_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     judged(stream, Model::Retries, case).map(|(is_impossible, _)| is_impossible)
 }
 
-pub(super) fn counter_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn counter_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     judged(stream, Model::Counter, case).map(|(is_impossible, _)| is_impossible)
 }
 
-pub(super) fn queue_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn queue_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     judged(stream, Model::Queue, case).map(|(is_impossible, _)| is_impossible)
 }
 
-pub(super) fn transactions_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn transactions_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     judged(stream, Model::Transactions, case).map(|(is_impossible, _)| is_impossible)
 }
 

@@ -1,10 +1,20 @@
 //! Every checker against the brute force, over many random small histories.
 
+mod collections;
+pub(super) mod fuzz;
+mod invalid_input;
+mod level_definitions;
+mod level_recheck;
+mod levels_at_scale;
+mod monotonic;
+mod search_at_scale;
+mod sessions;
+
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use super::final_state::lost_write::lost_writes;
 use super::linearizable::decide_registers;
-use super::lost_write::lost_writes;
 use super::recheck::{brute_force, minimal};
 use super::search::{Budget, Decision};
 use super::testing::{self, Model, file, random};
@@ -23,9 +33,9 @@ fn checker(name: &str, workload: &str) -> Checker {
     let check: fn(&History) -> Judgement = match (name, workload) {
         ("linearizable", "register") => super::linearizable::check_registers,
         ("linearizable", "set") => super::linearizable::check_set,
-        ("lost-write", "register") => super::lost_write::check_registers,
-        ("lost-write", "set") => super::lost_write::check_set,
-        ("agreement", _) => super::agreement::check,
+        ("lost-write", "register") => super::final_state::lost_write::check_registers,
+        ("lost-write", "set") => super::final_state::lost_write::check_set,
+        ("agreement", _) => super::final_state::agreement::check,
         other => panic!("no checker {other:?}"),
     };
     Checker { name: "under-test", check }
@@ -371,9 +381,9 @@ fn a_refusal_that_does_not_say_what_it_saw_still_counts() {
 #[test]
 fn the_brute_force_imports_nothing_but_the_operation() {
     // Its module for levels may import its parent.
-    let levels = include_str!("recheck/brute_force/levels.rs").lines();
+    let levels = include_str!("../recheck/brute_force/levels.rs").lines();
     let levels = levels.filter(|line| !line.starts_with("use super::{") || line.contains("crate"));
-    let lines = include_str!("recheck/brute_force/mod.rs").lines().chain(levels);
+    let lines = include_str!("../recheck/brute_force/mod.rs").lines().chain(levels);
     for line in lines.map(str::trim).filter(|line| !line.starts_with("//")) {
         let mut rest = line;
         while let Some(at) = rest.find("crate::") {
@@ -408,7 +418,7 @@ fn replicas_that_hold_a_list_in_another_order_are_told_apart_by_the_brute_force_
         c2 n2 12-13 final local list s/ 1,3,4,2,5
     ";
     let history = testing::history("set", lines);
-    let judgement = super::agreement::check(&history);
+    let judgement = super::final_state::agreement::check(&history);
     assert_eq!(judgement.anomalies.len(), 1, "{judgement:#?}");
     assert_eq!(judgement.anomalies[0].kind, AnomalyKind::Divergence);
     confirm(&history, &judgement);

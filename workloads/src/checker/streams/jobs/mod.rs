@@ -15,8 +15,8 @@ use std::fmt;
 
 use rustc_hash::FxHashMap;
 
-use super::observation::{Observation, numbered, outcome};
-use super::support::findings::{Candidate, Findings, Rank};
+use crate::checker::observation::{Observation, numbered, outcome};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::counted;
 use crate::history::OperationId;
 use crate::operation::{Key, Value};

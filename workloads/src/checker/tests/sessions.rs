@@ -5,13 +5,13 @@ use std::sync::LazyLock;
 
 use rand::RngExt;
 
-use super::consistency;
+use super::collections::move_end;
 use super::fuzz::agree;
-use super::recheck::brute_force;
-use super::support::truncated::tests::stays_proven;
-use super::testing::{self, file, header, key};
-use super::tests_models::move_end;
-use super::{bank, sessions, unique_ids};
+use crate::checker::consistency;
+use crate::checker::recheck::brute_force;
+use crate::checker::testing::{self, file, header, key};
+use crate::checker::truncated::tests::stays_proven;
+use crate::checker::{bank, sessions, unique_ids};
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{
@@ -101,7 +101,7 @@ fn ids_are_judged_as_every_pair_of_them_is() {
     agree("unique-ids", *CASES, ids_case);
 }
 
-pub(super) fn ids_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn ids_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let width = stream.random_range(6..90);
     let operations = history(stream, |stream, _| {
         let op = Op::Increment { key: key(["a", "b"][stream.random_range(0..2)]), by: 1 };
@@ -125,7 +125,7 @@ fn a_bank_is_judged_by_the_sum_of_every_read() {
     agree("bank", *CASES, bank_case);
 }
 
-pub(super) fn bank_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn bank_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let names = ["a", "b", "c"];
     let mut held: Vec<Option<Value>> = vec![None; 3];
     let is_careless = stream.random_range(0..6) > 0;
@@ -203,7 +203,7 @@ fn a_session_that_read_its_own_write_before_it_was_sent_is_held_to_it() {
 }
 
 /// Each client writes its two keys and reads those of all.
-pub(super) fn sessions_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn sessions_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let mut written: Vec<(u32, Key, Value)> = Vec::new();
     let staleness = stream.random_range(2..4);
     let operations = history(stream, |stream, client| {
@@ -332,7 +332,7 @@ fn old_reads_are_judged_as_every_order_of_old_reads_judges_them() {
 }
 
 /// Reads may be so much older than their beginning, or of any age.
-pub(super) fn old_reads_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn old_reads_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let history = testing::random(stream, testing::Model::Registers { keys: 1 });
     let mut operations = history.operations.into_vec();
     for _ in 0..stream.random_range(0..4) {

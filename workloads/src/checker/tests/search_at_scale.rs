@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use rand::RngExt;
 
-use super::linearizable::{check_registers, witness_registers};
-use super::recheck::replay;
-use super::search::Budget;
-use super::testing::{header, key};
+use crate::checker::linearizable::{check_registers, witness_registers};
+use crate::checker::recheck::replay;
+use crate::checker::search::Budget;
+use crate::checker::testing::{header, key};
 use crate::history::{History, MISMATCH, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{ClientId, Consistency, NodeId, Op, Outcome, Reason, Reply, Value};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 
-use super::observation::testing;
+use crate::checker::observation::testing;
 use crate::history::{Reading, open};
 use crate::recording::ModelName;
 use crate::verdict::{Judgement, Verdict};

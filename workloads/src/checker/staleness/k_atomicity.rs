@@ -21,22 +21,22 @@
 
 use std::collections::BTreeMap;
 
-use super::support::explanation;
-use super::support::findings::{Candidate, Findings, Rank};
-use super::support::versions::{
+use crate::checker::support::explanation;
+use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::support::versions::{
     ABSENT, NEVER, Oddity, Place, VersionId, Versions, begin, beyond_registers, by_key, end,
 };
 use crate::history::{History, Micros, OperationId};
 use crate::operation::{Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-pub(super) const NAME: &str = "k-atomicity";
+pub(crate) const NAME: &str = "k-atomicity";
 
 /// Missed writes that a counterexample names; it has six operations at most.
 const NAMED_MAX: usize = 3;
 
 /// Looks for reads that missed so many writes or more.
-pub(super) fn check(history: &History, versions_allowed: u32) -> Judgement {
+pub(crate) fn check(history: &History, versions_allowed: u32) -> Judgement {
     if let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
     }
@@ -77,7 +77,7 @@ pub(super) fn check(history: &History, versions_allowed: u32) -> Judgement {
             (Verdict::Unknown, "nothing was read, so nothing can be checked".to_string())
         }
         None if keys.iter().all(|versions| is_within(versions, versions_allowed))
-            || super::linearizable::check_registers(history).verdict == Verdict::Pass =>
+            || crate::checker::linearizable::check_registers(history).verdict == Verdict::Pass =>
         {
             let summary = format!("each read returned one of the last {versions_allowed} writes");
             (Verdict::Pass, summary)

@@ -8,19 +8,19 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::panic::catch_unwind;
 
-use super::linearizable::{check_registers, check_set, witness_registers, witness_set};
-use super::lock::tests::lock_case;
-use super::recheck::replay;
-use super::search::tests::{
+use super::collections::{counter_case, list_case, queue_case, retry_case, transactions_case};
+use super::sessions::{bank_case, ids_case, old_reads_case, sessions_case};
+use crate::checker::linearizable::{check_registers, check_set, witness_registers, witness_set};
+use crate::checker::lock::tests::lock_case;
+use crate::checker::recheck::replay;
+use crate::checker::search::Budget;
+use crate::checker::search::tests::{
     fifo_case, key_value_case, multi_register_case, mutex_case, removes_case, repeats_case,
     residue_case, sums_case, unordered_case,
 };
-use super::support::bugs::{Bug, seed_bug};
-use super::support::truncated::tests::stays_proven;
-use super::testing::{Model, file, is_possible, random};
-use super::tests_models::{counter_case, list_case, queue_case, retry_case, transactions_case};
-use super::tests_plain::{bank_case, ids_case, old_reads_case, sessions_case};
-use crate::checker::search::Budget;
+use crate::checker::support::bugs::{Bug, seed_bug};
+use crate::checker::testing::{Model, file, is_possible, random};
+use crate::checker::truncated::tests::stays_proven;
 use crate::import::fuzz::parser_case;
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
@@ -103,7 +103,7 @@ fn run(name: &str, seed: u64, cases: usize, case: Case) -> Result<usize, String>
 }
 
 /// Runs cases of a model, of which enough are impossible and enough are not.
-pub(super) fn agree(name: &str, cases: usize, case: Case) {
+pub(crate) fn agree(name: &str, cases: usize, case: Case) {
     let impossible = run(name, 20_261_121, cases, case).unwrap_or_else(|why| panic!("{why}"));
     assert!(impossible * 3 > cases, "{name}: only {impossible} of {cases} are impossible");
     assert!(impossible * 5 < cases * 4, "{name}: {impossible} of {cases} are impossible");

@@ -7,11 +7,11 @@ use std::panic::catch_unwind;
 
 use rand::RngExt;
 
-use super::consistency::judge;
-use super::recheck::brute_force::levels::judge_file;
-use super::support::bugs::{Bug, seed_bug};
-use super::testing::{self, file};
-use super::tests_levels::random_history;
+use super::level_definitions::random_history;
+use crate::checker::consistency::judge;
+use crate::checker::recheck::brute_force::levels::judge_file;
+use crate::checker::support::bugs::{Bug, seed_bug};
+use crate::checker::testing::{self, file};
 use crate::history::History;
 use crate::long_tests::cases;
 use crate::seed::{Seed, Stream};

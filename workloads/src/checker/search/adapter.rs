@@ -3,8 +3,8 @@
 //! [`crate::checker::queue::fallback`] and `lock`; registers have names of their own for what it finds
 //! (`linearizable`) and share only [`Searched`].
 
-use super::explanation;
 use crate::checker::search::{self, Budget, Decision, Overrun};
+use crate::checker::support::explanation;
 use crate::history::{History, Operation, OperationId};
 use crate::model::{CallOf, Model};
 use crate::operation::Key;

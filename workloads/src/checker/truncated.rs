@@ -11,8 +11,9 @@
 //! Called by [`crate::checker::run_all`] and `promise`; a checker that is called by itself judges no history
 //! without its end. The harness has a run judged like this while the run goes on.
 
-use super::findings::counted;
-use crate::checker::{agreement, lost_write, unjudged};
+use super::support::findings::counted;
+use crate::checker::final_state::{agreement, lost_write};
+use crate::checker::unjudged;
 use crate::history::History;
 use crate::verdict::{Judgement, Verdict};
 

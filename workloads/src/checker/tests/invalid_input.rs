@@ -1,12 +1,13 @@
 //! What somebody else's program may hand to the public entries of the checkers, and that none of it is
 //! passed. What can be held by no [`crate::history::Operations`] is tested there.
 
-use super::linearizable::{self, Screen, decide_registers, witness_registers, witness_set};
-use super::search::{self, Budget, Decision};
-use super::testing::history;
-use super::{
-    agreement, bank, counter, list, lock, lost_write, queue, sessions, transactions, unique_ids,
+use crate::checker::final_state::{agreement, lost_write};
+use crate::checker::linearizable::{
+    self, Screen, decide_registers, witness_registers, witness_set,
 };
+use crate::checker::search::{self, Budget, Decision};
+use crate::checker::testing::history;
+use crate::checker::{bank, counter, list, lock, queue, sessions, transactions, unique_ids};
 use crate::history::{History, Stamp};
 use crate::model::register::{Action, Input, Output, Register};
 use crate::model::{Call, CallOf};

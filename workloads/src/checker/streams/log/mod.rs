@@ -30,8 +30,8 @@ mod explain;
 mod producers;
 mod stored;
 
-use super::observation::Observation;
-use super::support::findings::{Candidate, Findings, Rank};
+use crate::checker::observation::Observation;
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::counted;
 use crate::history::OperationId;
 use crate::operation::{Key, Value};
@@ -226,6 +226,6 @@ fn push(findings: &mut Findings<Proof>, kind: AnomalyKind, culprit: OperationId,
 }
 
 #[cfg(test)]
-pub(super) mod random;
+pub(crate) mod random;
 #[cfg(test)]
 mod tests;

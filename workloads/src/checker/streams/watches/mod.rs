@@ -13,8 +13,8 @@ use std::fmt;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::observation::{Observation, numbered, outcome};
-use super::support::findings::{Candidate, Findings, Rank};
+use crate::checker::observation::{Observation, numbered, outcome};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::counted;
 use crate::history::OperationId;
 use crate::operation::{ClientId, Key, Value};

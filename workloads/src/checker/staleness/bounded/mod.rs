@@ -3,13 +3,13 @@
 //! It needs no new algorithm: a read that may look back by T is one that may have begun T earlier (W.
 //! Golab, X. Li and M. Shah, "Analyzing consistency properties for fun and profit", PODC 2011). So the
 //! history is judged by `linearizable` with the beginnings of its reads moved. Writes and compare-and-sets
-//! stay where they are. [`super::consistency`] calls it for the levels `bounded-staleness` and
+//! stay where they are. [`crate::checker::consistency`] calls it for the levels `bounded-staleness` and
 //! `consistent-prefix`, and the workload `bounded-reads`, whose reads say themselves how old they may be
 //! ([`check_bounds`]).
 
 use std::time::Duration;
 
-use super::{linearizable, unjudged};
+use crate::checker::{linearizable, unjudged};
 use crate::history::{History, Micros, Operation, OperationId, Operations};
 use crate::operation::{Consistency, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
@@ -66,7 +66,7 @@ fn order_of_moved(name: &str, (moved, ids): (History, Vec<OperationId>)) -> Judg
 }
 
 /// Judges with reads that may be so old, or of any age.
-pub(super) fn check(name: &str, history: &History, bound: Option<Micros>) -> Judgement {
+pub(crate) fn check(name: &str, history: &History, bound: Option<Micros>) -> Judgement {
     let mut judgement = order_of_moved(name, moved(history, all_reads(bound)));
     let Some(bound) = bound else {
         if judgement.verdict == Verdict::Pass {
@@ -112,7 +112,7 @@ fn least(history: &History, too_small: Micros) -> Option<Micros> {
     let ends = history.operations.iter().map(|it| it.completed.unwrap_or(it.invoked).at.0);
     let (mut low, mut high) = (too_small.0, ends.max().unwrap_or(0).max(too_small.0 + 1));
     while high - low > 1000 {
-        if super::search::is_time_over() {
+        if crate::checker::search::is_time_over() {
             return None;
         }
         let middle = low + (high - low) / 2;

@@ -8,19 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::support::explanation;
-use super::support::findings::{Candidate, Findings, Rank};
-use super::unjudged;
+use crate::checker::support::explanation;
+use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::unjudged;
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{Key, NodeId, Op, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-pub(super) const NAME: &str = "agreement";
+pub(crate) const NAME: &str = "agreement";
 
 /// Whether nodes can be compared at all. Not every store can be asked for what one node holds: its
 /// runs end with final reads, but none of them is local.
-pub(super) fn is_asked(history: &History) -> bool {
+pub(crate) fn is_asked(history: &History) -> bool {
     let mut finals = history.operations.iter().filter(|it| it.is_final).peekable();
     // What was cut off may have been the local ones.
     !history.complete || finals.peek().is_none() || finals.any(|it| it.op.is_local())
@@ -168,7 +168,7 @@ fn tell(history: &History, candidate: &Candidate<Differ>) -> Anomaly {
 }
 
 /// The elements of one list that another one does not hold as often, in the order of the first.
-pub(super) fn only_in(one: &[Value], other: &[Value]) -> Vec<Value> {
+pub(crate) fn only_in(one: &[Value], other: &[Value]) -> Vec<Value> {
     let mut counts: FxHashMap<Value, u32> = FxHashMap::default();
     for value in other {
         *counts.entry(*value).or_default() += 1;

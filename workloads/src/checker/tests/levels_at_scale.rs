@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use rand::RngExt;
 
-use super::consistency::judge;
-use super::golden_levels::told;
-use super::search::observed;
-use super::testing;
+use crate::checker::consistency::judge;
+use crate::checker::golden_levels::told;
+use crate::checker::search::observed;
+use crate::checker::testing;
 use crate::history::History;
 use crate::seed::Seed;
 use crate::verdict::{AnomalyKind, Verdict};

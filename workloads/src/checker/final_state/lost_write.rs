@@ -19,19 +19,19 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::linearizable::{Touch, close};
-use super::support::explanation::{self, Shown};
-use super::support::findings::{Candidate, Findings, Rank};
-use super::support::versions::{
+use crate::checker::linearizable::{Touch, close};
+use crate::checker::support::explanation::{self, Shown};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::support::versions::{
     NEVER, Parent, Place, VersionId, Versions, begin, beyond_registers, by_key, end,
 };
-use super::{list, unjudged};
+use crate::checker::{list, unjudged};
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-pub(super) const NAME: &str = "lost-write";
+pub(crate) const NAME: &str = "lost-write";
 
 /// What became of the writes of a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -438,7 +438,10 @@ fn is_acknowledged(operation: &Operation) -> bool {
     matches!(operation.reply(), Some(Reply::Written | Reply::Compared { swapped: true, .. }))
 }
 
-fn is_indeterminate(versions: &Versions<'_>, version: &super::support::versions::Version) -> bool {
+fn is_indeterminate(
+    versions: &Versions<'_>,
+    version: &crate::checker::support::versions::Version,
+) -> bool {
     version.writer.is_some_and(|id| matches!(versions.operation(id).outcome, Outcome::Info(_)))
 }
 
@@ -470,7 +473,7 @@ fn tell_register(
             "which came by compare-and-sets from {}, which was there before {written} was sent",
             explanation::value(versions.versions[touch.version].value)
         ),
-        None if loss.remains == super::support::versions::ABSENT => {
+        None if loss.remains == crate::checker::support::versions::ABSENT => {
             "although nothing was deleted".to_string()
         }
         None => format!("which did not come from {written}"),

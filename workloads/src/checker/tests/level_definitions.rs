@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 
-use super::consistency::judge;
-use super::testing::{self, file, header};
+use crate::checker::consistency::judge;
+use crate::checker::testing::{self, file, header};
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{
@@ -166,7 +166,7 @@ fn history(all: &[Tried], is_list: bool) -> History {
 }
 
 /// A random history of at most so many transactions.
-pub(super) fn random_history(stream: &mut Stream, is_list: bool, most: usize) -> History {
+pub(crate) fn random_history(stream: &mut Stream, is_list: bool, most: usize) -> History {
     history(&random(stream, is_list, most), is_list)
 }
 
@@ -507,7 +507,7 @@ fn refutes(kind: AnomalyKind) -> Option<&'static str> {
 
 /// Holds a random history against every level; says at which of them the judges disagree. Counts what the
 /// checker leaves open.
-pub(super) fn level_case(
+pub(crate) fn level_case(
     stream: &mut Stream,
     case: usize,
     open: &mut usize,

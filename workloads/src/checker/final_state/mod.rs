@@ -1,0 +1,4 @@
+//! Checkers of the final reads, which run after the faults are healed and the load has stopped.
+
+pub mod agreement;
+pub mod lost_write;
