@@ -18,7 +18,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
-use super::support::versions::{NEVER, Place, begin, end};
+use super::support::time::{LogicalTime, NEVER, begin, end};
 use super::unjudged;
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
@@ -116,9 +116,9 @@ pub(super) struct List<'h> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Added {
     pub(super) by: OperationId,
-    pub(super) begin: Place,
+    pub(super) begin: LogicalTime,
     /// [`NEVER`] of one whose outcome is unknown.
-    pub(super) end: Place,
+    pub(super) end: LogicalTime,
     pub(super) failed: bool,
 }
 
@@ -132,8 +132,8 @@ impl Added {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seen<'h> {
     pub(super) by: OperationId,
-    pub(super) begin: Place,
-    pub(super) end: Place,
+    pub(super) begin: LogicalTime,
+    pub(super) end: LogicalTime,
     pub(super) values: &'h [Value],
 }
 
@@ -308,8 +308,8 @@ struct Keyed<'a, 'h> {
 /// An operation in its forced place.
 #[derive(Clone, Copy)]
 struct Placed {
-    begin: Place,
-    end: Place,
+    begin: LogicalTime,
+    end: LogicalTime,
     by: OperationId,
     /// How many elements were there after it.
     length: usize,

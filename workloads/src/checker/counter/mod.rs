@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
-use super::support::versions::{NEVER, Place, begin, end};
+use super::support::time::{LogicalTime, NEVER, begin, end};
 use super::unjudged;
 use crate::counted;
 use crate::history::{History, OperationId};
@@ -84,8 +84,8 @@ struct Counter {
 
 #[derive(Clone, Copy)]
 struct Seen {
-    begin: Place,
-    end: Place,
+    begin: LogicalTime,
+    end: LogicalTime,
     by: OperationId,
     is_read: bool,
     is_final: bool,
@@ -94,8 +94,8 @@ struct Seen {
 /// An increment whose sum is not known. One that was never answered ends at [`NEVER`].
 #[derive(Clone, Copy)]
 struct Unnumbered {
-    begin: Place,
-    end: Place,
+    begin: LogicalTime,
+    end: LogicalTime,
     by: OperationId,
 }
 
@@ -146,12 +146,12 @@ impl Counter {
         unnumbered.sort_unstable_by_key(|it| (it.begin, it.by));
         let mut unnumbered = unnumbered.into_iter().peekable();
         // Those that have begun, the one that ends first on top.
-        let mut waiting: BinaryHeap<Reverse<(Place, OperationId)>> = BinaryHeap::new();
+        let mut waiting: BinaryHeap<Reverse<(LogicalTime, OperationId)>> = BinaryHeap::new();
         let mut latest: Option<Seen> = None;
         // How many increments are known or taken to be at or below the value.
         let mut below = 0;
         // The end of whoever saw a value first is when all increments below must have begun.
-        let mut soonest: Vec<(i64, Place, OperationId)> = Vec::new();
+        let mut soonest: Vec<(i64, LogicalTime, OperationId)> = Vec::new();
         let mut first = (NEVER, OperationId(0));
         for (value, seen) in self.seen.iter().rev() {
             for it in seen {

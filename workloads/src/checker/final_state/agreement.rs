@@ -6,8 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
 
+use crate::checker::support::elements::multiset_difference;
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::unjudged;
@@ -126,8 +127,8 @@ fn tell(history: &History, candidate: &Candidate<Differ>) -> Anomaly {
     let explanation = match (first.reply(), second.reply()) {
         (Some(Reply::Listed(one)), Some(Reply::Listed(other))) => {
             // What one of them holds as well, only not as often, is not what it lacks.
-            let (rarer, missing) = split(only_in(one, other), other);
-            let (more_often, added) = split(only_in(other, one), one);
+            let (rarer, missing) = split(multiset_difference(one, other), other);
+            let (more_often, added) = split(multiset_difference(other, one), one);
             let than = node(first);
             let parts: Vec<String> = [
                 of_elements("lacks", &missing, &format!("that {than} holds")),
@@ -165,24 +166,6 @@ fn tell(history: &History, candidate: &Candidate<Differ>) -> Anomaly {
         swaps: Vec::new(),
         explanation: vec![explanation],
     }
-}
-
-/// The elements of one list that another one does not hold as often, in the order of the first.
-pub(crate) fn only_in(one: &[Value], other: &[Value]) -> Vec<Value> {
-    let mut counts: FxHashMap<Value, u32> = FxHashMap::default();
-    for value in other {
-        *counts.entry(*value).or_default() += 1;
-    }
-    one.iter()
-        .copied()
-        .filter(|value| match counts.get_mut(value) {
-            Some(count) if *count > 0 => {
-                *count -= 1;
-                false
-            }
-            _ => true,
-        })
-        .collect()
 }
 
 /// Parts elements into those that a list holds and those that it does not.

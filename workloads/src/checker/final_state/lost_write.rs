@@ -20,11 +20,10 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::checker::linearizable::{Touch, close};
-use crate::checker::support::explanation::{self, Shown};
+use crate::checker::support::explanation::{self, Times};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
-use crate::checker::support::versions::{
-    NEVER, Parent, Place, VersionId, Versions, begin, beyond_registers, by_key, end,
-};
+use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
+use crate::checker::support::versions::{Parent, VersionId, Versions, beyond_registers, by_key};
 use crate::checker::{list, unjudged};
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
@@ -353,7 +352,7 @@ struct Remaining {
     /// The versions from the final one back to the beginning of its chain.
     path: FxHashMap<VersionId, ()>,
     /// When the first operation ended that proves one of them in place.
-    since: Place,
+    since: LogicalTime,
     in_place: Option<Touch>,
 }
 
@@ -496,7 +495,7 @@ fn tell_element(history: &History, candidate: &Candidate<Loss>) -> Anomaly {
     };
     let (add_told, key) = match &list.op {
         Op::List { prefix, .. } => {
-            (explanation::added(add, prefix, Shown::End), Key::new(explanation::set(prefix)))
+            (explanation::added(add, prefix, Times::End), Key::new(explanation::set(prefix)))
         }
         other => (explanation::changed(add), other.key().clone()),
     };

@@ -14,7 +14,8 @@
 use super::Sink;
 use super::proof::{Proof, Touch, rank};
 use crate::checker::support::bugs::{Bug, is_seeded};
-use crate::checker::support::versions::{ABSENT, NEVER, Parent, Place, VersionId, Versions};
+use crate::checker::support::time::{LogicalTime, NEVER};
+use crate::checker::support::versions::{ABSENT, Parent, VersionId, Versions};
 use crate::verdict::AnomalyKind;
 
 /// A chain of versions that is in order by itself.
@@ -24,9 +25,9 @@ pub(super) struct Block {
     pub(super) head: VersionId,
     /// The operation that ended first; `None` for the initial version, which is there before
     /// everything.
-    pub(super) first_end: (Place, Option<Touch>),
+    pub(super) first_end: (LogicalTime, Option<Touch>),
     /// The operation that began last; `None` if the initial version was never seen.
-    pub(super) last_begin: (Place, Option<Touch>),
+    pub(super) last_begin: (LogicalTime, Option<Touch>),
 }
 
 /// All blocks of a key.
@@ -86,7 +87,7 @@ fn walk(
     }
     let mut in_order = true;
     // The operation of all earlier groups that began last.
-    let mut latest: (Place, Option<Touch>) = (0, None);
+    let mut latest: (LogicalTime, Option<Touch>) = (0, None);
     let mut at = Some(head);
     while let Some(id) = at.filter(|id| head_of[*id].is_none()) {
         head_of[id] = Some(head);

@@ -5,7 +5,7 @@ use super::Found;
 use super::proof::{Proof, Touch, close, sees};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::Candidate;
-use crate::checker::support::versions::{ABSENT, Oddity, Parent, VersionId, Versions};
+use crate::checker::support::versions::{ABSENT, InvalidObservation, Parent, VersionId, Versions};
 use crate::history::OperationId;
 use crate::operation::Op;
 use crate::verdict::{Anomaly, AnomalyKind};
@@ -47,14 +47,20 @@ pub(super) fn tell(versions: &Versions<'_>, candidate: &Candidate<Found>) -> Ano
     Anomaly { kind, key: versions.key.clone(), culprit, operations, swaps, explanation }
 }
 
-fn odd_operations(versions: &Versions<'_>, oddity: Oddity) -> (Vec<OperationId>, Vec<OperationId>) {
+fn odd_operations(
+    versions: &Versions<'_>,
+    oddity: InvalidObservation,
+) -> (Vec<OperationId>, Vec<OperationId>) {
     let mut operations = match oddity {
-        Oddity::Unwritten { seen_by, failed } => failed.into_iter().chain([seen_by]).collect(),
-        Oddity::RefusedMatch { operation } | Oddity::SwappedMismatch { operation } => {
+        InvalidObservation::Unwritten { seen_by, failed } => {
+            failed.into_iter().chain([seen_by]).collect()
+        }
+        InvalidObservation::RefusedMatch { operation }
+        | InvalidObservation::SwappedMismatch { operation } => {
             vec![operation]
         }
         // With all compare-and-sets in between.
-        Oddity::FromUnwritten { seen_by, .. } => match sees(versions, seen_by) {
+        InvalidObservation::FromUnwritten { seen_by, .. } => match sees(versions, seen_by) {
             Some(version) => return close(versions, &[Touch { operation: seen_by, version }]),
             None => vec![seen_by],
         },
@@ -63,29 +69,29 @@ fn odd_operations(versions: &Versions<'_>, oddity: Oddity) -> (Vec<OperationId>,
     (operations, Vec::new())
 }
 
-fn odd(versions: &Versions<'_>, oddity: Oddity) -> String {
+fn odd(versions: &Versions<'_>, oddity: InvalidObservation) -> String {
     let saw = |id| explanation::saw(versions.operation(id));
     let changed = |id| explanation::changed(versions.operation(id));
     match oddity {
-        Oddity::Unwritten { seen_by, failed: None } => {
+        InvalidObservation::Unwritten { seen_by, failed: None } => {
             format!("{}, a value that nobody ever sent.", saw(seen_by))
         }
-        Oddity::Unwritten { seen_by, failed: Some(failed) } => {
+        InvalidObservation::Unwritten { seen_by, failed: Some(failed) } => {
             format!("{}; {}, which nobody else sent.", changed(failed), saw(seen_by))
         }
-        Oddity::FromUnwritten { seen_by, swap } => format!(
+        InvalidObservation::FromUnwritten { seen_by, swap } => format!(
             "{}; this value can only come from this operation: {}; but the value that it expected \
              was never written.",
             explanation::operation(versions.operation(seen_by)),
             changed(swap)
         ),
-        Oddity::RefusedMatch { operation } => {
+        InvalidObservation::RefusedMatch { operation } => {
             format!(
                 "{}: it was refused, although it saw the value that it expected.",
                 saw(operation)
             )
         }
-        Oddity::SwappedMismatch { operation } => {
+        InvalidObservation::SwappedMismatch { operation } => {
             format!("{}: it succeeded, although it expected another value.", saw(operation))
         }
     }

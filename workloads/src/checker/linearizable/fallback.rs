@@ -1,7 +1,7 @@
 //! The keys that the near-linear algorithm leaves over, handed to the general search: values that
 //! repeat, deletes, and refusals that do not say what was seen. Called by `linearizable` alone.
 
-use crate::checker::search::adapter::Searched;
+use crate::checker::search::adapter::SearchResult;
 use crate::checker::search::{self, Budget, Core, Decision, Overrun};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::Findings;
@@ -18,12 +18,12 @@ use super::{NAME, Sink, check_key, explain};
 const STATES_TOLD: usize = 3;
 
 /// Searches for an order of the operations of one key.
-pub(super) fn search(history: &History, key: &Key, operations: &[OperationId]) -> Searched {
+pub(super) fn search(history: &History, key: &Key, operations: &[OperationId]) -> SearchResult {
     let (ids, calls): (Vec<OperationId>, Vec<CallOf<Register>>) =
         register::calls(history, operations).into_iter().unzip();
     match search::decide(&Register, &calls, Budget::default()) {
-        Decision::Possible => Searched::Explained,
-        Decision::Undecided(overrun) => Searched::overrun(overrun),
+        Decision::Possible => SearchResult::Linearizable,
+        Decision::Undecided(overrun) => SearchResult::overrun(overrun),
         Decision::Impossible(refusal) => {
             let core = search::core(&Register, &calls, &refusal);
             let kept: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
@@ -38,7 +38,7 @@ pub(super) fn search(history: &History, key: &Key, operations: &[OperationId]) -
                 });
                 with_late.and_then(|kept| named(history, key, &kept, core.until)).unwrap_or(anomaly)
             });
-            Searched::Impossible(
+            SearchResult::Violation(
                 named.unwrap_or_else(|| unnamed(history, key, &ids, &calls, &core)),
             )
         }

@@ -10,7 +10,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::checker::support::bugs::{Bug, is_seeded};
-use crate::checker::support::versions::{NEVER, Place, begin, end};
+use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::history::{MISMATCH, Operation};
 use crate::operation::{ClientId, Key, Op, Outcome, Reply, Value};
 
@@ -125,11 +125,11 @@ impl Screen {
 struct Slot {
     value: Value,
     /// Of the writer; [`NEVER`] if there is none so far.
-    begin: Place,
+    begin: LogicalTime,
     /// Of the writer.
-    end: Place,
-    first_read_end: Place,
-    last_read_begin: Place,
+    end: LogicalTime,
+    first_read_end: LogicalTime,
+    last_read_begin: LogicalTime,
     /// What a compare-and-set that wrote it expected.
     parent: SlotId,
     /// What the compare-and-set that expected it wrote.
@@ -359,8 +359,8 @@ impl Register {
 
 #[derive(Clone, Copy)]
 struct Zone {
-    first_end: Place,
-    last_begin: Place,
+    first_end: LogicalTime,
+    last_begin: LogicalTime,
 }
 
 /// Whether two of the chains must each precede the other.

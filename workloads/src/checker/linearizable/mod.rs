@@ -24,10 +24,10 @@ mod zones;
 
 use rustc_hash::FxHashSet;
 
-use crate::checker::search::adapter::Searched;
+use crate::checker::search::adapter::SearchResult;
 use crate::checker::search::{Budget, Decision, Overrun, Refusal};
 use crate::checker::support::findings::{Candidate, Findings, Rank, with_searched};
-use crate::checker::support::versions::{Oddity, Versions, beyond_registers, by_key};
+use crate::checker::support::versions::{InvalidObservation, Versions, beyond_registers, by_key};
 use crate::checker::unjudged;
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
@@ -78,9 +78,9 @@ pub fn check_registers(history: &History) -> Judgement {
         }
         open_questions.searched_keys += 1;
         match fallback::search(history, &key, &operations) {
-            Searched::Explained => {}
-            Searched::Impossible(anomaly) => searched.push(anomaly),
-            Searched::Undecided(why) => open_questions.add_key(&key, why, operations.len()),
+            SearchResult::Linearizable => {}
+            SearchResult::Violation(anomaly) => searched.push(anomaly),
+            SearchResult::Undecided(why) => open_questions.add_key(&key, why, operations.len()),
         }
     }
     open_questions.lists = screened.lists;
@@ -247,15 +247,21 @@ impl Sink<'_> {
 }
 
 fn check_key(versions: &Versions<'_>, sink: &mut Sink<'_>) -> Blocks {
-    for oddity in &versions.oddities {
+    for oddity in &versions.invalid_observations {
         let (kind, culprit, operations) = match *oddity {
-            Oddity::Unwritten { seen_by, failed: None } => (AnomalyKind::Phantom, seen_by, 1),
-            Oddity::Unwritten { seen_by, failed: Some(_) } => {
+            InvalidObservation::Unwritten { seen_by, failed: None } => {
+                (AnomalyKind::Phantom, seen_by, 1)
+            }
+            InvalidObservation::Unwritten { seen_by, failed: Some(_) } => {
                 (AnomalyKind::AbortedRead, seen_by, 2)
             }
-            Oddity::FromUnwritten { seen_by, .. } => (AnomalyKind::Phantom, seen_by, 2),
-            Oddity::RefusedMatch { operation } => (AnomalyKind::SpuriousMismatch, operation, 1),
-            Oddity::SwappedMismatch { operation } => (AnomalyKind::LostUpdate, operation, 1),
+            InvalidObservation::FromUnwritten { seen_by, .. } => (AnomalyKind::Phantom, seen_by, 2),
+            InvalidObservation::RefusedMatch { operation } => {
+                (AnomalyKind::SpuriousMismatch, operation, 1)
+            }
+            InvalidObservation::SwappedMismatch { operation } => {
+                (AnomalyKind::LostUpdate, operation, 1)
+            }
         };
         sink.push(kind, culprit, Rank { operations, span: 0 }, Proof::Odd(*oddity));
     }

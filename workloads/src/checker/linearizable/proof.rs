@@ -8,7 +8,8 @@
 use rustc_hash::FxHashSet;
 
 use crate::checker::support::findings::Rank;
-use crate::checker::support::versions::{NEVER, Oddity, Parent, VersionId, Versions, begin, end};
+use crate::checker::support::time::{NEVER, begin, end};
+use crate::checker::support::versions::{InvalidObservation, Parent, VersionId, Versions};
 use crate::history::OperationId;
 use crate::operation::{Op, Reply};
 
@@ -23,7 +24,7 @@ pub(in crate::checker) struct Touch {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Proof {
     /// One observation is wrong by itself.
-    Odd(Oddity),
+    Odd(InvalidObservation),
     /// Two compare-and-sets swapped the same version.
     TwoFromOne { first: Touch, second: Touch },
     /// A compare-and-set expects, by way of others, its own value; `witness` saw that it happened.

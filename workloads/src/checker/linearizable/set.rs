@@ -18,9 +18,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::NAME;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::elements::Prefixes;
-use crate::checker::support::explanation::{self, Shown};
+use crate::checker::support::explanation::{self, Times};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
-use crate::checker::support::versions::{NEVER, Place, begin, end};
+use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::unjudged;
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
@@ -95,14 +95,14 @@ struct Set<'h> {
 /// An element whose add may have happened.
 struct Element {
     add: OperationId,
-    begin: Place,
-    end: Place,
+    begin: LogicalTime,
+    end: LogicalTime,
 }
 
 struct List<'h> {
     id: OperationId,
-    begin: Place,
-    end: Place,
+    begin: LogicalTime,
+    end: LogicalTime,
     values: &'h [Value],
 }
 
@@ -177,7 +177,7 @@ impl<'h> Set<'h> {
     fn witness(&self) -> Vec<OperationId> {
         // Lists of one size hold the same; an add is before the smallest that holds its element.
         let mut smallest = vec![usize::MAX; self.elements.len()];
-        let mut placed: Vec<(usize, bool, Place, OperationId)> = Vec::new();
+        let mut placed: Vec<(usize, bool, LogicalTime, OperationId)> = Vec::new();
         for list in &self.lists {
             let size = list.values.len();
             placed.push((size, true, list.begin, list.id));
@@ -272,7 +272,7 @@ impl<'h> Set<'h> {
     }
 
     /// The first list that began after a place and does not hold the element that `listed` do.
-    fn first_absent(&self, listed: &[u32], since: Place) -> Option<&List<'h>> {
+    fn first_absent(&self, listed: &[u32], since: LogicalTime) -> Option<&List<'h>> {
         let first = self.lists.partition_point(|list| list.begin <= since);
         let mut holding =
             listed[listed.partition_point(|index| (*index as usize) < first)..].iter();
@@ -344,7 +344,7 @@ impl<'h> Set<'h> {
         }
         // Lists of the same elements are one group, so an add is only compared with adds: every
         // pair with a list in it shows in one element, and was found there.
-        let mut latest: Option<(Place, usize, usize)> = None;
+        let mut latest: Option<(LogicalTime, usize, usize)> = None;
         for (place, group) in adds.iter().enumerate() {
             for element in group {
                 let Some((begin, second, list)) = latest else { break };
@@ -403,8 +403,8 @@ fn tell(history: &History, candidate: &Candidate<Proof>) -> Anomaly {
 fn explain(history: &History, prefix: &Key, proof: Proof) -> Vec<String> {
     let saw = |id| explanation::saw(history.operation(id));
     let told = |id, times| explanation::added(history.operation(id), prefix, times);
-    let added = |id| told(id, Shown::End);
-    let later = |id| told(id, Shown::Both);
+    let added = |id| told(id, Times::End);
+    let later = |id| told(id, Times::Both);
     let value = |id: OperationId| match &history.operation(id).op {
         Op::Write { value, .. } => value.to_string(),
         other => other.to_string(),

@@ -5,16 +5,17 @@
 use super::blocks::Blocks;
 use super::proof::sees;
 use super::zones::is_forward;
-use crate::checker::support::versions::{Parent, Place, VersionId, Versions, begin};
+use crate::checker::support::time::{LogicalTime, begin};
+use crate::checker::support::versions::{Parent, VersionId, Versions};
 use crate::history::OperationId;
 
 /// A place in the order: in real time, then just at it or just behind it.
-type Point = (Place, u8);
+type Point = (LogicalTime, u8);
 
 /// The order of all operations that happened, of a key of which nothing is wrong.
 pub(super) fn order(versions: &Versions<'_>, blocks: &Blocks) -> Vec<OperationId> {
     let rank = ranks(versions);
-    let mut of_head: Vec<Vec<(usize, Place, OperationId)>> =
+    let mut of_head: Vec<Vec<(usize, LogicalTime, OperationId)>> =
         vec![Vec::new(); versions.versions.len()];
     for id in &versions.operations {
         let written = versions.written_by(*id);
@@ -27,7 +28,7 @@ pub(super) fn order(versions: &Versions<'_>, blocks: &Blocks) -> Vec<OperationId
         let group = 2 * rank[version] + usize::from(written.is_none());
         of_head[head].push((group, begin(versions.operation(*id)), *id));
     }
-    let mut forward: Vec<(Place, Place)> = blocks
+    let mut forward: Vec<(LogicalTime, LogicalTime)> = blocks
         .list
         .iter()
         .filter(|block| is_forward(block))
@@ -53,7 +54,7 @@ pub(super) fn order(versions: &Versions<'_>, blocks: &Blocks) -> Vec<OperationId
 }
 
 /// The first point from a place on that no forward zone covers.
-fn free_point(forward: &[(Place, Place)], from: Place) -> Point {
+fn free_point(forward: &[(LogicalTime, LogicalTime)], from: LogicalTime) -> Point {
     let earlier = forward.partition_point(|(first_end, _)| *first_end < from);
     match forward[..earlier].last() {
         Some((_, last_begin)) if *last_begin > from => (*last_begin, 1),

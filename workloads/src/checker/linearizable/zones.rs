@@ -19,7 +19,8 @@ use super::blocks::{Block, Blocks};
 use super::proof::{Proof, Touch, rank, sees};
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
-use crate::checker::support::versions::{NEVER, Place, Versions, begin, end};
+use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
+use crate::checker::support::versions::Versions;
 use crate::history::OperationId;
 use crate::verdict::AnomalyKind;
 
@@ -119,16 +120,16 @@ fn alternate(old: &[Member], new: &[Member]) -> bool {
 }
 
 /// The first member that began after a place.
-fn first_after(members: &[Member], place: Place) -> Option<Member> {
+fn first_after(members: &[Member], place: LogicalTime) -> Option<Member> {
     members.get(members.partition_point(|member| member.begin <= place)).copied()
 }
 
 /// An operation of a block.
 #[derive(Clone, Copy)]
 struct Member {
-    begin: Place,
+    begin: LogicalTime,
     /// The first end among this one and all that began later.
-    first_end_from_here: Place,
+    first_end_from_here: LogicalTime,
     touch: Touch,
 }
 

@@ -22,10 +22,10 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use super::{Proof, push};
-use crate::checker::search::adapter::{self, Searched};
+use crate::checker::search::adapter::{self, SearchResult};
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::findings::Findings;
-use crate::checker::support::versions::{Place, begin, end};
+use crate::checker::support::time::{LogicalTime, begin, end};
 use crate::history::{History, Operation, OperationId};
 use crate::model::guarded::{Guarded, Input, Output};
 use crate::model::{Call, CallOf};
@@ -36,8 +36,8 @@ use crate::verdict::{Anomaly, AnomalyKind};
 #[derive(Clone, Copy, Debug)]
 struct Write {
     token: Token,
-    begin: Place,
-    end: Place,
+    begin: LogicalTime,
+    end: LogicalTime,
     by: OperationId,
 }
 
@@ -45,8 +45,8 @@ struct Write {
 #[derive(Clone, Copy, Debug)]
 struct Shown {
     token: Token,
-    begin: Place,
-    end: Place,
+    begin: LogicalTime,
+    end: LogicalTime,
     by: OperationId,
     /// The write under that token; of a refusal, itself.
     write: Write,
@@ -58,7 +58,7 @@ struct Shown {
 #[derive(Default)]
 struct Resource {
     writes: FxHashMap<Value, Write>,
-    reads: Vec<(Value, Place, Place, OperationId)>,
+    reads: Vec<(Value, LogicalTime, LogicalTime, OperationId)>,
     /// Accepted writes and refusals.
     shown: Vec<Shown>,
 }
@@ -120,9 +120,9 @@ pub(super) fn check(history: &History, findings: &mut Findings<Proof>) -> Fenced
             continue;
         }
         match adapter::search(&Guarded, history, key, call) {
-            Searched::Explained => {}
-            Searched::Impossible(anomaly) => found.push(anomaly),
-            Searched::Undecided(why) => undecided.push(format!("{key} is undecided: {why}")),
+            SearchResult::Linearizable => {}
+            SearchResult::Violation(anomaly) => found.push(anomaly),
+            SearchResult::Undecided(why) => undecided.push(format!("{key} is undecided: {why}")),
         }
     }
     Fenced { counts: [("accepted", accepted), ("refused", refused)], searched: found, undecided }

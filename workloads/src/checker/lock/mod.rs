@@ -27,7 +27,7 @@ use succession::{Wait, Why};
 use super::final_state::lost_write;
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank, with_searched};
-use super::support::versions::Place;
+use super::support::time::{LogicalTime, NEVER};
 use super::{linearizable, unjudged};
 use crate::counted;
 use crate::history::{History, Operation, OperationId, Operations};
@@ -128,12 +128,12 @@ fn as_registers(history: &History) -> History {
 struct Clock {
     /// By place. Times of a file that go back are taken for the greatest before them, which makes the
     /// holder of a lock hold it for shorter and never for longer.
-    events: Vec<(Place, u64)>,
+    events: Vec<(LogicalTime, u64)>,
 }
 
 impl Clock {
     fn of(history: &History) -> Clock {
-        let mut events: Vec<(Place, u64)> = history
+        let mut events: Vec<(LogicalTime, u64)> = history
             .operations
             .iter()
             .flat_map(|operation| [Some(operation.invoked), operation.completed])
@@ -151,9 +151,9 @@ impl Clock {
 
     /// The place of the first event at or after a time in microseconds; after everything if there is
     /// none.
-    fn place(&self, at: u64) -> Place {
+    fn place(&self, at: u64) -> LogicalTime {
         let index = self.events.partition_point(|event| event.1 < at);
-        self.events.get(index).map_or(super::support::versions::NEVER, |event| event.0)
+        self.events.get(index).map_or(NEVER, |event| event.0)
     }
 }
 

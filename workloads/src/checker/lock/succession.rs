@@ -38,7 +38,7 @@ use rustc_hash::FxHashMap;
 use super::{Clock, Proof};
 use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
-use crate::checker::support::versions::Place;
+use crate::checker::support::time::LogicalTime;
 use crate::history::OperationId;
 use crate::operation::{ClientId, Token};
 use crate::verdict::AnomalyKind;
@@ -50,8 +50,8 @@ const WAYS_MAX: usize = 1000;
 /// An operation and its places.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asked {
-    pub(super) begin: Place,
-    pub(super) end: Place,
+    pub(super) begin: LogicalTime,
+    pub(super) end: LogicalTime,
     pub(super) by: OperationId,
 }
 
@@ -84,7 +84,7 @@ pub(super) struct Turn {
     /// Answers that it was not held.
     pub(super) missed: Vec<Asked>,
     /// Before this place it is not over, whatever it began with.
-    pub(super) until: Place,
+    pub(super) until: LogicalTime,
     /// A request that it may have begun with.
     pub(super) acquire: Option<OperationId>,
 }
@@ -119,7 +119,7 @@ pub(super) enum Succession {
 /// The first place at which a tenure can be over, and why.
 #[derive(Clone, Copy, Debug)]
 struct Over {
-    place: Place,
+    place: LogicalTime,
     turn: usize,
     /// What it began with.
     begun: OperationId,
@@ -162,7 +162,7 @@ struct Way {
 }
 
 impl Way {
-    fn place(&self) -> Place {
+    fn place(&self) -> LogicalTime {
         self.over.map_or(0, |over| over.place)
     }
 

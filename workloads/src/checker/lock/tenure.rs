@@ -32,7 +32,7 @@ use super::succession::{Asked, Request, Succession, Turn, walk};
 use super::{Clock, Hold, Proof, push};
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::findings::Findings;
-use crate::checker::support::versions::{Place, begin, end};
+use crate::checker::support::time::{LogicalTime, begin, end};
 use crate::history::{Operation, OperationId};
 use crate::operation::{ClientId, Op, Outcome, Reply, Token};
 use crate::verdict::AnomalyKind;
@@ -98,11 +98,11 @@ struct Tenure {
 #[derive(Clone, Copy, Debug)]
 struct Bounds {
     /// F: the place by which it had begun.
-    from: Place,
+    from: LogicalTime,
     /// U: the place before which it was not over.
-    until: Place,
+    until: LogicalTime,
     /// When it was asked for.
-    asked: Place,
+    asked: LogicalTime,
     hold: Hold,
 }
 

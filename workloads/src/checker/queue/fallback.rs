@@ -2,7 +2,7 @@
 //! twice, reads of all that are not the last thing, and what dequeues of unknown outcome may have taken.
 //! Called by [`crate::checker::queue`] alone.
 
-use crate::checker::search::adapter::{self, Searched};
+use crate::checker::search::adapter::{self, SearchResult};
 use crate::history::{History, Operation};
 use crate::model::queue::{Input, Order, Output, Queue};
 use crate::model::{Call, CallOf};
@@ -11,7 +11,7 @@ use crate::operation::{Key, Op, Outcome, Reply, Value};
 const QUEUE: Queue = Queue { order: Order::FirstIn };
 
 /// Searches for an order of the operations of one queue.
-pub(crate) fn search(history: &History, key: &Key) -> Searched {
+pub(crate) fn search(history: &History, key: &Key) -> SearchResult {
     adapter::search(&QUEUE, history, key, call)
 }
 

@@ -24,10 +24,10 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use super::search::adapter::Searched;
+use super::search::adapter::SearchResult;
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank, with_searched};
-use super::support::versions::{NEVER, Place, begin, end};
+use super::support::time::{LogicalTime, NEVER, begin, end};
 use super::unjudged;
 use crate::counted;
 use crate::history::{History, Operation, OperationId};
@@ -65,15 +65,15 @@ pub fn check(history: &History) -> Judgement {
         }
         *counts.entry("searched".to_string()).or_insert(0) += 1;
         match fallback::search(history, key) {
-            Searched::Explained if queue.drained.is_empty() => {}
-            Searched::Explained => {
+            SearchResult::Linearizable if queue.drained.is_empty() => {}
+            SearchResult::Linearizable => {
                 open = Some(format!(
                     "{key} is undecided: the search does not know the order of what one client took in one \
                      go"
                 ));
             }
-            Searched::Impossible(anomaly) => searched.push(anomaly),
-            Searched::Undecided(why) => {
+            SearchResult::Violation(anomaly) => searched.push(anomaly),
+            SearchResult::Undecided(why) => {
                 let calls = counted(queue.calls as u64, "call");
                 open = Some(format!("{key} with {calls} is undecided: {why}"));
             }
@@ -104,8 +104,8 @@ pub fn check(history: &History) -> Judgement {
 /// An interval, and whose it is.
 #[derive(Clone, Copy, Debug)]
 struct Span {
-    begin: Place,
-    end: Place,
+    begin: LogicalTime,
+    end: LogicalTime,
     by: OperationId,
 }
 
@@ -134,7 +134,7 @@ struct Queue {
     unknown: Vec<Span>,
     rest: Option<(Span, Vec<Value>)>,
     /// The last place at which anything of known outcome ended.
-    last: Place,
+    last: LogicalTime,
     /// Elements that a dequeue of unknown outcome must have taken, the most urgent first.
     missing: Vec<Missing>,
     /// Whether the dequeues of unknown outcome, shared out, explain what is missing and empty.
@@ -181,7 +181,7 @@ enum Proof {
     /// Found empty, although there was always something in it, as nobody who may have taken it began
     /// before this.
     Occupied {
-        earliest: Place,
+        earliest: LogicalTime,
     },
     /// Gone when this saw the queue, and no dequeue can have taken it.
     Gone {
@@ -281,7 +281,7 @@ impl Queue {
             let count = 1 + 2 * chain.len() as u64;
             push(findings, kind, empty.by, (count, span), Proof::Occupied { earliest });
         }
-        let shares: FxHashMap<usize, Place> = self
+        let shares: FxHashMap<usize, LogicalTime> = self
             .missing
             .iter()
             .zip(&self.unknown)
@@ -339,7 +339,7 @@ impl Queue {
         by_begin.sort_by_key(|index| self.added[*index].span.begin);
         by_end.sort_by_key(|index| self.added[*index].span.end);
         let mut earlier = by_end.into_iter().peekable();
-        let mut latest: Option<(Place, usize)> = None;
+        let mut latest: Option<(LogicalTime, usize)> = None;
         for index in by_begin {
             let second = &self.added[index];
             while let Some(first) =
@@ -464,7 +464,7 @@ impl Queue {
 
     /// Those that found nothing although at every moment something was there, each with elements that
     /// were, one after the other. `taken` says when an element that nobody was given was taken.
-    fn occupied(&self, taken: impl Fn(usize) -> Place) -> Vec<(Span, Vec<usize>)> {
+    fn occupied(&self, taken: impl Fn(usize) -> LogicalTime) -> Vec<(Span, Vec<usize>)> {
         // Certainly there: from when it was added until somebody begins to take it.
         let certain = |(index, added): (usize, &Added)| {
             if added.failed || (added.taken.is_none() && !added.acknowledged) {
@@ -476,7 +476,7 @@ impl Queue {
         let mut certain: Vec<_> = self.added.iter().enumerate().filter_map(certain).collect();
         certain.sort_unstable();
         // Of those up to here, which stays longest.
-        let mut longest: Vec<(Place, usize)> = Vec::with_capacity(certain.len());
+        let mut longest: Vec<(LogicalTime, usize)> = Vec::with_capacity(certain.len());
         for (_, until, index) in &certain {
             let before = longest.last().copied().unwrap_or((0, *index));
             longest.push(before.max((*until, *index)));
@@ -593,7 +593,7 @@ fn occupied(
     history: &History,
     queue: &Queue,
     culprit: OperationId,
-    earliest: Place,
+    earliest: LogicalTime,
 ) -> (Vec<OperationId>, String) {
     let found = queue.occupied(|_| earliest).into_iter().find(|(empty, _)| empty.by == culprit);
     let (_, chain) = found.expect("what was found is found again");
@@ -615,7 +615,7 @@ fn occupied(
 }
 
 /// From when to when an element was certainly there.
-fn there(history: &History, queue: &Queue, added: &Added, earliest: Place) -> String {
+fn there(history: &History, queue: &Queue, added: &Added, earliest: LogicalTime) -> String {
     let enqueue = history.operation(added.span.by);
     let value = match &enqueue.op {
         Op::Enqueue { value, .. } => value.to_string(),

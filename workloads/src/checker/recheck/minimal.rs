@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::checker::final_state::agreement::only_in;
+use crate::checker::support::elements::multiset_difference;
 use crate::checker::{Checker, run};
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Value};
@@ -255,7 +255,9 @@ fn disputed(history: &History, anomaly: &Anomaly) -> Vec<Value> {
     match anomaly.kind {
         AnomalyKind::Divergence => {
             let (Some(one), Some(other)) = (lists.next(), lists.next()) else { return Vec::new() };
-            if let Some(lacking) = only_in(one, other).first().or(only_in(other, one).first()) {
+            if let Some(lacking) =
+                multiset_difference(one, other).first().or(multiset_difference(other, one).first())
+            {
                 return vec![*lacking];
             }
             let turned = one.iter().zip(other).find(|(one, other)| one != other);

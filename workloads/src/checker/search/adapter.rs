@@ -1,7 +1,7 @@
 //! What the general search says of one key, in the words of a checker: the operations of a queue or a
 //! resource as calls of its model, and the few of them that no order explains. Called by
 //! [`crate::checker::queue::fallback`] and `lock`; registers have names of their own for what it finds
-//! (`linearizable`) and share only [`Searched`].
+//! (`linearizable`) and share only [`SearchResult`].
 
 use crate::checker::search::{self, Budget, Decision, Overrun};
 use crate::checker::support::explanation;
@@ -12,21 +12,21 @@ use crate::verdict::{Anomaly, AnomalyKind};
 
 /// What the search says of a key.
 #[derive(Debug)]
-pub(crate) enum Searched {
+pub(crate) enum SearchResult {
     /// An order exists.
-    Explained,
+    Linearizable,
     /// No order exists, and why.
-    Impossible(Anomaly),
+    Violation(Anomaly),
     /// It was not found out, and why.
     Undecided(String),
 }
 
-impl Searched {
+impl SearchResult {
     /// The search gave up.
-    pub(crate) fn overrun(overrun: Overrun) -> Searched {
+    pub(crate) fn overrun(overrun: Overrun) -> SearchResult {
         let Overrun { from, to, why } = overrun;
         let text = format!("the search gave up between the events {from} and {to}: {why}");
-        Searched::Undecided(text)
+        SearchResult::Undecided(text)
     }
 }
 
@@ -37,13 +37,13 @@ pub(crate) fn search<M: Model>(
     history: &History,
     key: &Key,
     call: impl Fn(&Operation) -> Option<CallOf<M>>,
-) -> Searched {
+) -> SearchResult {
     let of_it = history.operations.iter().filter(|it| !it.op.is_local() && it.op.key() == key);
     let (ids, calls): (Vec<OperationId>, Vec<CallOf<M>>) =
         of_it.filter_map(|operation| Some((operation.id, call(operation)?))).unzip();
     let refusal = match search::decide(model, &calls, Budget::default()) {
-        Decision::Possible => return Searched::Explained,
-        Decision::Undecided(overrun) => return Searched::overrun(overrun),
+        Decision::Possible => return SearchResult::Linearizable,
+        Decision::Undecided(overrun) => return SearchResult::overrun(overrun),
         Decision::Impossible(refusal) => refusal,
     };
     let core = search::core(model, &calls, &refusal);
@@ -60,7 +60,7 @@ pub(crate) fn search<M: Model>(
          {states}.",
         explanation::operation(history.operation(culprit))
     );
-    Searched::Impossible(Anomaly {
+    SearchResult::Violation(Anomaly {
         kind: AnomalyKind::NonLinearizable,
         key: key.clone(),
         culprit,

@@ -23,8 +23,9 @@ use std::collections::BTreeMap;
 
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::support::versions::{
-    ABSENT, NEVER, Oddity, Place, VersionId, Versions, begin, beyond_registers, by_key, end,
+    ABSENT, InvalidObservation, VersionId, Versions, beyond_registers, by_key,
 };
 use crate::history::{History, Micros, OperationId};
 use crate::operation::{Reply, Value};
@@ -108,10 +109,10 @@ pub(crate) fn check(history: &History, versions_allowed: u32) -> Judgement {
 /// Whether every read returns one of the last `k` writes if each write takes effect when it is certainly in
 /// place, and each read when it begins or right after its write.
 fn is_within(versions: &Versions<'_>, k: u32) -> bool {
-    let mut places: Vec<Place> =
+    let mut places: Vec<LogicalTime> =
         (0..versions.versions.len()).map(|version| in_place(versions, version)).collect();
     places.sort_unstable();
-    let before = |place: Place| places.partition_point(|other| *other < place);
+    let before = |place: LogicalTime| places.partition_point(|other| *other < place);
     reads(versions).iter().all(|read| {
         let written = in_place(versions, read.version);
         let is_sent = read.version == ABSENT || versions.versions[read.version].begin < written;
@@ -153,7 +154,7 @@ struct Read {
 type Proof = (usize, Option<Read>);
 
 /// When a version was certainly in place.
-fn in_place(versions: &Versions<'_>, version: VersionId) -> Place {
+fn in_place(versions: &Versions<'_>, version: VersionId) -> LogicalTime {
     match version {
         ABSENT => 0,
         _ => versions.versions[version].end.min(versions.versions[version].first_read_end.0),
@@ -182,7 +183,7 @@ fn reads(versions: &Versions<'_>) -> Vec<Read> {
     let mut written: Vec<VersionId> =
         (1..versions.versions.len()).filter(|it| in_place(versions, *it) != NEVER).collect();
     written.sort_unstable_by_key(|it| versions.versions[*it].begin);
-    let begins: Vec<Place> = written.iter().map(|it| versions.versions[*it].begin).collect();
+    let begins: Vec<LogicalTime> = written.iter().map(|it| versions.versions[*it].begin).collect();
     // Of the versions from each on, the one that was in place first.
     let mut earliest: Vec<VersionId> = written.clone();
     for index in (0..earliest.len().saturating_sub(1)).rev() {
@@ -190,7 +191,7 @@ fn reads(versions: &Versions<'_>) -> Vec<Read> {
             earliest[index] = earliest[index + 1];
         }
     }
-    let mut by_place: Vec<(Place, usize)> =
+    let mut by_place: Vec<(LogicalTime, usize)> =
         written.iter().enumerate().map(|(index, it)| (in_place(versions, *it), index)).collect();
     by_place.sort_unstable();
     let mut reads: Vec<Read> = Vec::new();
@@ -249,10 +250,12 @@ fn odd(versions: &Versions<'_>, key: usize, findings: &mut Findings<Proof>) {
         let rank = Rank { operations: 1, span: 0 };
         findings.push(Candidate { kind, culprit, rank, proof: (key, None) });
     };
-    for oddity in &versions.oddities {
+    for oddity in &versions.invalid_observations {
         match *oddity {
-            Oddity::Unwritten { seen_by, failed: None } => push(AnomalyKind::Phantom, seen_by),
-            Oddity::Unwritten { seen_by, failed: Some(_) } => {
+            InvalidObservation::Unwritten { seen_by, failed: None } => {
+                push(AnomalyKind::Phantom, seen_by)
+            }
+            InvalidObservation::Unwritten { seen_by, failed: Some(_) } => {
                 push(AnomalyKind::AbortedRead, seen_by);
             }
             // Whatever else swaps and refusals say of themselves is no matter of old reads.
@@ -274,8 +277,10 @@ fn tell(versions: &Versions<'_>, candidate: &Candidate<Proof>) -> Anomaly {
         None => {
             let seen = saw(culprit.reply()).and_then(|seen| versions.version_of(seen));
             let writer = seen.and_then(|seen| versions.versions[seen].writer);
-            let failed = versions.oddities.iter().find_map(|oddity| match *oddity {
-                Oddity::Unwritten { seen_by, failed } if seen_by == culprit.id => failed,
+            let failed = versions.invalid_observations.iter().find_map(|oddity| match *oddity {
+                InvalidObservation::Unwritten { seen_by, failed } if seen_by == culprit.id => {
+                    failed
+                }
                 _ => None,
             });
             let saw = explanation::saw(culprit);

@@ -113,6 +113,24 @@ pub(crate) fn as_registers(
     Ok(History { header, operations: Operations::in_order(operations), complete: history.complete })
 }
 
+/// Returns the elements of `one`, in order, without one occurrence for each in `other`.
+pub(crate) fn multiset_difference(one: &[Value], other: &[Value]) -> Vec<Value> {
+    let mut counts: FxHashMap<Value, u32> = FxHashMap::default();
+    for value in other {
+        *counts.entry(*value).or_default() += 1;
+    }
+    one.iter()
+        .copied()
+        .filter(|value| match counts.get_mut(value) {
+            Some(count) if *count > 0 => {
+                *count -= 1;
+                false
+            }
+            _ => true,
+        })
+        .collect()
+}
+
 /// The elements of one set.
 #[derive(Default)]
 struct Elements {

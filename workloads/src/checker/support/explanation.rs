@@ -64,13 +64,13 @@ pub(crate) fn saw(operation: &Operation) -> String {
 pub(crate) fn later(operation: &Operation) -> String {
     match operation.op.is_read() {
         true => saw(operation),
-        false => told(operation, Shown::Both),
+        false => told(operation, Times::Both),
     }
 }
 
 /// What an operation that changes the store changed, and how that ended.
 pub(crate) fn changed(operation: &Operation) -> String {
-    told(operation, Shown::End)
+    told(operation, Times::End)
 }
 
 /// The set of the elements under a prefix: a set "s" keeps its elements under "s/".
@@ -82,7 +82,7 @@ pub(crate) fn set(prefix: &Key) -> &str {
 }
 
 /// What a write of an element added to its set, and how that ended.
-pub(crate) fn added(operation: &Operation, prefix: &Key, times: Shown) -> String {
+pub(crate) fn added(operation: &Operation, prefix: &Key, times: Times) -> String {
     let Op::Write { value, .. } = &operation.op else { return told(operation, times) };
     let set = set(prefix);
     let (happened, sent) =
@@ -92,14 +92,14 @@ pub(crate) fn added(operation: &Operation, prefix: &Key, times: Shown) -> String
 
 /// Which times of an acknowledged change are told.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shown {
+pub(crate) enum Times {
     /// Its end, before something else began.
     End,
     /// Its beginning as well, after something else had ended.
     Both,
 }
 
-fn told(operation: &Operation, times: Shown) -> String {
+fn told(operation: &Operation, times: Times) -> String {
     let (happened, sent) = match &operation.op {
         Op::Write { key, value } => (format!("wrote {key}={value}"), format!("sent {key}={value}")),
         Op::CompareAndSet { key, expect, value } => {
@@ -187,7 +187,7 @@ fn told(operation: &Operation, times: Shown) -> String {
 }
 
 /// What happened or was sent, with where, when and how it ended.
-fn ended(operation: &Operation, happened: &str, sent: &str, times: Shown) -> String {
+fn ended(operation: &Operation, happened: &str, sent: &str, times: Times) -> String {
     let (client, place) = (operation.client, place(operation));
     let invoked = at(operation.invoked.at);
     match (&operation.outcome, operation.completed) {
@@ -203,7 +203,7 @@ fn ended(operation: &Operation, happened: &str, sent: &str, times: Shown) -> Str
                     | Reply::StaleToken
                     | Reply::Dequeued(_),
                 ) => format!("{client} {happened}{place} {}", while_open(operation)),
-                _ if times == Shown::Both => {
+                _ if times == Times::Both => {
                     format!(
                         "{client} {happened}{place}, sent at {invoked} and acknowledged at {at}"
                     )

@@ -5,4 +5,5 @@ pub(crate) mod elements;
 pub(crate) mod explanation;
 pub(crate) mod findings;
 pub(crate) mod rows;
+pub(crate) mod time;
 pub(crate) mod versions;

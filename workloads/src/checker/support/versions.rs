@@ -7,24 +7,9 @@
 
 use rustc_hash::FxHashMap;
 
+use super::time::{LogicalTime, NEVER, begin, end};
 use crate::history::{History, MISMATCH, Operation, OperationId};
 use crate::operation::{Key, Op, Outcome, Reply, Value};
-
-/// Places in the one order of events. Zero is before everything, [`NEVER`] after everything.
-pub(crate) type Place = u64;
-
-/// The end of what never ended.
-pub(crate) const NEVER: Place = Place::MAX;
-
-/// Where an operation begins.
-pub(crate) fn begin(operation: &Operation) -> Place {
-    operation.invoked.seq.saturating_add(1)
-}
-
-/// Where an operation ends; [`NEVER`] for one whose outcome is unknown.
-pub(crate) fn end(operation: &Operation) -> Place {
-    operation.ended().map_or(NEVER, |seq| seq.saturating_add(1))
-}
 
 /// Index of a version of a key; zero is the initial absence.
 pub(crate) type VersionId = usize;
@@ -51,9 +36,9 @@ pub(crate) struct Version {
     /// The operation that wrote it; `None` for the initial version.
     pub(crate) writer: Option<OperationId>,
     /// Of the writer.
-    pub(crate) begin: Place,
+    pub(crate) begin: LogicalTime,
     /// Of the writer.
-    pub(crate) end: Place,
+    pub(crate) end: LogicalTime,
     pub(crate) parent: Parent,
     /// Whether it certainly came into being: acknowledged, or seen.
     pub(crate) effective: bool,
@@ -61,14 +46,14 @@ pub(crate) struct Version {
     /// would prove that it came into being.
     pub(crate) witness: Option<OperationId>,
     /// The read of it that ended first.
-    pub(crate) first_read_end: (Place, Option<OperationId>),
+    pub(crate) first_read_end: (LogicalTime, Option<OperationId>),
     /// The read of it that began last.
-    pub(crate) last_read_begin: (Place, Option<OperationId>),
+    pub(crate) last_read_begin: (LogicalTime, Option<OperationId>),
 }
 
 /// What is wrong with an observation alone, whatever the order.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Oddity {
+pub(crate) enum InvalidObservation {
     /// Something saw a value that no operation can have written. `failed` certainly did not.
     Unwritten { seen_by: OperationId, failed: Option<OperationId> },
     /// The value that something saw can only come, perhaps by way of others, from a compare-and-set
@@ -87,7 +72,7 @@ pub(crate) struct Versions<'h> {
     /// Of this key, in order of invocation.
     pub(crate) operations: Vec<OperationId>,
     pub(crate) versions: Vec<Version>,
-    pub(crate) oddities: Vec<Oddity>,
+    pub(crate) invalid_observations: Vec<InvalidObservation>,
     /// Compare-and-sets that were refused without saying what the key held.
     pub(crate) silent_mismatches: u64,
     by_value: FxHashMap<Value, VersionId>,
@@ -173,7 +158,7 @@ impl<'h> Versions<'h> {
             key,
             operations: operations.to_vec(),
             versions: vec![absent],
-            oddities: Vec::new(),
+            invalid_observations: Vec::new(),
             silent_mismatches: 0,
             by_value: FxHashMap::default(),
             failed: FxHashMap::default(),
@@ -304,7 +289,8 @@ impl<'h> Versions<'h> {
                 Outcome::Ok(Reply::Compared { swapped: false, observed }),
             ) => {
                 if expect == observed {
-                    self.oddities.push(Oddity::RefusedMatch { operation: id });
+                    self.invalid_observations
+                        .push(InvalidObservation::RefusedMatch { operation: id });
                 } else {
                     self.read(operation, *observed);
                 }
@@ -314,7 +300,8 @@ impl<'h> Versions<'h> {
                 Outcome::Ok(Reply::Compared { swapped: true, observed }),
             ) => {
                 if expect != observed {
-                    self.oddities.push(Oddity::SwappedMismatch { operation: id });
+                    self.invalid_observations
+                        .push(InvalidObservation::SwappedMismatch { operation: id });
                     return;
                 }
                 match self.version_of(*expect) {
@@ -347,7 +334,8 @@ impl<'h> Versions<'h> {
             match self.versions[version].parent {
                 Parent::None => return,
                 Parent::Impossible => {
-                    self.oddities.push(Oddity::FromUnwritten { seen_by, swap: writer });
+                    self.invalid_observations
+                        .push(InvalidObservation::FromUnwritten { seen_by, swap: writer });
                     return;
                 }
                 Parent::From(parent) => (version, by) = (parent, writer),
@@ -357,6 +345,6 @@ impl<'h> Versions<'h> {
 
     fn unwritten(&mut self, seen_by: OperationId, value: Option<Value>) {
         let failed = value.and_then(|value| self.failed.get(&value)).copied();
-        self.oddities.push(Oddity::Unwritten { seen_by, failed });
+        self.invalid_observations.push(InvalidObservation::Unwritten { seen_by, failed });
     }
 }

@@ -23,7 +23,7 @@ use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
-use crate::checker::support::versions::{NEVER, Place};
+use crate::checker::support::time::{LogicalTime, NEVER};
 use crate::operation::ClientId;
 use crate::verdict::level::{Cycles, Missed, Order};
 
@@ -545,7 +545,7 @@ impl<'g, 't, 'h> Later<'g, 't, 'h> {
 
     fn of(&mut self, node: Node, state: u8, mut each: impl FnMut(Node, Dependency)) {
         let it = self.graph.transactions;
-        let begins = |other: &Node| -> Place { it.begins[*other as usize] };
+        let begins = |other: &Node| -> LogicalTime { it.begins[*other as usize] };
         let (all, session, after, how) = match self.order {
             Order::Dependencies => return,
             Order::Sessions => {

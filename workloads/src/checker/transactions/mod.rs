@@ -33,7 +33,7 @@ use std::collections::BTreeMap;
 
 use super::search::is_time_over;
 use super::support::findings::{Candidate, Findings, Rank};
-use super::support::versions::{NEVER, Place};
+use super::support::time::{LogicalTime, NEVER};
 use super::{list, unjudged};
 use crate::counted;
 use crate::history::{History, OperationId};
@@ -89,7 +89,7 @@ pub(crate) struct Read<'h> {
     /// What single reads show.
     findings: Findings<Proof>,
     /// Of each version the first end and the last beginning of those who wrote or read it.
-    spans: Vec<(Place, Place)>,
+    spans: Vec<(LogicalTime, LogicalTime)>,
     /// Whether one order explains every answer within the time of each transaction, once that was asked.
     is_serial: Option<bool>,
     /// Whether one does that lets some of them take effect at any time, once somebody has asked.

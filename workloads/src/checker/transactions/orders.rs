@@ -16,7 +16,7 @@ use super::graph::{Dependency, Found, Graph, Step};
 use super::objects::{NO_TRANSACTION, Node, Object, Transactions, Version};
 use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
-use crate::checker::support::versions::Place;
+use crate::checker::support::time::LogicalTime;
 use crate::history::OperationId;
 use crate::operation::Op;
 use crate::verdict::level::{Cycles, Missed, Order};
@@ -53,7 +53,7 @@ pub(super) enum Decided {
 /// those of the schedule, so that what it finds does not depend on the levels that were asked for before.
 pub(super) fn decide(
     transactions: &mut Transactions<'_>,
-    spans: &[(Place, Place)],
+    spans: &[(LogicalTime, LogicalTime)],
     cycles: Cycles,
 ) -> (Decided, FxHashSet<Node>) {
     if is_time_over() {
@@ -79,7 +79,7 @@ pub(super) fn decide(
 
 struct Search<'s, 'h> {
     transactions: &'s mut Transactions<'h>,
-    spans: &'s [(Place, Place)],
+    spans: &'s [(LogicalTime, LogicalTime)],
     cycles: Cycles,
     /// Where each version stands in the order of its object.
     places: Vec<usize>,
@@ -251,7 +251,7 @@ impl Transactions<'_> {
         &self,
         steps: &[Step],
         places: &[usize],
-        spans: &[(Place, Place)],
+        spans: &[(LogicalTime, LogicalTime)],
     ) -> Vec<OperationId> {
         let mut witnesses = Vec::new();
         for step in steps {
@@ -306,7 +306,7 @@ impl Transactions<'_> {
         &self,
         (one, two): (Version, Version),
         places: &[usize],
-        spans: &[(Place, Place)],
+        spans: &[(LogicalTime, LogicalTime)],
         cycles: Cycles,
     ) -> bool {
         let written = self.versions[one as usize];

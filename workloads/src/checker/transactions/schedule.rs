@@ -17,7 +17,7 @@ use rustc_hash::FxHashSet;
 use super::links::Links;
 use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::checker::search::is_time_over;
-use crate::checker::support::versions::{NEVER, Place};
+use crate::checker::support::time::{LogicalTime, NEVER};
 
 /// What is undone to try another choice: more than are open at once in most histories.
 const BACK_MAX: usize = 256;
@@ -41,7 +41,7 @@ pub(super) struct Schedule {
 struct Scheduler<'t, 'h> {
     transactions: &'t Transactions<'h>,
     /// Of each version the first end and the last beginning of those who wrote or read it.
-    spans: &'t [(Place, Place)],
+    spans: &'t [(LogicalTime, LogicalTime)],
     is_done: Vec<bool>,
     /// What each object holds.
     held: Vec<Version>,
@@ -65,7 +65,7 @@ struct Scheduler<'t, 'h> {
 
 /// The first end and the last beginning of those who wrote or read each version: an object certainly
 /// held it from the one to the other.
-pub(super) fn spans(transactions: &Transactions<'_>) -> Vec<(Place, Place)> {
+pub(super) fn spans(transactions: &Transactions<'_>) -> Vec<(LogicalTime, LogicalTime)> {
     let span = |(version, written): (Version, &super::objects::Written)| {
         let by = (written.by != NO_TRANSACTION).then_some(written.by);
         let seen = transactions.readers.get(version).iter().copied().chain(by);
@@ -80,10 +80,13 @@ pub(super) fn spans(transactions: &Transactions<'_>) -> Vec<(Place, Place)> {
 }
 
 /// Does all transactions one after the other.
-pub(super) fn schedule(transactions: &Transactions<'_>, spans: &[(Place, Place)]) -> Schedule {
+pub(super) fn schedule(
+    transactions: &Transactions<'_>,
+    spans: &[(LogicalTime, LogicalTime)],
+) -> Schedule {
     let it = transactions;
     let count = it.takes_part.len();
-    let by = |places: &[Place]| {
+    let by = |places: &[LogicalTime]| {
         let nodes = (0..count as Node).filter(|node| it.takes_part[*node as usize]);
         let mut nodes: Vec<(u32, Node)> = nodes.map(|node| (0, node)).collect();
         nodes.sort_unstable_by_key(|(_, node)| places[*node as usize]);

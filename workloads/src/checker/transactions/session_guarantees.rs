@@ -13,7 +13,7 @@ use super::graph::{Dependency, Step};
 use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use super::paths::Sessions;
 use crate::checker::search::is_time_over;
-use crate::checker::support::versions::NEVER;
+use crate::checker::support::time::NEVER;
 use crate::operation::ClientId;
 use crate::verdict::AnomalyKind;
 

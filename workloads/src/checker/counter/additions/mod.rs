@@ -23,7 +23,7 @@ use std::cmp::Reverse;
 use super::{Counter as Steps, Proof, Seen, Unnumbered};
 use crate::checker::search::{self, Budget, Decision, Refusal};
 use crate::checker::support::findings::{Candidate, Findings};
-use crate::checker::support::versions::{NEVER, Place};
+use crate::checker::support::time::{LogicalTime, NEVER};
 use crate::counted;
 use crate::history::OperationId;
 use crate::model::counter::{Action, Counter, Output};
@@ -106,14 +106,16 @@ fn out_of_reach(model: &Counter, calls: &[Call], part: &[usize]) -> Option<Reach
         ended.extend(call.ended.map(|end| (end, amount)));
     }
     // The sums of what only adds and of what only takes away, up to each place.
-    let sums = |mut places: Vec<(Place, i128)>| {
+    let sums = |mut places: Vec<(LogicalTime, i128)>| {
         places.sort_unstable();
         let mut sums = vec![(0, 0, 0)];
         for (place, amount) in places {
             let (_, up, down) = sums[sums.len() - 1];
             sums.push((place, up + amount.max(0), down + amount.min(0)));
         }
-        move |before: Place| sums[sums.partition_point(|(place, ..)| *place < before).max(1) - 1]
+        move |before: LogicalTime| {
+            sums[sums.partition_point(|(place, ..)| *place < before).max(1) - 1]
+        }
     };
     let (begun, ended) = (sums(begun), sums(ended));
     part.iter().find_map(|index| {
@@ -160,8 +162,8 @@ struct Part<'c> {
 /// The time of a call.
 #[derive(Clone, Copy)]
 struct Span {
-    begin: Place,
-    end: Place,
+    begin: LogicalTime,
+    end: LogicalTime,
     index: usize,
 }
 

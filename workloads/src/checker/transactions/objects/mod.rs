@@ -23,7 +23,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::graph::Dependencies;
 use crate::checker::support::findings::Findings;
 use crate::checker::support::rows::Rows;
-use crate::checker::support::versions::{Place, begin, end};
+use crate::checker::support::time::{LogicalTime, begin, end};
 use crate::history::{History, MISMATCH, Operation, OperationId};
 use crate::operation::{ClientId, Condition, Key, Op, Outcome, Reply, StepReply, Value};
 use crate::operation::{Step as Asked, Transaction};
@@ -87,8 +87,8 @@ pub(super) struct Transactions<'h> {
     pub(super) readers: Rows<Node>,
     /// Whether an operation is one of the transactions.
     pub(super) takes_part: Vec<bool>,
-    pub(super) begins: Vec<Place>,
-    pub(super) ends: Vec<Place>,
+    pub(super) begins: Vec<LogicalTime>,
+    pub(super) ends: Vec<LogicalTime>,
     /// The order in which [`super::schedule`] did them, and when it did each.
     pub(super) done: Vec<Node>,
     pub(super) done_at: Vec<u32>,
