@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use splitbrain::faults::{Evidence, InForce, View};
 use splitbrain::results::sparse;
-use splitbrain::store::NodeStatus;
 use splitbrain::store::clock::{ClockControl, ClockReading, NodeClock};
 use splitbrain::store::description::Description;
 use splitbrain::store::disk::{DiskOrders, DiskReport};
@@ -27,6 +26,7 @@ use splitbrain::testbed::host::local::process_table::Entry;
 use splitbrain::testbed::host::local::{ExitStatus, limits};
 use splitbrain::testbed::network::link::Link;
 use splitbrain::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
+use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
 use splitbrain_workloads::operation::{Capability, NodeId};
 use splitbrain_workloads::seed::Seed;
@@ -319,7 +319,7 @@ impl Testbed for Store {
         self.write("ready", String::new()).await
     }
 
-    async fn statuses(&self) -> BTreeMap<NodeId, NodeStatus> {
+    async fn fresh_status(&self) -> ClusterStatus {
         unreachable!()
     }
 

@@ -1,61 +1,44 @@
-//! When a node holds everything again after a fault.
+//! Reports when each node has caught up after a fault was healed.
 //!
-//! A node that answers is not yet back: its disk may have lost entries, or it was cut off while
-//! others committed. It is back when it has applied everything that was committed at the heal.
+//! A node that answers has not necessarily recovered: its disk may have lost entries, or it was cut off
+//! while the others committed. It has caught up when it has applied all that was committed at the heal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-use splitbrain_reports::record::{Event, FaultId, Role};
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_reports::record::{Event, FaultId};
 use tokio::sync::watch;
 
-use super::view::leading;
-use crate::store::{NodeStatus, Position};
 use crate::testbed::events::EventLog;
-use crate::testbed::status::Picture;
+use crate::testbed::status::{ClusterStatus, CommitIndices};
 
-/// Reports each node as soon as it has applied everything that is committed by now. It reads the
-/// samples that the run takes anyway, and ends with them at the latest.
-///
-/// `before` is the picture from before the fault. A lag need never reach zero under load, so a node
-/// that reports only its lag has caught up when the lag is no larger than it was then.
+/// Spawns a task that emits [`Event::CaughtUp`] for each node, and ends with the cluster at the latest.
+/// `before` is the status from before the fault.
 pub(super) fn report(
     fault: FaultId,
-    before: Picture,
+    before: ClusterStatus,
     events: Arc<EventLog>,
-    mut picture: watch::Receiver<Picture>,
+    mut status: watch::Receiver<ClusterStatus>,
 ) {
     let healed = Instant::now();
     tokio::spawn(async move {
-        let mut goal = None;
+        let mut goals = CommitIndices::new();
         let mut caught_up = BTreeSet::new();
-        while picture.changed().await.is_ok() {
-            let now = picture.borrow_and_update().clone();
-            let fresh = now.iter().filter_map(|(node, status)| Some((*node, status.clone()?)));
-            let fresh: BTreeMap<NodeId, NodeStatus> =
-                fresh.filter(|(_, status)| status.asked >= healed).collect();
-            let leader = leading(&fresh).map(|(_, status)| status);
-            let committed = || fresh.values().filter_map(|status| status.position.committed());
-            let is_leaderless = fresh.values().all(|status| status.role == Role::Up);
-            goal = goal.or(match leader {
-                Some(leader) => leader.position.committed(),
-                None => committed().max().filter(|_| is_leaderless && fresh.len() == now.len()),
-            });
-            for (node, status) in &fresh {
-                // The log of a node in another epoch may hold other entries at the same positions.
-                let follows = leader.map_or(is_leaderless, |leader| status.epoch == leader.epoch);
-                let usual = before.get(node).and_then(Option::as_ref).map(|then| then.position);
-                let has_all = match (status.position, usual) {
-                    (Position::Lag(lag), Some(Position::Lag(usual))) => lag <= usual,
-                    (position, _) => position.has_reached(goal),
-                };
-                if follows && has_all && caught_up.insert(*node) {
-                    events.emit(Event::CaughtUp { fault, node: *node });
+        while status.changed().await.is_ok() {
+            let latest = status.borrow_and_update().clone();
+            let fresh = latest.since(healed);
+            for group in fresh.groups() {
+                if let Some(index) = fresh.authoritative_commit_index(group) {
+                    goals.entry(group).or_insert(index);
                 }
             }
-            if now.keys().all(|node| caught_up.contains(node)) {
+            for node in fresh.nodes() {
+                if fresh.has_caught_up(node, &goals, &before) && caught_up.insert(node) {
+                    events.emit(Event::CaughtUp { fault, node });
+                }
+            }
+            if latest.nodes().all(|node| caught_up.contains(&node)) {
                 return;
             }
         }

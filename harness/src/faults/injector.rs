@@ -21,11 +21,12 @@ use tokio::task::JoinSet;
 
 use super::{Action, Evidence, InForce, Lane, Resolved, Site, Skip, View, WAIT_AT_MOST, catch_up};
 use crate::run::recorder::Recorder;
+use crate::store::GroupId;
 use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
 use crate::suite::schedule::{Condition, Follow};
 use crate::testbed::clock::{Clock, micros};
 use crate::testbed::events::EventLog;
-use crate::testbed::status::{self, Picture};
+use crate::testbed::status::ClusterStatus;
 use crate::testbed::{TargetFailed, Testbed};
 
 /// Time between two looks at a condition that counts acknowledged writes. Roles are waited for
@@ -42,7 +43,7 @@ pub struct Injector {
     /// What can be done to the cluster.
     pub testbed: Arc<dyn Testbed>,
     /// Who leads.
-    pub picture: watch::Receiver<Picture>,
+    pub status: watch::Receiver<ClusterStatus>,
     /// Counts acknowledged writes.
     pub recorder: Arc<Recorder>,
     /// Takes every step.
@@ -82,7 +83,7 @@ impl Injector {
             let (rng, shared) = (plan.injection(fault.id), shared.clone());
             let reserved = Vec::new();
             let over = is_over.clone();
-            let before = Picture::new();
+            let before = ClusterStatus::default();
             tasks.spawn(Task { shared, over, fault, rng, reserved, before, after, turn }.run());
         }
         Injection { tasks, over }
@@ -146,10 +147,10 @@ impl Shared {
     }
 
     fn view(&self, lane: Lane, faulted: &BTreeSet<(Lane, NodeId)>) -> View {
-        let picture = self.injector.picture.borrow();
-        let leader = status::leader(&picture);
-        let nodes: Vec<NodeId> = picture.keys().copied().collect();
-        let follows = |node: &NodeId| Some(*node) != leader && picture[node].is_some();
+        let status = self.injector.status.borrow();
+        let leader = status.leader(GroupId::DEFAULT);
+        let nodes: Vec<NodeId> = status.nodes().collect();
+        let follows = |node: &NodeId| Some(*node) != leader && status.answers(*node);
         let faulted = faulted.iter().filter(|(other, _)| *other == lane);
         View {
             followers: nodes.iter().copied().filter(follows).collect(),
@@ -187,7 +188,7 @@ struct Task {
     /// The nodes that no other fault may hit at present.
     reserved: Vec<NodeId>,
     /// The status of the nodes just before it began.
-    before: Picture,
+    before: ClusterStatus,
     /// Becomes true when the fault before this one in the plan lets others begin; gone when that
     /// one is over.
     after: Option<watch::Receiver<bool>>,
@@ -330,8 +331,8 @@ impl Task {
                 self.turn.send_replace(true);
             }
             waited_for.get_or_insert(reason);
-            let mut picture = self.shared.injector.picture.clone();
-            self.unless_over(tokio::time::timeout(LOOK, picture.changed())).await.map(drop)?;
+            let mut status = self.shared.injector.status.clone();
+            self.unless_over(tokio::time::timeout(LOOK, status.changed())).await.map(drop)?;
         }
     }
 
@@ -365,7 +366,7 @@ impl Task {
         let shared = self.shared.clone();
         let (testbed, clock) = (&*shared.injector.testbed, shared.injector.clock);
         self.aimed(&fault, record);
-        self.before = shared.injector.picture.borrow().clone();
+        self.before = shared.injector.status.borrow().clone();
         let baseline = Baseline {
             all: shared.injector.recorder.acknowledged(None),
             by_victims: shared.acknowledged(&fault.victims),
@@ -451,8 +452,8 @@ impl Task {
                 record.links.push(link);
             }
         }
-        let picture = self.shared.injector.picture.borrow();
-        let leaders = status::leaders(&picture).map(|(_, node)| node);
+        let status = self.shared.injector.status.borrow();
+        let leaders = status.leaders(GroupId::DEFAULT).map(|(node, _)| node);
         let hit: BTreeSet<NodeId> = leaders.filter(|node| fault.victims.contains(node)).collect();
         record.leaders = record.leaders.iter().copied().chain(hit).collect();
     }
@@ -484,12 +485,12 @@ impl Task {
 
     /// Waits until a node leads that is no victim; for ever when the fault does not follow.
     async fn leader_moved(&self, victims: &[NodeId]) {
-        let mut picture = self.shared.injector.picture.clone();
-        let moved = |picture: &Picture| {
-            status::leader(picture).is_some_and(|leader| !victims.contains(&leader))
+        let mut status = self.shared.injector.status.clone();
+        let moved = |status: &ClusterStatus| {
+            status.leader(GroupId::DEFAULT).is_some_and(|leader| !victims.contains(&leader))
         };
         match self.fault.follow {
-            Some(Follow::Leader) if picture.wait_for(moved).await.is_ok() => {}
+            Some(Follow::Leader) if status.wait_for(moved).await.is_ok() => {}
             _ => std::future::pending().await,
         }
     }
@@ -503,10 +504,10 @@ impl Task {
         undone: anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         if undone.is_ok() {
-            let Injector { clock, events, picture, .. } = &self.shared.injector;
+            let Injector { clock, events, status, .. } = &self.shared.injector;
             record.healed = Some(clock.now());
             self.report(FaultStep::Healed);
-            catch_up::report(record.id, self.before.clone(), events.clone(), picture.clone());
+            catch_up::report(record.id, self.before.clone(), events.clone(), status.clone());
         }
         // It may have been aimed several times: each time it must have taken hold.
         record.effect = match effects.into_iter().collect::<Result<Vec<String>, String>>() {
@@ -558,16 +559,16 @@ impl Task {
     }
 
     fn holds(&self, condition: &Condition, victims: &[NodeId], baseline: &Baseline) -> bool {
-        let Injector { picture, recorder, .. } = &self.shared.injector;
-        let picture = picture.borrow();
+        let Injector { status, recorder, .. } = &self.shared.injector;
+        let status = status.borrow();
         let Condition { leader_is, acknowledged, acknowledged_by_victim, other_leader } = condition;
         let enough = |count: u64, since: u64, wanted: &Option<u64>| {
             wanted.is_none_or(|wanted| count.saturating_sub(since) >= wanted)
         };
         // A node that has lost its agent may still lead.
         let hit = self.shared.owners(victims);
-        let other = || status::leaders(&picture).any(|(_, node)| !hit.contains(&node));
-        leader_is.is_none_or(|node| status::leader(&picture) == Some(node))
+        let other = || status.leaders(GroupId::DEFAULT).any(|(node, _)| !hit.contains(&node));
+        leader_is.is_none_or(|node| status.leader(GroupId::DEFAULT) == Some(node))
             && enough(recorder.acknowledged(None), baseline.all, acknowledged)
             && enough(
                 self.shared.acknowledged(victims),

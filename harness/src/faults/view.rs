@@ -3,12 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_reports::record::Role;
 use splitbrain_workloads::operation::NodeId;
 
 use super::Resolved;
 use super::selector::minority;
-use crate::store::NodeStatus;
 use crate::suite::schedule::Keep;
 
 /// The cluster at the moment of injection, as the harness last saw it.
@@ -114,12 +112,6 @@ impl View {
         let leader = self.leader.ok_or_else(|| Skip::wait("no node leads"))?;
         self.free(leader)
     }
-}
-
-/// Who says that it leads, of several the one in the latest epoch.
-pub(super) fn leading(statuses: &BTreeMap<NodeId, NodeStatus>) -> Option<(NodeId, &NodeStatus)> {
-    let leaders = statuses.iter().filter(|(_, status)| status.role == Role::Leader);
-    leaders.max_by_key(|(_, status)| status.epoch).map(|(node, status)| (*node, status))
 }
 
 /// Why a fault is not injected.

@@ -14,7 +14,7 @@ use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 use tokio::time::Instant;
 
 use super::{Run, SETTLE_BOUND};
-use crate::testbed::status;
+use crate::store::GroupId;
 
 /// How long a client waits after every node has refused a question. A store may refuse at once for as long
 /// as it elects.
@@ -47,7 +47,7 @@ impl Run<'_> {
         let nodes = NodeId::first(self.target.nodes());
         let mut nodes: Vec<NodeId> = nodes.filter(|node| !self.cluster.has_ended(*node)).collect();
         // A primary that was replaced and still runs answers too, but the data of its successor counts.
-        let leader = status::leader(&self.sampler.picture().borrow());
+        let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
         nodes.sort_by_key(|node| Some(*node) != leader);
 
         if !nodes.is_empty() {

@@ -12,8 +12,8 @@ use splitbrain_workloads::operation::{NodeId, Outcome};
 use tokio::time::Instant;
 
 use super::{Run, SETTLE_BOUND};
+use crate::store::GroupId;
 use crate::testbed::clock::micros;
-use crate::testbed::status;
 
 /// The shortest timeout of an attempt. A suite may test a shorter one; this write does not.
 pub(super) const TIMEOUT_MIN: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ impl Run<'_> {
         let bound = self.plan.liveness.map_or(SETTLE_BOUND, |bound| bound.duration());
         let timeout = self.plan.timeout.duration().max(TIMEOUT_MIN);
         let topology = self.cluster.topology();
-        let leader = status::leader(&self.sampler.picture().borrow());
+        let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
         let mut nodes: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
         nodes.sort_by_key(|node| Some(*node) != leader);
 

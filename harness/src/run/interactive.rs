@@ -11,10 +11,10 @@ use splitbrain_reports::record::{Event, Phase};
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Value};
 
 use super::{Clock, Run, Surroundings, begin};
+use crate::store::GroupId;
 use crate::store::description::Description;
 use crate::store::{Endpoints, Topology};
 use crate::suite::plan::PlannedRun;
-use crate::testbed::status;
 
 /// The address of a node for clients, which is that of its proxy; or that of a process beside the nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,9 +42,8 @@ pub async fn stand(
     open: impl FnOnce(&[Endpoint]),
 ) -> anyhow::Result<()> {
     let (recording, started) = begin(plan, surroundings, Clock::start()).await?;
-    let mut run = started?;
+    let run = started?;
     let result = run.until_interrupted(open).await;
-    run.sampler.stop().await;
     let stopped = run.cluster.stop().await;
     recording.finish().await?;
     // Without nodes there is no data.
@@ -60,7 +59,7 @@ impl Run<'_> {
             _ = interrupt.wait_for(|stop| *stop) => return Ok(()),
         }
         self.cluster.open_to_strangers();
-        let leader = status::agreed(&self.sampler.picture().borrow());
+        let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
         let mut lanes = Vec::new();
         let mut endpoints = Vec::new();
         for node in NodeId::first(self.target.nodes()) {

@@ -32,7 +32,7 @@ pub mod trials;
 pub mod unproxied;
 
 use crate::results::space;
-use crate::testbed::status;
+
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -63,7 +63,7 @@ use crate::testbed::cluster::{Cluster, Frozen};
 use crate::testbed::events::EventLog;
 use crate::testbed::host::local::cpu_time::ProcessorTime;
 use crate::testbed::host::local::process::{Cause, Exit, Processes};
-use crate::testbed::status::Sampler;
+use crate::testbed::status::ClusterStatus;
 
 /// How long a cluster may take from the first process to one leader whom all follow. The slowest
 /// target takes two seconds on an idle machine.
@@ -241,23 +241,11 @@ async fn begin(
         interrupt.clone(),
     );
     let run = started.await.map(|cluster| {
-        let sampler = Sampler::start(target.clone(), cluster.topology(), events.clone());
         let timeout = plan.timeout.duration();
         let callers = Callers::new(target.clone(), cluster.topology(), recorder, timeout);
         let (cluster, callers, events) = (Arc::new(cluster), Arc::new(callers), events.clone());
         let generator = Arc::new(Mutex::new(plan.workload.generator(plan.seed)));
-        Run {
-            plan,
-            target,
-            clock,
-            events,
-            directory,
-            interrupt,
-            cluster,
-            sampler,
-            callers,
-            generator,
-        }
+        Run { plan, target, clock, events, directory, interrupt, cluster, callers, generator }
     });
     Ok((recording, run))
 }
@@ -271,13 +259,12 @@ struct Run<'a> {
     directory: RunDirectory,
     interrupt: watch::Receiver<bool>,
     cluster: Arc<Cluster>,
-    sampler: Sampler,
     callers: Arc<Callers>,
     generator: Arc<Mutex<Box<dyn Generator + Send>>>,
 }
 
 impl Run<'_> {
-    async fn on_cluster(mut self, traces: &mut Traces) -> anyhow::Result<()> {
+    async fn on_cluster(self, traces: &mut Traces) -> anyhow::Result<()> {
         let mut injection = None;
         let result = tokio::select! {
             result = self.with_leader(&mut injection, traces) => result,
@@ -290,7 +277,6 @@ impl Run<'_> {
             (traces.faults, _) = injection.finish().await;
         }
         let watched = self.note_unproxied(traces).await;
-        self.sampler.stop().await;
         let fetched = self.cluster.fetch_logs().await;
         let delay = |links: &[_]| self.cluster.measured_delay(links);
         traces.regions = self.plan.regions.as_ref().map(|regions| regions.record(&delay));
@@ -395,14 +381,11 @@ impl Run<'_> {
     async fn ready(&self) -> anyhow::Result<()> {
         let bound = self.target.description().start_timeout_or(READY_BOUND);
         let held = tokio::select! {
-            held = self.hold(bound, status::ready) => held,
+            held = self.hold(bound, ClusterStatus::is_ready) => held,
             ended = self.cluster.unasked_end() => anyhow::bail!(ended),
         };
         if held.is_none() {
-            let picture = self.sampler.picture();
-            let is_silent =
-                |(node, status): (&NodeId, &Option<_>)| status.is_none().then_some(*node);
-            let silent: Vec<NodeId> = picture.borrow().iter().filter_map(is_silent).collect();
+            let silent = self.cluster.status().borrow().silent_nodes();
             let names: Vec<String> = silent.iter().map(NodeId::to_string).collect();
             let (what, cause) = match silent.first() {
                 Some(node) => (
@@ -503,7 +486,7 @@ impl Run<'_> {
     fn inject(&self) -> Injection {
         let injector = Injector {
             testbed: self.cluster.clone(),
-            picture: self.sampler.picture(),
+            status: self.cluster.status(),
             recorder: self.callers.recorder.clone(),
             events: self.events.clone(),
             clock: self.clock,
@@ -522,24 +505,24 @@ impl Run<'_> {
         Ok(self.callers.caller(self.cluster.lane(node).await?, others))
     }
 
-    /// Waits until the picture has been as wanted for a while, within a bound. Returns since when.
+    /// Waits until the status has been as wanted for a while, within a bound. Returns since when.
     async fn hold(
         &self,
         bound: Duration,
-        wanted: impl Fn(&status::Picture) -> bool,
+        wanted: impl Fn(&ClusterStatus) -> bool,
     ) -> Option<Micros> {
-        let mut picture = self.sampler.picture();
+        let mut status = self.cluster.status();
         let deadline = tokio::time::Instant::now() + bound;
         let mut since: Option<Micros> = None;
         loop {
             let now = self.clock.now();
-            since = wanted(&picture.borrow_and_update()).then(|| since.unwrap_or(now));
+            since = wanted(&status.borrow_and_update()).then(|| since.unwrap_or(now));
             if since.is_some_and(|since| u128::from(now.0 - since.0) >= SETTLED_FOR.as_micros()) {
                 return since;
             }
             tokio::select! {
                 () = tokio::time::sleep_until(deadline) => return None,
-                changed = picture.changed() => changed.ok()?,
+                changed = status.changed() => changed.ok()?,
             }
         }
     }

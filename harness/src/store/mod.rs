@@ -19,13 +19,13 @@ mod launcher;
 pub(crate) mod like;
 pub(crate) mod merge;
 mod names;
-mod position;
 pub(crate) mod problems;
 pub(crate) mod program;
 pub(crate) mod request;
 mod role;
 mod shell;
 pub mod spec;
+mod status;
 pub mod target;
 pub(crate) mod template;
 
@@ -36,11 +36,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use async_trait::async_trait;
-use splitbrain_reports::record::Role;
-use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 use thiserror::Error;
 
@@ -49,7 +46,7 @@ use crate::results::secret;
 
 pub use catalog::{kinds, kinds_of, open};
 pub use launcher::{Child, Launcher};
-pub use position::Position;
+pub use status::{GroupId, NodeStatus, Position, Replica};
 pub use target::Target;
 
 /// A target that cannot be used on this machine. The exit code is 4.
@@ -213,44 +210,6 @@ impl Topology {
             let dialled = self.nodes.values().filter_map(|other| other.dial.get(node).copied());
             own.into_iter().flatten().chain(dialled).any(|it| is_named(&it)).then_some(*node)
         })
-    }
-}
-
-/// What a node says of itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeStatus {
-    /// What it says it is.
-    pub role: Role,
-    /// When it was asked. The status describes some later moment.
-    pub asked: Instant,
-    /// The epoch it is in, if it reports one.
-    pub epoch: Option<u64>,
-    /// Whom it takes for the leader.
-    pub leader: Option<NodeId>,
-    /// How far it is in the log.
-    pub position: Position,
-    /// How far it says that it is behind, where a target has a word for that.
-    pub says_behind: Option<Micros>,
-    /// The members that vote, and those that do not yet, as it knows them; empty where a target
-    /// does not say.
-    pub voters: Vec<NodeId>,
-    /// See `voters`.
-    pub learners: Vec<NodeId>,
-}
-
-impl NodeStatus {
-    /// The status of a node that was asked just now and reports only its role.
-    pub fn new(role: Role) -> NodeStatus {
-        NodeStatus {
-            role,
-            asked: Instant::now(),
-            epoch: None,
-            leader: None,
-            position: Position::Unknown,
-            says_behind: None,
-            voters: Vec::new(),
-            learners: Vec::new(),
-        }
     }
 }
 

@@ -24,7 +24,8 @@ use super::names::Names;
 use super::program::{output, program_of};
 use super::request::{self, Request, Response};
 use super::{
-    Client, MemberChange, NodeStatus, Position, RequestError, SetupError, Sidecar, Topology,
+    Client, GroupId, MemberChange, NodeStatus, Position, Replica, RequestError, SetupError,
+    Sidecar, Topology,
 };
 use super::{keys, role, shell, template};
 use crate::results::secret;
@@ -388,7 +389,7 @@ impl Target {
         let description = &*self.description;
         let request = description.status.as_ref().or(description.ready.as_ref());
         let request = request.cloned().unwrap_or_default();
-        let asked = std::time::Instant::now();
+
         let answer = self.ask(&request, topology, node, None, limit).await.ok()?;
         let part = |at: &Option<String>| at.as_ref().map(|at| answer.find(at));
         let number = |at: &Option<String>| {
@@ -427,9 +428,9 @@ impl Target {
             _ if description.lag.is_some() && role == Role::Leader => Position::Lag(0),
             _ => Position::Unknown,
         };
-        Some(NodeStatus {
+        Some(NodeStatus::from(Replica {
+            group: GroupId::DEFAULT,
             role,
-            asked,
             epoch: number(&description.epoch),
             // Where only a leader says so, the others follow the last that did.
             leader: match named {
@@ -438,11 +439,11 @@ impl Target {
                 None => topology.node_of(LAST_LEADER).filter(|_| role != Role::Up),
             },
             position,
-            says_behind: decimal(&description.seconds_behind)
+            reported_delay: decimal(&description.seconds_behind)
                 .map(|seconds| Micros((seconds * 1e6) as u64)),
             voters: members(&description.voters),
             learners: members(&description.learners),
-        })
+        }))
     }
 
     /// Reports a status pointer that matches nothing at any node. After a start timeout (`is_late`),

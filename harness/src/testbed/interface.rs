@@ -5,7 +5,6 @@
 //! the kernel's processes, wait statuses and files, the counters of the target's own traffic, and the
 //! status of the nodes. The return value of a changing method proves nothing.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,14 +13,15 @@ use futures_util::future::join_all;
 use splitbrain_workloads::operation::NodeId;
 use thiserror::Error;
 
+use crate::store::MemberChange;
 use crate::store::clock::ClockReading;
 use crate::store::disk::{DiskOrders, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
-use crate::store::{MemberChange, NodeStatus};
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::host::local::process_table::Entry;
 use crate::testbed::network::link::Link;
 use crate::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
+use crate::testbed::status::ClusterStatus;
 
 /// What the target failed to do, such as to answer after a restart, in words. It is a finding about
 /// the target; every other error of [`Testbed`] is trouble of the machine or of a user's command.
@@ -156,8 +156,8 @@ pub trait Testbed: Send + Sync {
     /// The exit code of a command that only looks.
     async fn probe(&self, node: NodeId, line: &str) -> anyhow::Result<u16>;
 
-    /// What every node says of itself now; those that do not answer are left out.
-    async fn statuses(&self) -> BTreeMap<NodeId, NodeStatus>;
+    /// Returns a status in which no sample is older than this call.
+    async fn fresh_status(&self) -> ClusterStatus;
 
     /// Whether a node is ready to serve now, as after a start.
     async fn is_ready(&self, node: NodeId) -> bool;

@@ -8,7 +8,7 @@ use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 
 use super::sleepers::{
-    Sleepers, inject, inject_all, inject_while, injected, picture_led_by, planned, status,
+    Sleepers, inject, inject_all, inject_while, injected, planned, status, status_led_by,
 };
 
 /// How often faults begin at the same moment.
@@ -34,7 +34,7 @@ async fn a_fault_that_follows_heals_the_old_leader_and_hits_the_new_one() {
         while !watched.process(NodeId(1)).is_some_and(|process| process.is_still()) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        roles.send_replace(picture_led_by(NodeId(2), 2));
+        roles.send_replace(status_led_by(NodeId(2), 2));
     })
     .await;
     assert_eq!(record.victims, [NodeId(1), NodeId(2)]);
@@ -145,7 +145,7 @@ async fn a_fault_that_follows_turned_into_a_no_op_has_no_effect_wherever_it_was_
         while !std::fs::read_to_string(&events).is_ok_and(|text| text.contains("\"in-force\"")) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        roles.send_replace(picture_led_by(NodeId(2), 2));
+        roles.send_replace(status_led_by(NodeId(2), 2));
     })
     .await;
     assert_eq!(record.victims, [NodeId(1), NodeId(2)]);

@@ -14,7 +14,7 @@ use splitbrain::store::clock::ClockReading;
 use splitbrain::store::description::{Description, Setting};
 use splitbrain::store::disk::{DiskOrders, DiskReport};
 use splitbrain::store::spec::TargetKind;
-use splitbrain::store::{MemberChange, NodeStatus};
+use splitbrain::store::{MemberChange, Replica};
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain::testbed::clock::Clock;
@@ -25,7 +25,7 @@ use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Pro
 use splitbrain::testbed::host::local::process_table::{Entry, Root};
 use splitbrain::testbed::network::link::Link;
 use splitbrain::testbed::network::{Dials, HalfOpen, LinkEvidence, Network, Shape};
-use splitbrain::testbed::status::Picture;
+use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
 use splitbrain_reports::record::{Effect, FaultRecord, Role};
 use splitbrain_workloads::history::Header;
@@ -239,11 +239,11 @@ impl Testbed for Sleepers {
         vec![NodeId(4)]
     }
 
-    async fn statuses(&self) -> BTreeMap<NodeId, NodeStatus> {
+    async fn fresh_status(&self) -> ClusterStatus {
         let (leader, epoch) = *self.leads.lock().unwrap();
         let voters: Vec<NodeId> = self.voters.lock().unwrap().iter().copied().collect();
-        let says = |node| NodeStatus { voters: voters.clone(), ..status(node, leader, epoch) };
-        NodeId::first(3).map(|node| (node, says(node))).collect()
+        let says = |node| Replica { voters: voters.clone(), ..status(node, leader, epoch) };
+        NodeId::first(3).map(|node| (node, Some(says(node)))).collect()
     }
 
     async fn replicated_without(&self, _node: NodeId) -> anyhow::Result<()> {
@@ -358,18 +358,18 @@ pub(crate) fn planned(faults: &str) -> PlannedRun {
     plan::expand(&suite, &[kind], Seed(1), None).unwrap().remove(0)
 }
 
-pub(crate) fn picture_led_by(leader: NodeId, epoch: u64) -> Picture {
+pub(crate) fn status_led_by(leader: NodeId, epoch: u64) -> ClusterStatus {
     NodeId::first(3).map(|node| (node, Some(status(node, leader, epoch)))).collect()
 }
 
 /// What a node says of itself.
-pub(crate) fn status(node: NodeId, leader: NodeId, epoch: u64) -> NodeStatus {
+pub(crate) fn status(node: NodeId, leader: NodeId, epoch: u64) -> Replica {
     let role = if node == leader { Role::Leader } else { Role::Follower };
-    NodeStatus {
+    Replica {
         epoch: Some(epoch),
         leader: Some(leader),
         voters: NodeId::first(3).collect(),
-        ..NodeStatus::new(role)
+        ..Replica::new(role)
     }
 }
 
@@ -390,7 +390,7 @@ pub(crate) async fn inject_all(sleepers: &Arc<Sleepers>, faults: &str) -> Vec<Fa
 pub(crate) async fn inject_while<F: Future<Output = ()> + Send + 'static>(
     sleepers: &Arc<Sleepers>,
     faults: &str,
-    meanwhile: impl FnOnce(watch::Sender<Picture>) -> F,
+    meanwhile: impl FnOnce(watch::Sender<ClusterStatus>) -> F,
 ) -> (FaultRecord, String) {
     let (mut records, events) = injected(sleepers, planned(faults), meanwhile).await;
     (records.remove(0), events)
@@ -411,7 +411,7 @@ const LOAD_MAX: Duration = Duration::from_secs(60);
 pub(crate) async fn injected<F: Future<Output = ()> + Send + 'static>(
     sleepers: &Arc<Sleepers>,
     plan: PlannedRun,
-    meanwhile: impl FnOnce(watch::Sender<Picture>) -> F,
+    meanwhile: impl FnOnce(watch::Sender<ClusterStatus>) -> F,
 ) -> (Vec<FaultRecord>, String) {
     let clock = Clock::start();
     let folder = sleepers.folder.path();
@@ -423,9 +423,9 @@ pub(crate) async fn injected<F: Future<Output = ()> + Send + 'static>(
     let events = EventLog::create(&path, clock).unwrap();
     let events = Arc::new(events);
     let text = || std::fs::read_to_string(&path).unwrap();
-    let (roles, picture) = watch::channel(picture_led_by(NodeId(1), 1));
+    let (roles, status) = watch::channel(status_led_by(NodeId(1), 1));
     let injector =
-        Injector { testbed: sleepers.clone(), picture, recorder, events: events.clone(), clock };
+        Injector { testbed: sleepers.clone(), status, recorder, events: events.clone(), clock };
     let last = plan.faults.iter().map(|fault| fault.start.earliest().duration()).max().unwrap();
     let injection = injector.start(&plan);
     let meanwhile = tokio::spawn(meanwhile(roles.clone()));

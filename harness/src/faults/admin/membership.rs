@@ -12,11 +12,10 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::disk::wipe::remove_data;
-use crate::faults::view::leading;
 use crate::faults::{
     Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View,
 };
-use crate::store::MemberChange;
+use crate::store::{GroupId, MemberChange};
 use crate::testbed::TargetFailed;
 
 /// Time between two looks at who the members are: a fraction of the time that a change takes.
@@ -153,15 +152,17 @@ impl Changing {
 
     /// Looks once at who votes, and asks for the next change that is needed. Whether none is.
     async fn pursue(&mut self, site: &Site<'_>, wanted: &BTreeSet<NodeId>) -> bool {
-        let statuses = site.statuses().await;
-        let Some((leader, status)) = leading(&statuses) else { return false };
-        let voters: BTreeSet<NodeId> = status.voters.iter().copied().collect();
-        let learns = !status.learners.is_empty();
+        let status = site.fresh_status().await;
+        let Some((leader, replica)) = status.leading_replica(GroupId::DEFAULT) else {
+            return false;
+        };
+        let voters: BTreeSet<NodeId> = replica.voters.iter().copied().collect();
+        let learns = !replica.learners.is_empty();
         self.last = Some(voters.clone());
         if voters == *wanted && !learns {
             return true;
         }
-        if let Some(node) = wanted.difference(&voters).find(|node| !status.learners.contains(node))
+        if let Some(node) = wanted.difference(&voters).find(|node| !replica.learners.contains(node))
         {
             self.failed = site.change_members(leader, MemberChange::Add(*node)).await.err();
         } else if wanted.is_subset(&voters)
@@ -189,9 +190,9 @@ impl Changing {
 #[async_trait]
 impl Action for Changing {
     async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
-        let statuses = site.statuses().await;
-        if let Some((_, status)) = leading(&statuses) {
-            self.before = status.voters.iter().copied().collect();
+        let status = site.fresh_status().await;
+        if let Some((_, replica)) = status.leading_replica(GroupId::DEFAULT) {
+            self.before = replica.voters.iter().copied().collect();
         }
         if let Some(spare) = self.spare {
             site.restart(spare).await?;
@@ -215,8 +216,9 @@ impl Action for Changing {
                 // What was asked was asked; what came of it is looked at where it was asked, and
                 // one removal is as much as a careful store begins.
                 (Change::Abandon, Some(stays)) => {
-                    let statuses = site.statuses().await;
-                    let voters = statuses.get(&stays).map(|status| &status.voters);
+                    let status = site.fresh_status().await;
+                    let voters =
+                        status.replica(stays, GroupId::DEFAULT).map(|replica| &replica.voters);
                     self.last = voters.map(|voters| voters.iter().copied().collect());
                     self.last.as_ref().is_some_and(|last| *last != self.before)
                 }

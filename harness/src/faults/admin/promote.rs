@@ -1,6 +1,5 @@
 //! The `promote` fault: an operator tells a node to lead, through the target's own interface.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,7 +11,8 @@ use splitbrain_workloads::seed::Stream;
 use crate::faults::{
     Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View,
 };
-use crate::store::NodeStatus;
+use crate::store::{GroupId, Replica};
+use crate::testbed::status::ClusterStatus;
 
 /// Time between two looks at who leads: a fraction of an election.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
@@ -40,12 +40,10 @@ impl Fault for Promote {
     }
 }
 
-type Statuses = BTreeMap<NodeId, NodeStatus>;
-
 #[derive(Default)]
 struct Promoting {
     /// What the nodes said before the promotion.
-    before: Statuses,
+    before: ClusterStatus,
     /// The target's answer, if it did not accept the promotion.
     refusal: Option<String>,
     /// The node that was seen to lead in the latest epoch before the promotion.
@@ -57,8 +55,8 @@ struct Promoting {
 #[async_trait]
 impl Action for Promoting {
     async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
-        self.before = site.statuses().await;
-        self.led_already = leader_of(&self.before, latest_epoch(&self.before));
+        self.before = site.fresh_status().await;
+        self.led_already = old_leader(&self.before, &self.before);
         for node in site.victims {
             // An answer can be lost, so only the statuses decide whether a node was promoted.
             self.refusal = site.promote(*node).await?;
@@ -68,9 +66,9 @@ impl Action for Promoting {
 
     async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
         loop {
-            let now = site.statuses().await;
+            let now = site.fresh_status().await;
             self.leads = new_leader(&self.before, &now);
-            self.led_already = leader_of(&now, latest_epoch(&self.before)).or(self.led_already);
+            self.led_already = old_leader(&self.before, &now).or(self.led_already);
             if self.leads.is_some() {
                 force.end().await;
                 return Ok(());
@@ -83,7 +81,7 @@ impl Action for Promoting {
 
     fn effect(&self, site: &Site<'_>) -> Evidence {
         let Some((leader, epoch)) = self.leads else {
-            let mut why = match (latest_epoch(&self.before), self.led_already) {
+            let mut why = match (self.before.latest_epoch(GroupId::DEFAULT), self.led_already) {
                 (None, _) => "no follower became the leader".to_string(),
                 (Some(epoch), None) => format!("no node led in a later epoch than {epoch}"),
                 (Some(epoch), Some(old)) => {
@@ -112,26 +110,21 @@ impl Action for Promoting {
 }
 
 /// The node that has become the leader, and its epoch.
-fn new_leader(before: &Statuses, now: &Statuses) -> Option<(NodeId, Option<u64>)> {
-    let is_new = |node: &NodeId, status: &NodeStatus| match latest_epoch(before) {
+fn new_leader(before: &ClusterStatus, now: &ClusterStatus) -> Option<(NodeId, Option<u64>)> {
+    let is_new = |(node, leader): &(NodeId, &Replica)| match before.latest_epoch(leader.group) {
         // Some stores have no epochs, and standbys may know none without their primary. Then only a former
         // follower counts, because an old primary that starts again was not promoted.
-        None => before.get(node).is_some_and(|then| then.role != Role::Leader),
-        epoch => status.epoch > epoch,
+        None => before.replica(*node, leader.group).is_some_and(|then| then.role != Role::Leader),
+        epoch => leader.epoch > epoch,
     };
-    let leaders = now.iter().filter(|(node, it)| it.role == Role::Leader && is_new(node, it));
-    leaders.map(|(node, status)| (*node, status.epoch)).max_by_key(|(_, epoch)| *epoch)
+    let leaders = now.leaders(GroupId::DEFAULT).filter(is_new);
+    leaders.map(|(node, leader)| (node, leader.epoch)).max_by_key(|(_, epoch)| *epoch)
 }
 
-/// The latest epoch of any node, if one reports any.
-fn latest_epoch(statuses: &Statuses) -> Option<u64> {
-    statuses.values().filter_map(|status| status.epoch).max()
-}
-
-/// Who leads in this very epoch.
-fn leader_of(statuses: &Statuses, epoch: Option<u64>) -> Option<NodeId> {
-    let leads = |status: &NodeStatus| status.role == Role::Leader && status.epoch == epoch;
-    statuses.iter().find(|(_, status)| leads(status)).map(|(node, _)| *node)
+/// Returns the node that now leads in the latest epoch from before the promotion.
+fn old_leader(before: &ClusterStatus, now: &ClusterStatus) -> Option<NodeId> {
+    let epoch = before.latest_epoch(GroupId::DEFAULT);
+    now.leaders(GroupId::DEFAULT).find(|(_, leader)| leader.epoch == epoch).map(|(node, _)| node)
 }
 
 #[cfg(test)]
@@ -140,8 +133,8 @@ mod tests {
 
     use super::*;
 
-    fn statuses(nodes: &[(u16, Role, Option<u64>)]) -> Statuses {
-        let status = |role, epoch| NodeStatus { epoch, ..NodeStatus::new(role) };
+    fn statuses(nodes: &[(u16, Role, Option<u64>)]) -> ClusterStatus {
+        let status = |role, epoch| Some(Replica { epoch, ..Replica::new(role) });
         nodes.iter().map(|&(node, role, epoch)| (NodeId(node), status(role, epoch))).collect()
     }
 

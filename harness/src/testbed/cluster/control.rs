@@ -1,7 +1,6 @@
 //! What the injector does to a run's cluster, and what it looks at: the cluster's side of [`Testbed`].
 //! It decides nothing.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -9,17 +8,17 @@ use anyhow::{Context as _, bail};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use nix::sys::signal::Signal;
-use splitbrain_reports::record::{ProcessChange, Role};
+use splitbrain_reports::record::ProcessChange;
 use splitbrain_workloads::operation::NodeId;
 
 use super::launch::{ASK_INTERVAL, absolute};
 use super::{ASK_BOUND, CLOCK_TRIES, Cluster};
 use crate::results::sparse;
+use crate::store::MemberChange;
 use crate::store::clock::ClockReading;
 use crate::store::disk::{self, DiskOrders, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::Request;
-use crate::store::{MemberChange, NodeStatus};
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::host::local::limits;
 use crate::testbed::host::local::process::{ClusterError, Owner};
@@ -27,6 +26,7 @@ use crate::testbed::host::local::process_table::{self, Entry, ProcessTable};
 use crate::testbed::log_tail::tail_of_node;
 use crate::testbed::network::link::Link;
 use crate::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
+use crate::testbed::status::ClusterStatus;
 use crate::testbed::{DataChange, Instrument, Program, Replacement, TargetFailed, Testbed};
 
 /// How long a node whose disk failed may take to end by itself: it was told of the failure before the
@@ -237,12 +237,8 @@ impl Testbed for Cluster {
         all.skip(usize::from(self.target.nodes())).collect()
     }
 
-    async fn statuses(&self) -> BTreeMap<NodeId, NodeStatus> {
-        let all = NodeId::first(self.target.nodes() + self.target.spares());
-        let asked = all.map(async |node| {
-            Some((node, self.target.status(&self.topology, node, ASK_BOUND).await?))
-        });
-        join_all(asked).await.into_iter().flatten().collect()
+    async fn fresh_status(&self) -> ClusterStatus {
+        self.poller.fresh().await
     }
 
     async fn is_ready(&self, node: NodeId) -> bool {
@@ -250,31 +246,22 @@ impl Testbed for Cluster {
     }
 
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()> {
-        let waiting = async {
-            let mut led: Option<(Leadership, tokio::time::Instant)> = None;
-            let mut floor = None;
-            loop {
-                let others = self.statuses_without(node).await;
-                let leader = others.as_deref().and_then(agreed);
-                let now = tokio::time::Instant::now();
-                led = leader.map(|leader| match led {
-                    Some((known, since)) if known == leader => (known, since),
-                    _ => (leader, now),
-                });
-                if led.is_none_or(|(_, since)| now - since < LED_FOR) {
-                    floor = None;
-                } else if let Some(others) = others {
-                    let committed =
-                        others.iter().filter_map(|(_, status)| status.position.committed());
-                    floor = floor.or(committed.max());
-                    if others.iter().all(|(_, status)| status.position.has_reached(floor)) {
-                        return;
-                    }
-                }
-                tokio::time::sleep(ASK_INTERVAL).await;
+        let (began, mut status) = (Instant::now(), self.status());
+        let (mut leaders, mut since, mut goals) = (None, began, None);
+        let waiting = status.wait_for(|status| {
+            let others = status.since(began).without(node);
+            let leader =
+                |group| others.leading_replica(group).map(|(node, leader)| (node, leader.epoch));
+            let current = others
+                .is_ready()
+                .then(|| others.groups().into_iter().map(leader).collect::<Vec<_>>());
+            if current.is_none() || current != leaders {
+                (leaders, since, goals) = (current, Instant::now(), None);
             }
-        };
-        tokio::time::timeout(REPLICATED_BOUND, waiting).await.map_err(|_| {
+            since.elapsed() >= LED_FOR
+                && others.is_settled(goals.get_or_insert_with(|| others.commit_indices()))
+        });
+        tokio::time::timeout(REPLICATED_BOUND, waiting).await.map(drop).map_err(|_| {
             let what = format!(
                 "the other nodes did not apply all committed entries within {} s, so {node} cannot \
                  be started without its data",
@@ -450,15 +437,6 @@ impl Cluster {
     pub(super) fn data_directory(&self, node: NodeId) -> PathBuf {
         self.directory.node(node).join("data")
     }
-
-    /// What every other node says of itself; `None` unless all answer.
-    async fn statuses_without(&self, node: NodeId) -> Option<Vec<(NodeId, NodeStatus)>> {
-        let others = NodeId::first(self.target.nodes()).filter(|other| *other != node);
-        let asked = others.map(async |other| {
-            Some((other, self.target.status(&self.topology, other, ASK_BOUND).await?))
-        });
-        join_all(asked).await.into_iter().collect()
-    }
 }
 
 /// The store's refusal of an operator's request, if any. A command that fails is an error instead,
@@ -482,19 +460,4 @@ fn of_the_target(error: ClusterError) -> anyhow::Error {
         ClusterError::Ended { .. } => TargetFailed(error.to_string()).into(),
         error => error.into(),
     }
-}
-
-/// A leader and its epoch; `None` in a store without leaders.
-type Leadership = Option<(NodeId, Option<u64>)>;
-
-/// The leadership on which all of these agree, if they do.
-fn agreed(statuses: &[(NodeId, NodeStatus)]) -> Option<Leadership> {
-    if statuses.iter().all(|(_, status)| status.role == Role::Up) {
-        return Some(None);
-    }
-    let (node, leader) = statuses.iter().find(|(_, status)| status.role == Role::Leader)?;
-    let follows = |(_, status): &(NodeId, NodeStatus)| {
-        status.leader == Some(*node) && status.epoch == leader.epoch
-    };
-    statuses.iter().all(follows).then_some(Some((*node, leader.epoch)))
 }

@@ -30,6 +30,7 @@ use hashes::Hashes;
 use super::events::EventLog;
 use super::expected_exits::Tolerance;
 use super::log_tail::log_tail;
+use super::status::{ClusterStatus, StatusPoller};
 use crate::results::directory::RunDirectory;
 use crate::store::clock::ClockControl;
 use crate::store::driver::Driver;
@@ -80,6 +81,7 @@ pub struct Cluster {
     /// What the nodes are started with.
     instruments: BTreeSet<Instrument>,
     watch: Mutex<Option<monitor::Watch>>,
+    poller: StatusPoller,
 }
 
 impl Cluster {
@@ -134,6 +136,7 @@ impl Cluster {
             clocks: Mutex::default(),
             instruments: spec.instruments,
             watch: Mutex::default(),
+            poller: StatusPoller::default(),
         };
         // A process that is being started is known to nobody yet, so nobody could end it.
         let interrupted = async {
@@ -145,7 +148,10 @@ impl Cluster {
             _still = interrupted => Err(anyhow::anyhow!("interrupted")),
         };
         match launched {
-            Ok(()) => Ok(cluster),
+            Ok(()) => {
+                cluster.poller.start(&cluster.target, &cluster.topology, &cluster.events).await;
+                Ok(cluster)
+            }
             Err(error) => {
                 cluster.stop().await.ok();
                 Err(match cluster.dropped_udp().first() {
@@ -154,6 +160,11 @@ impl Cluster {
                 })
             }
         }
+    }
+
+    /// Returns a receiver of the latest status, to read or to wait on.
+    pub fn status(&self) -> watch::Receiver<ClusterStatus> {
+        self.poller.watch()
     }
 
     /// Its addresses.
@@ -200,6 +211,7 @@ impl Cluster {
     /// When something of the machine has kept the cluster from working before, so that what was seen
     /// of it says nothing of the target.
     pub async fn stop(&self) -> anyhow::Result<()> {
+        self.poller.stop().await;
         // What the nodes share comes last, so that none of them complains of its absence.
         let processes: Vec<Arc<Process>> = {
             let running = self.running.lock().expect("no holder of this lock panics");

@@ -1,8 +1,8 @@
-//! How far nodes are behind the leader, by their own status.
+//! Measures the replication lag of the default group in time, from the positions that nodes report.
 //!
-//! A node is behind since the moment at which the leader had committed something that the node has not
-//! applied. Only what the leader had said before the node was asked counts, so slow answers make no lag.
-//! A node that starts again replays its log from an old position. It was not behind while it had everything.
+//! A node has been behind since the leader first reported a commit index that the node has not applied.
+//! Only reports from before the node was asked count, so a slow answer causes no lag. A node that replays
+//! its log after a restart has been behind only since it was last up to date.
 
 use std::collections::BTreeMap;
 
@@ -10,67 +10,67 @@ use splitbrain_reports::record::Event;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
-use crate::testbed::status::{Picture, leaders};
+use super::ClusterStatus;
+use crate::store::GroupId;
 
-/// Changes of less than this are no event; roles are sampled half as often.
-const STEP: u64 = 100_000;
+/// The resolution of lag events in microseconds: two polling intervals.
+const RESOLUTION: u64 = 100_000;
 
-/// What has been seen so far.
+/// The history of positions from which lag is computed.
 #[derive(Default)]
-pub(crate) struct Lags {
-    /// When the leader was first seen at each position. Both grow.
+pub(super) struct LagTracker {
+    /// When the leader first reported each commit index. Sorted by both.
     committed: Vec<(Micros, u64)>,
-    /// Until when each node is known to have had everything.
-    complete: BTreeMap<NodeId, Micros>,
+    /// Until when each node is known to have been up to date.
+    up_to_date: BTreeMap<NodeId, Micros>,
     /// The last applied index that each node reported.
     applied: BTreeMap<NodeId, u64>,
-    /// What the last event of each node said, in steps.
-    told: BTreeMap<NodeId, (u64, Option<u64>)>,
+    /// The measured and the reported lag in each node's last event, in units of [`RESOLUTION`].
+    emitted: BTreeMap<NodeId, (u64, Option<u64>)>,
 }
 
-impl Lags {
-    /// Takes a new picture, in which one node has answered what it was asked at `asked`. The event tells
-    /// how far it is behind, if that has changed.
-    pub(crate) fn look(
+impl LagTracker {
+    /// Takes in a new sample of `node`, requested at `asked`. Returns an event if its lag has changed.
+    pub(super) fn observe(
         &mut self,
-        picture: &Picture,
+        status: &ClusterStatus,
         node: NodeId,
         asked: Micros,
         now: Micros,
     ) -> Option<Event> {
-        let status = picture.get(&node)?.as_ref()?;
-        // A node that loses its leader may stop reporting a position, and falls behind all the same.
-        self.applied.extend(status.position.applied().map(|applied| (node, applied)));
+        let replica = status.replica(node, GroupId::DEFAULT)?;
+        // A node that loses its leader may stop reporting a position, but it still falls behind.
+        self.applied.extend(replica.position.applied().map(|applied| (node, applied)));
         let applied = *self.applied.get(&node)?;
-        let highest = leaders(picture).map(|(epoch, _)| epoch).max();
-        let mut leading = leaders(picture).filter(|(epoch, _)| Some(*epoch) == highest);
-        // Of two leaders in one epoch, nobody can tell whose positions count.
-        if let (Some((_, leader)), None) = (leading.next(), leading.next())
-            && leader == node
-            && let Some(committed) = status.position.committed()
+        // With two leaders in one epoch, it is unknown whose commit index counts.
+        let mut rivals =
+            status.leaders(replica.group).filter(|(_, leader)| leader.epoch >= replica.epoch);
+        if rivals.next().is_some_and(|(leader, _)| leader == node)
+            && rivals.next().is_none()
+            && let Some(committed) = replica.position.committed()
         {
-            // A new leader may not have what the one before had committed for itself.
-            let kept = self.committed.partition_point(|(_, at)| *at <= committed);
-            self.committed.truncate(kept);
-            if self.committed.last().is_none_or(|(_, at)| *at < committed) {
+            // A new leader may lack entries that its predecessor reported as committed.
+            self.committed
+                .truncate(self.committed.partition_point(|(_, index)| *index <= committed));
+            if self.committed.last().is_none_or(|(_, index)| *index < committed) {
                 self.committed.push((now, committed));
             }
         }
-        let known = self.committed.partition_point(|(at, _)| *at < asked);
-        let known = &self.committed[..known];
-        let (_, newest) = known.last()?;
-        let missing = known.get(known.partition_point(|(_, at)| *at <= applied));
-        let complete = self.complete.entry(node).or_default();
-        *complete = missing.map_or(asked, |(since, _)| *since).max(*complete);
-        let behind = Micros(asked.0 - complete.0);
-        let tells = (behind.0 / STEP, status.says_behind.map(|says| says.0 / STEP));
+        let earlier = &self.committed[..self.committed.partition_point(|(at, _)| *at < asked)];
+        let (_, newest) = earlier.last()?;
+        let missing = earlier.get(earlier.partition_point(|(_, index)| *index <= applied));
+        let up_to_date = self.up_to_date.entry(node).or_default();
+        *up_to_date = missing.map_or(asked, |(since, _)| *since).max(*up_to_date);
+        let behind = Micros(asked.0 - up_to_date.0);
+        let rounded =
+            (behind.0 / RESOLUTION, replica.reported_delay.map(|delay| delay.0 / RESOLUTION));
         let event = Event::Lag {
             node,
             behind,
             positions: newest.saturating_sub(applied),
-            says: status.says_behind,
+            says: replica.reported_delay,
         };
-        (self.told.insert(node, tells) != Some(tells)).then_some(event)
+        (self.emitted.insert(node, rounded) != Some(rounded)).then_some(event)
     }
 }
 
@@ -79,69 +79,82 @@ mod tests {
     use splitbrain_reports::record::Role;
 
     use super::*;
-    use crate::store::{NodeStatus, Position};
+    use crate::store::{Position, Replica};
 
-    fn status(role: Role, epoch: u64, applied: u64) -> Option<NodeStatus> {
-        Some(NodeStatus {
+    fn replica(role: Role, epoch: u64, applied: u64) -> Option<Replica> {
+        Some(Replica {
             epoch: Some(epoch),
             position: Position::Log { applied, committed: applied },
-            ..NodeStatus::new(role)
+            ..Replica::new(role)
         })
     }
 
-    /// What a node is told to be behind, in milliseconds, when it answers at once.
-    fn look(lags: &mut Lags, at: u64, node: u16, statuses: [Option<NodeStatus>; 2]) -> Option<u64> {
-        let picture = NodeId::first(2).zip(statuses).collect();
+    /// Returns the lag in the event for a node that answers at once, in milliseconds.
+    fn observe(
+        lags: &mut LagTracker,
+        at: u64,
+        node: u16,
+        replicas: [Option<Replica>; 2],
+    ) -> Option<u64> {
+        let status = NodeId::first(2).zip(replicas).collect();
         let at = Micros(at * 1000);
-        match lags.look(&picture, NodeId(node), at, at) {
+        match lags.observe(&status, NodeId(node), at, at) {
             Some(Event::Lag { behind, .. }) => Some(behind.0 / 1000),
             _ => None,
         }
     }
 
     #[test]
-    fn a_node_is_behind_since_the_leader_had_what_it_has_not() {
-        let mut lags = Lags::default();
-        let leads = |applied| status(Role::Leader, 1, applied);
-        let follows = |applied| status(Role::Follower, 1, applied);
-        look(&mut lags, 1_000, 1, [leads(10), follows(10)]);
-        assert_eq!(look(&mut lags, 1_010, 2, [leads(10), follows(10)]), Some(0));
-        look(&mut lags, 2_000, 1, [leads(20), follows(10)]);
-        look(&mut lags, 2_050, 1, [leads(30), follows(10)]);
-        assert_eq!(look(&mut lags, 2_060, 2, [leads(30), follows(10)]), None, "that is no change");
-        assert_eq!(look(&mut lags, 5_000, 2, [leads(30), follows(10)]), Some(3_000));
-        assert_eq!(look(&mut lags, 5_200, 2, [leads(30), follows(20)]), Some(3_150));
-        assert_eq!(look(&mut lags, 5_300, 2, [leads(30), follows(30)]), Some(0));
+    fn lag_counts_from_the_oldest_commit_that_a_node_has_not_applied() {
+        let mut lags = LagTracker::default();
+        let leader = |applied| replica(Role::Leader, 1, applied);
+        let follower = |applied| replica(Role::Follower, 1, applied);
+        observe(&mut lags, 1_000, 1, [leader(10), follower(10)]);
+        assert_eq!(observe(&mut lags, 1_010, 2, [leader(10), follower(10)]), Some(0));
+        observe(&mut lags, 2_000, 1, [leader(20), follower(10)]);
+        observe(&mut lags, 2_050, 1, [leader(30), follower(10)]);
+        assert_eq!(
+            observe(&mut lags, 2_060, 2, [leader(30), follower(10)]),
+            None,
+            "the lag is unchanged"
+        );
+        assert_eq!(observe(&mut lags, 5_000, 2, [leader(30), follower(10)]), Some(3_000));
+        assert_eq!(observe(&mut lags, 5_200, 2, [leader(30), follower(20)]), Some(3_150));
+        assert_eq!(observe(&mut lags, 5_300, 2, [leader(30), follower(30)]), Some(0));
     }
 
     #[test]
-    fn a_node_that_replays_its_log_is_behind_since_it_last_had_everything() {
-        let mut lags = Lags::default();
-        let picture = |leader, follower| {
-            [status(Role::Leader, 1, leader), status(Role::Follower, 1, follower)]
+    fn a_node_that_replays_its_log_is_behind_since_it_was_last_up_to_date() {
+        let mut lags = LagTracker::default();
+        let status = |leader, follower| {
+            [replica(Role::Leader, 1, leader), replica(Role::Follower, 1, follower)]
         };
-        look(&mut lags, 1_000, 1, picture(10, 10));
-        look(&mut lags, 9_000, 1, picture(90, 90));
-        assert_eq!(look(&mut lags, 9_010, 2, picture(90, 90)), Some(0));
-        assert_eq!(look(&mut lags, 9_510, 2, picture(90, 0)), Some(500));
+        observe(&mut lags, 1_000, 1, status(10, 10));
+        observe(&mut lags, 9_000, 1, status(90, 90));
+        assert_eq!(observe(&mut lags, 9_010, 2, status(90, 90)), Some(0));
+        assert_eq!(observe(&mut lags, 9_510, 2, status(90, 0)), Some(500));
     }
 
     #[test]
-    fn nobody_is_behind_what_the_next_leader_does_not_have() {
-        let mut lags = Lags::default();
-        let (old, follows) = (status(Role::Leader, 1, 50), status(Role::Follower, 1, 10));
-        look(&mut lags, 1_000, 1, [old.clone(), follows]);
-        let new = status(Role::Leader, 2, 12);
-        assert_eq!(look(&mut lags, 3_000, 2, [old.clone(), new.clone()]), None, "it was just seen");
-        assert_eq!(look(&mut lags, 3_100, 2, [old, new]), Some(0));
+    fn entries_that_a_new_leader_lacks_cause_no_lag() {
+        let mut lags = LagTracker::default();
+        let (old, follower) = (replica(Role::Leader, 1, 50), replica(Role::Follower, 1, 10));
+        observe(&mut lags, 1_000, 1, [old.clone(), follower]);
+        let new = replica(Role::Leader, 2, 12);
+        assert_eq!(
+            observe(&mut lags, 3_000, 2, [old.clone(), new.clone()]),
+            None,
+            "its first report"
+        );
+        assert_eq!(observe(&mut lags, 3_100, 2, [old, new]), Some(0));
     }
 
     #[test]
-    fn what_the_leader_said_after_a_node_was_asked_makes_no_lag() {
-        let mut lags = Lags::default();
-        let picture = [status(Role::Leader, 1, 10), status(Role::Follower, 1, 5)];
-        look(&mut lags, 1_000, 1, picture.clone());
-        let picture = NodeId::first(2).zip(picture).collect();
-        assert_eq!(lags.look(&picture, NodeId(2), Micros(999_000), Micros(1_300_000)), None);
+    fn commits_reported_after_a_node_was_asked_cause_no_lag() {
+        let mut lags = LagTracker::default();
+        let status = [replica(Role::Leader, 1, 10), replica(Role::Follower, 1, 5)];
+        observe(&mut lags, 1_000, 1, status.clone());
+        let status = NodeId::first(2).zip(status).collect();
+        assert_eq!(lags.observe(&status, NodeId(2), Micros(999_000), Micros(1_300_000)), None);
     }
 }

@@ -1,186 +1,292 @@
-//! Who says it leads: samples the status of every node at its real port, past all proxies.
+//! The status of the cluster: which nodes answer, which replicas lead, and how far each one is.
 //!
-//! One task a node, so that a paused node delays nobody else's sample. Faults aim by the picture
-//! it holds, conditions wait on it, and the journal gets every change.
+//! One [`StatusPoller`] asks the nodes. All other code reads or waits on the [`ClusterStatus`] that it
+//! publishes, so waiting adds no load to the store under test.
 
-pub(crate) mod lag;
+mod lag;
+mod poller;
 pub mod states;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
-use splitbrain_reports::record::{Event, Role};
+use splitbrain_reports::record::Role;
 use splitbrain_workloads::operation::NodeId;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
 
-use super::events::EventLog;
-use crate::store::{NodeStatus, Position, Target, Topology};
-use crate::testbed::status::lag::Lags;
-use crate::testbed::status::states::States;
+use crate::store::{GroupId, NodeStatus, Position, Replica};
 
-/// Time between two samples of a node. Ten samples fit into the shortest election time-out that
-/// survives a busy machine, and the cost is twenty small requests a second and node.
-const INTERVAL: Duration = Duration::from_millis(50);
+pub(super) use poller::StatusPoller;
 
-/// How long a node may take to answer before it counts as silent. A healthy node answers within
-/// a few milliseconds, on a busy machine within some tens.
-const LIMIT: Duration = Duration::from_millis(300);
+/// A commit index for each group that reports one.
+pub type CommitIndices = BTreeMap<GroupId, u64>;
 
-/// The last sample of every node; `None` for one that did not answer.
-pub type Picture = BTreeMap<NodeId, Option<NodeStatus>>;
-
-/// Samples until dropped.
-pub struct Sampler {
-    picture: watch::Receiver<Picture>,
-    tasks: JoinSet<()>,
+/// The latest status of every node.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterStatus {
+    samples: BTreeMap<NodeId, Sample>,
 }
 
-impl Sampler {
-    /// Begins to sample all nodes. A spare is in the picture only while it answers.
-    pub fn start(target: Arc<Target>, topology: Arc<Topology>, events: Arc<EventLog>) -> Sampler {
-        let founders = target.nodes();
-        let is_spare = move |node: NodeId| node.0 > founders;
-        let founders = topology.nodes.keys().filter(|node| !is_spare(**node));
-        let silent: Picture = founders.map(|node| (*node, None)).collect();
-        let (sender, picture) = watch::channel(silent);
-        let sender = Arc::new(sender);
-        let seen = Arc::new(Mutex::new((States::default(), Lags::default())));
-        let mut tasks = JoinSet::new();
-        for node in topology.nodes.keys().copied().filter(|it| !topology.beside.contains_key(it)) {
-            let (target, topology) = (target.clone(), topology.clone());
-            let (events, sender) = (events.clone(), sender.clone());
-            let seen = seen.clone();
-            tasks.spawn(async move {
-                let mut said = is_spare(node).then(|| summary(None));
-                loop {
-                    let asked = events.now();
-                    let status = target.status(&topology, node, LIMIT).await;
-                    let says = summary(status.as_ref());
-                    if said != Some(says) {
-                        let (role, epoch, leader) = says;
-                        events.emit(Event::Role { node, role, epoch, leader });
-                        said = Some(says);
-                    }
-                    sender.send_modify(|picture| match status {
-                        None if is_spare(node) => drop(picture.remove(&node)),
-                        status => drop(picture.insert(node, status)),
-                    });
-                    let new = {
-                        let mut seen = seen.lock().expect("no holder of this lock panics");
-                        let (states, lags) = &mut *seen;
-                        let picture = sender.borrow();
-                        let lag = lags.look(&picture, node, asked, events.now());
-                        [states.look(&picture).map(Event::State), lag]
-                    };
-                    new.into_iter().flatten().for_each(|event| events.emit(event));
-                    tokio::time::sleep(INTERVAL).await;
-                }
-            });
+/// The result of one status request.
+#[derive(Clone, Debug)]
+struct Sample {
+    /// When the request was sent. The status describes some later moment.
+    asked: Instant,
+    /// `None` if the node did not answer.
+    status: Option<NodeStatus>,
+    is_spare: bool,
+}
+
+/// Builds the current status of a cluster with one replica per node; `None` is a silent node.
+impl FromIterator<(NodeId, Option<Replica>)> for ClusterStatus {
+    fn from_iter<I: IntoIterator<Item = (NodeId, Option<Replica>)>>(nodes: I) -> ClusterStatus {
+        let sample = |replica: Option<Replica>| Sample {
+            asked: Instant::now(),
+            status: replica.map(NodeStatus::from),
+            is_spare: false,
+        };
+        let samples = nodes.into_iter().map(|(node, replica)| (node, sample(replica)));
+        ClusterStatus { samples: samples.collect() }
+    }
+}
+
+impl ClusterStatus {
+    /// Returns the initial members, and the spares that answer.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        let samples = self.samples.iter();
+        samples
+            .filter(|(_, sample)| !sample.is_spare || sample.status.is_some())
+            .map(|(node, _)| *node)
+    }
+
+    /// Returns whether a node answered the latest request.
+    pub fn answers(&self, node: NodeId) -> bool {
+        self.status(node).is_some()
+    }
+
+    /// Returns the members that did not answer the latest request.
+    pub fn silent_nodes(&self) -> Vec<NodeId> {
+        self.nodes().filter(|node| !self.answers(*node)).collect()
+    }
+
+    /// Returns a copy in which every node that was last asked before `instant` counts as silent.
+    pub fn since(&self, instant: Instant) -> ClusterStatus {
+        let mut recent = self.clone();
+        for sample in recent.samples.values_mut().filter(|sample| sample.asked < instant) {
+            sample.status = None;
         }
-        Sampler { picture, tasks }
+        recent
     }
 
-    /// Ends all sampling and waits for it.
-    pub async fn stop(&mut self) {
-        self.tasks.shutdown().await;
+    /// Returns the status of all other nodes.
+    pub fn without(mut self, node: NodeId) -> ClusterStatus {
+        self.samples.remove(&node);
+        self
     }
 
-    /// The picture, to look at and to wait on.
-    pub fn picture(&self) -> watch::Receiver<Picture> {
-        self.picture.clone()
+    /// Returns the groups that have a replica on a node that answers.
+    pub fn groups(&self) -> BTreeSet<GroupId> {
+        self.all_replicas().map(|(_, replica)| replica.group).collect()
     }
-}
 
-fn summary(status: Option<&NodeStatus>) -> (Role, Option<u64>, Option<NodeId>) {
-    match status {
-        Some(status) => (status.role, status.epoch, status.leader),
-        None => (Role::Silent, None, None),
+    /// Returns a node's replica of a group.
+    pub fn replica(&self, node: NodeId, group: GroupId) -> Option<&Replica> {
+        self.status(node)?.replicas.iter().find(|replica| replica.group == group)
     }
-}
 
-/// The node that leads: of those that say so, the one in the highest epoch.
-pub fn leader(picture: &Picture) -> Option<NodeId> {
-    leaders(picture).max().map(|(_, node)| node)
-}
+    /// Returns the replicas of a group on the nodes that answer.
+    pub fn replicas(&self, group: GroupId) -> impl Iterator<Item = (NodeId, &Replica)> {
+        self.all_replicas().filter(move |(_, replica)| replica.group == group)
+    }
 
-/// All nodes that say they lead, with their epochs.
-pub fn leaders(picture: &Picture) -> impl Iterator<Item = (Option<u64>, NodeId)> {
-    picture.iter().filter_map(|(node, status)| match status {
-        Some(status) if status.role == Role::Leader => Some((status.epoch, *node)),
-        _ => None,
-    })
-}
+    /// Returns all replicas that claim to lead a group. There can be several, or none.
+    pub fn leaders(&self, group: GroupId) -> impl Iterator<Item = (NodeId, &Replica)> {
+        self.replicas(group).filter(|(_, replica)| replica.role == Role::Leader)
+    }
 
-/// Whether the cluster is of one mind: one leader whom all nodes follow in its epoch.
-pub fn agreed(picture: &Picture) -> Option<NodeId> {
-    let leader = leader(picture)?;
-    let epoch = picture[&leader].as_ref()?.epoch;
-    let follows = |status: &Option<NodeStatus>| {
-        status.as_ref().is_some_and(|s| s.leader == Some(leader) && s.epoch == epoch)
-    };
-    picture.values().all(follows).then_some(leader)
-}
+    /// Returns the leader with the highest epoch.
+    pub fn leader(&self, group: GroupId) -> Option<NodeId> {
+        self.leading_replica(group).map(|(node, _)| node)
+    }
 
-/// Whether the cluster can serve, as far as anybody can tell: all nodes follow one leader, or all
-/// answer where nobody says who leads.
-pub fn ready(picture: &Picture) -> bool {
-    let is_up = |status: &Option<NodeStatus>| status.as_ref().is_some_and(|it| it.role == Role::Up);
-    agreed(picture).is_some() || picture.values().all(is_up)
-}
+    /// Returns the leader with the highest epoch, and its replica.
+    pub fn leading_replica(&self, group: GroupId) -> Option<(NodeId, &Replica)> {
+        self.leaders(group).max_by_key(|(_, replica)| replica.epoch)
+    }
 
-/// The highest commit index that any node reports.
-pub fn committed(picture: &Picture) -> Option<u64> {
-    picture.values().flatten().filter_map(|status| status.position.committed()).max()
-}
+    /// Returns the highest epoch that any replica of a group reports.
+    pub fn latest_epoch(&self, group: GroupId) -> Option<u64> {
+        self.replicas(group).filter_map(|(_, replica)| replica.epoch).max()
+    }
 
-/// Whether any node reports a position.
-pub fn has_positions(picture: &Picture) -> bool {
-    picture.values().flatten().any(|status| status.position != Position::Unknown)
-}
+    /// Returns the highest commit index that any replica of a group reports.
+    pub fn commit_index(&self, group: GroupId) -> Option<u64> {
+        self.replicas(group).filter_map(|(_, replica)| replica.position.committed()).max()
+    }
 
-/// Whether the cluster can serve, and every node is known to have caught up with this commit index.
-pub fn applied(picture: &Picture, committed: Option<u64>) -> bool {
-    ready(picture)
-        && picture.values().flatten().all(|status| status.position.has_reached(committed))
+    /// Returns the highest commit index of every group.
+    pub fn commit_indices(&self) -> CommitIndices {
+        let groups = self.groups().into_iter();
+        groups.filter_map(|group| Some((group, self.commit_index(group)?))).collect()
+    }
+
+    /// Returns the commit index of a group's leader. In a leaderless store it is the highest one,
+    /// provided that all nodes answer.
+    pub fn authoritative_commit_index(&self, group: GroupId) -> Option<u64> {
+        match self.leading_replica(group) {
+            Some((_, leader)) => leader.position.committed(),
+            None if self.is_leaderless(group) && self.all_answer() => self.commit_index(group),
+            None => None,
+        }
+    }
+
+    /// Returns whether any replica reports a position.
+    pub fn has_positions(&self) -> bool {
+        self.all_replicas().any(|(_, replica)| replica.position != Position::Unknown)
+    }
+
+    /// Returns whether all nodes answer, and every group either follows one leader in one epoch or
+    /// has no roles at all.
+    pub fn is_ready(&self) -> bool {
+        let is_ready = |group| match self.leading_replica(group) {
+            Some((node, leader)) => self
+                .replicas(group)
+                .all(|(_, replica)| replica.leader == Some(node) && replica.epoch == leader.epoch),
+            None => self.is_leaderless(group),
+        };
+        self.all_answer() && self.groups().into_iter().all(is_ready)
+    }
+
+    /// Returns whether the cluster is ready, and every replica is known to have reached its goal.
+    pub fn is_settled(&self, goals: &CommitIndices) -> bool {
+        let has_reached =
+            |replica: &Replica| replica.position.has_reached(goals.get(&replica.group).copied());
+        self.is_ready() && self.all_replicas().all(|(_, replica)| has_reached(replica))
+    }
+
+    /// Returns whether all replicas of a node have reached their goals, in their leader's epoch.
+    ///
+    /// A lag need never reach zero under load, so it only has to be no larger than in `before`.
+    pub fn has_caught_up(
+        &self,
+        node: NodeId,
+        goals: &CommitIndices,
+        before: &ClusterStatus,
+    ) -> bool {
+        let has_caught_up = |replica: &Replica| {
+            let group = replica.group;
+            // A log from another epoch may hold other entries at the same indices.
+            let follows = match self.leading_replica(group) {
+                Some((_, leader)) => replica.epoch == leader.epoch,
+                None => self.is_leaderless(group),
+            };
+            follows
+                && match (replica.position, before.replica(node, group).map(|old| old.position)) {
+                    (Position::Lag(lag), Some(Position::Lag(usual))) => lag <= usual,
+                    (position, _) => position.has_reached(goals.get(&group).copied()),
+                }
+        };
+        self.status(node).is_some_and(|status| status.replicas.iter().all(has_caught_up))
+    }
+
+    /// Returns the nodes that keep the cluster from settling, each with a reason such as "has no leader".
+    pub fn lagging_nodes(&self, goals: &CommitIndices) -> Vec<(NodeId, String)> {
+        let why = |node| match self.status(node) {
+            Some(status) => {
+                status.replicas.iter().find_map(|replica| self.why_lagging(replica, goals))
+            }
+            None => Some("does not answer".to_string()),
+        };
+        self.nodes().filter_map(|node| Some((node, why(node)?))).collect()
+    }
+
+    fn why_lagging(&self, replica: &Replica, goals: &CommitIndices) -> Option<String> {
+        let leader = self.leader(replica.group);
+        match (replica.role, replica.position, goals.get(&replica.group)) {
+            // Of two leaders neither is behind: each has data of its own.
+            (Role::Leader, ..) => None,
+            (Role::Follower | Role::Candidate, ..) if leader.is_none() => {
+                Some("has no leader".to_string())
+            }
+            (Role::Follower | Role::Candidate, ..) if replica.leader != leader => {
+                leader.map(|leader| format!("does not follow {leader}"))
+            }
+            (_, Position::Log { applied, .. }, Some(&goal)) if applied < goal => {
+                Some(format!("has applied {applied} of {goal}"))
+            }
+            (_, Position::Lag(lag @ 1..), _) => Some(format!("has a lag of {lag}")),
+            (_, Position::Unknown, _) if self.has_positions() => {
+                Some("reports no position".to_string())
+            }
+            _ => None,
+        }
+    }
+
+    fn status(&self, node: NodeId) -> Option<&NodeStatus> {
+        self.samples.get(&node)?.status.as_ref()
+    }
+
+    fn all_replicas(&self) -> impl Iterator<Item = (NodeId, &Replica)> {
+        let statuses = self.nodes().filter_map(|node| Some((node, self.status(node)?)));
+        statuses
+            .flat_map(|(node, status)| status.replicas.iter().map(move |replica| (node, replica)))
+    }
+
+    fn all_answer(&self) -> bool {
+        self.nodes().all(|node| self.answers(node))
+    }
+
+    fn is_leaderless(&self, group: GroupId) -> bool {
+        self.replicas(group).all(|(_, replica)| replica.role == Role::Up)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_reports::record::Role::{Follower, Leader};
+
     use super::*;
 
-    fn says(role: Role, epoch: u64, leader: u16, applied: u64) -> Option<NodeStatus> {
-        Some(NodeStatus {
+    fn replica(role: Role, epoch: u64, leader: u16, applied: u64) -> Option<Replica> {
+        Some(Replica {
             epoch: Some(epoch),
             leader: Some(NodeId(leader)),
             position: Position::Log { applied, committed: 9 },
-            ..NodeStatus::new(role)
+            ..Replica::new(role)
         })
     }
 
-    fn picture(statuses: [Option<NodeStatus>; 3]) -> Picture {
-        NodeId::first(3).zip(statuses).collect()
+    fn cluster(replicas: [Option<Replica>; 2]) -> ClusterStatus {
+        NodeId::first(2).zip(replicas).collect()
     }
 
     #[test]
-    fn of_two_leaders_the_one_in_the_higher_epoch_leads() {
-        let two = picture([
-            says(Role::Leader, 1, 1, 9),
-            says(Role::Leader, 2, 2, 9),
-            says(Role::Follower, 2, 2, 9),
-        ]);
-        assert_eq!(leader(&two), Some(NodeId(2)));
-        assert_eq!(agreed(&two), None, "the zombie does not follow");
+    fn of_two_leaders_the_one_with_the_higher_epoch_leads() {
+        let status = cluster([replica(Leader, 2, 1, 9), replica(Leader, 1, 2, 9)]);
+        assert_eq!(status.leader(GroupId::DEFAULT), Some(NodeId(1)));
+        assert!(!status.is_ready(), "the stale leader does not follow");
     }
 
     #[test]
-    fn a_silent_or_lagging_node_has_not_applied_everything() {
-        let leads = says(Role::Leader, 1, 1, 9);
-        let follows = says(Role::Follower, 1, 1, 9);
-        assert!(applied(&picture([leads.clone(), follows.clone(), follows.clone()]), Some(9)));
-        let lags = says(Role::Follower, 1, 1, 8);
-        assert!(!applied(&picture([leads.clone(), follows.clone(), lags]), Some(9)));
-        assert!(!applied(&picture([leads, follows, None]), Some(9)));
+    fn a_cluster_with_a_silent_or_lagging_node_is_not_settled() {
+        let is_settled = |follower| {
+            let status = cluster([replica(Leader, 1, 1, 9), follower]);
+            status.is_settled(&status.commit_indices())
+        };
+        assert!(is_settled(replica(Follower, 1, 1, 9)));
+        assert!(!is_settled(replica(Follower, 1, 1, 8)));
+        assert!(!is_settled(None));
+    }
+
+    #[test]
+    fn each_group_has_its_own_leader_and_goal() {
+        let mut status = cluster([replica(Leader, 1, 1, 9), replica(Follower, 1, 1, 9)]);
+        let (group, second) = (GroupId(1), [replica(Follower, 4, 2, 7), replica(Leader, 4, 2, 9)]);
+        for (sample, replica) in status.samples.values_mut().zip(second) {
+            sample.status.as_mut().unwrap().replicas.push(Replica { group, ..replica.unwrap() });
+        }
+        assert_eq!(status.leader(group), Some(NodeId(2)));
+        assert!(status.is_ready());
+        let lagging = status.lagging_nodes(&status.commit_indices());
+        assert_eq!(lagging, [(NodeId(1), "has applied 7 of 9".to_string())]);
     }
 }
