@@ -18,8 +18,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splitbrain::testbed::host::local::RunAddress;
-use splitbrain::testbed::network::link::Link;
 use splitbrain::testbed::network::{Network, Shape};
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

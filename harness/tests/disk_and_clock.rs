@@ -24,10 +24,10 @@ use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
 use splitbrain::testbed::host::local::process_table::Entry;
 use splitbrain::testbed::host::local::{ExitStatus, limits};
-use splitbrain::testbed::network::link::Link;
 use splitbrain::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
 use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::{Capability, NodeId};
 use splitbrain_workloads::seed::Seed;
 

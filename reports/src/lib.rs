@@ -10,6 +10,7 @@
 //! a table for their pages and for the docs; [`units`] is how a number becomes a word, one way each.
 
 pub mod export;
+pub mod judge;
 pub mod measure;
 pub mod record;
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::seed::Seed;
 
 use super::{
@@ -11,7 +12,6 @@ use crate::run::Surroundings;
 use crate::run::batch::Targets;
 use crate::run::interactive::{Endpoint, stand};
 use crate::run::recording::Listener;
-use crate::run::result::ExitCode;
 use crate::store;
 use crate::store::description::Description;
 use crate::store::spec::TargetKind;

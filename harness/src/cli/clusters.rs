@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use anyhow::Context as _;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use splitbrain_reports::judge::ExitCode;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 use super::{Ended, Failure, say};
-use crate::run::result::ExitCode;
 use crate::testbed::host::local::process::{Processes, Reaper};
 use crate::testbed::host::local::process_table::ProcessTable;
 

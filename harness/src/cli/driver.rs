@@ -5,12 +5,12 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::operation::{
     Consistency, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value,
 };
 
 use super::{DriverCommand, Ended, Failure, clusters, print};
-use crate::run::result::ExitCode;
 use crate::store::driver::Driver;
 use crate::store::keys::file_named;
 use crate::testbed::host::local::command::Commands;

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use splitbrain_reports::judge::{ExitCode, wording};
+use splitbrain_reports::record::Metric;
 use splitbrain_reports::text;
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::verdict::level::Level;
@@ -12,10 +14,8 @@ use splitbrain_workloads::workload::WORKLOADS;
 use super::{Ended, ExplainArgs, Failure, list, print, terms};
 use crate::config::embedded;
 use crate::faults::KINDS;
-use crate::run::result::ExitCode;
 use crate::store::catalog::{self, Bug, Profile, StoreMetadata, Switch};
 use crate::suite;
-use crate::suite::gates::Metric;
 use crate::suite::manual;
 
 pub(super) fn main(args: &ExplainArgs) -> Ended {
@@ -264,7 +264,7 @@ fn bug(bug: &Bug) -> String {
 
 /// The name of an anomaly in suites, and the words in which reports count it: `2 own writes not seen`.
 fn names(kind: AnomalyKind) -> BTreeSet<String> {
-    let counted = |number| terms::plain(&text::anomalies(number, kind)[2..]);
+    let counted = |number| terms::plain(&wording::anomalies(number, kind)[2..]);
     BTreeSet::from([kind.name().to_string(), counted(1), counted(2)])
 }
 

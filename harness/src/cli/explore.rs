@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::{
     Effect, Event, EvidenceRecord, Expectation, FaultRecord, Part, RunRecord, RunResult,
     ShardRecord,
@@ -30,7 +31,6 @@ use crate::results::directory::SuiteDirectory;
 use crate::run::batch::{Series, Targets, summary, write_summary};
 use crate::run::evaluate::read_events;
 use crate::run::job::Origin;
-use crate::run::result::ExitCode;
 use crate::search::explore::checkpoint::{self, Entry};
 use crate::search::explore::{Search, palette};
 use crate::store::spec::TargetKind;

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::measure::regression::{self, Comparison};
 use splitbrain_reports::record::{RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, Gated};
 
 use super::{Ended, Failure, GateArgs, print, report, style};
 use crate::results::directory::SuiteDirectory;
-use crate::run::result::ExitCode;
 
 pub(super) fn main(args: &GateArgs) -> Ended {
     let read = |path: &Path| -> Result<SuiteRecord, Failure> {

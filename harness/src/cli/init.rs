@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use serde_json::{Value as Json, json};
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::seed::Seed;
 use tokio::sync::{oneshot, watch};
 
@@ -15,7 +16,6 @@ use crate::results::directory::SuiteDirectory;
 use crate::run::Surroundings;
 use crate::run::batch::Targets;
 use crate::run::interactive::{Endpoint, stand};
-use crate::run::result::ExitCode;
 use crate::store::description::Description;
 use crate::store::request::{Request, Response, send};
 use crate::store::{self, http, template};

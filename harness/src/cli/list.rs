@@ -2,6 +2,8 @@
 //! name means in full is told by `explain`.
 
 use clap::ValueEnum as _;
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::record::Metric;
 use splitbrain_reports::text;
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::verdict::level::Level;
@@ -9,10 +11,8 @@ use splitbrain_workloads::workload::WORKLOADS;
 
 use super::{Ended, Failure, ListArgs, Listed, print};
 use crate::faults::KINDS;
-use crate::run::result::ExitCode;
 use crate::store::catalog;
 use crate::suite;
-use crate::suite::gates::Metric;
 
 pub(super) fn main(args: &ListArgs) -> Ended {
     let mut sections = Vec::new();

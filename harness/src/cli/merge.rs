@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
 use anyhow::Context as _;
+use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::{Part as Purpose, RunRecord, RunResult, ShardRecord, SuiteRecord};
 use splitbrain_reports::units;
 
@@ -15,7 +16,6 @@ use crate::results::abandoned::{self, Writer};
 use crate::results::directory::SuiteDirectory;
 use crate::results::sparse::{Links, copy};
 use crate::run::batch::write_summary;
-use crate::run::result::{self, ExitCode};
 
 /// The length of a SHA-256 in hexadecimal.
 const HASH: usize = 64;
@@ -194,12 +194,12 @@ fn merged(parts: &[Part], directory: &Path) -> SuiteRecord {
     let in_vain = |part: &&Part| part.shard.undecided.is_some() && part.summary.runs.is_empty();
     let parts_results = parts.iter().filter(|part| runs.is_empty() || !in_vain(part));
     let parts_results = parts_results.map(|part| part.summary.result);
-    let mut result = result::over(runs.iter().map(|run| run.result).chain(parts_results));
+    let mut result = judge::worst(runs.iter().map(|run| run.result).chain(parts_results));
     if !missing.is_empty() || !gaps.is_empty() {
         result = result.max(RunResult::Undecided);
     }
     let (code, planned) = (ExitCode::of(result), runs.len() + missing.len());
-    let mut exit_reason = result::reason(code, &runs, planned);
+    let mut exit_reason = judge::exit_reason(code, &runs, planned);
     if !missing.is_empty() {
         let (named, more) = missing.split_at(missing.len().min(NAMED_MAX));
         exit_reason.push_str(&format!(": {}", named.join(", ")));
@@ -246,7 +246,7 @@ fn of_the_whole(command: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::measure::rate::Symptom;
+    use splitbrain_reports::record::Symptom;
     use splitbrain_reports::record::TargetRecord;
     use splitbrain_workloads::history::Micros;
     use splitbrain_workloads::seed::Seed;

@@ -39,12 +39,12 @@ use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{ArgAction, Args, ColorChoice, CommandFactory, Parser, Subcommand, ValueEnum};
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::verdict::level::Level;
 
 use crate::config::units::{Percent, Time};
-use crate::run::result::ExitCode;
 use crate::suite::settings::Assignment;
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.

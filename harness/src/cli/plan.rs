@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_workloads::seed::Seed;
 
 use super::{Ended, Failure, PlanArgs, print, sources};
-use crate::run::result::ExitCode;
 use crate::store;
 use crate::store::spec::TargetKind;
 use crate::suite::Suite;

@@ -3,6 +3,7 @@
 use std::fs;
 
 use chrono::{Local, NaiveDateTime, TimeDelta};
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::RunResult;
 use splitbrain_reports::text::Kept;
 use splitbrain_reports::units;
@@ -11,7 +12,6 @@ use super::{Ended, PruneArgs, print, runs};
 use crate::results::abandoned;
 use crate::results::directory::{SuiteDirectory, created_at};
 use crate::results::nofollow::Dir;
-use crate::run::result::ExitCode;
 
 pub(super) fn main(args: &PruneArgs) -> Ended {
     let all = runs::all(&args.out)?;

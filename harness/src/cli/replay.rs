@@ -1,5 +1,6 @@
 //! `splitbrain replay`: the plan of a recorded run once more, and how the two compare.
 
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::measure::schedule;
 use splitbrain_reports::record::RunRecord;
 use splitbrain_reports::text::{Replay, ReplayedFault, Style, replay as section};
@@ -8,7 +9,6 @@ use super::{Ended, Failure, ReplayArgs, clusters, print, run, style};
 use crate::results::directory::SuiteDirectory;
 use crate::run::batch::{Series, Targets};
 use crate::run::evaluate::read_events;
-use crate::run::result::ExitCode;
 use crate::search::replay::{self, Again, Recorded, Unopened};
 use crate::store;
 use crate::suite::plan::Start;

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use splitbrain_reports::export::{github, junit, markdown, svg};
+use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::json;
 use splitbrain_reports::record::{RunRecord, SuiteRecord};
 use splitbrain_reports::text::{self, RunDetail, Style, Unfinished};
@@ -14,7 +15,6 @@ use super::{Ended, Failure, Format, ReportArgs, print, style};
 use crate::results::abandoned::{self, Writer};
 use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::run::evaluate::{read_events, read_history};
-use crate::run::result::{self, ExitCode};
 
 pub(super) fn main(args: &ReportArgs) -> Ended {
     let suite = SuiteDirectory::open(&args.run);
@@ -96,7 +96,7 @@ fn of_one_run(path: &Path) -> Result<(SuiteDirectory, SuiteRecord), Failure> {
     let [run] = &summary.runs[..] else { return Err(not_a_run(path)) };
     let code = ExitCode::of(run.result);
     (summary.result, summary.exit_code) = (run.result, code as u8);
-    summary.exit_reason = result::reason(code, &summary.runs, 1);
+    summary.exit_reason = judge::exit_reason(code, &summary.runs, 1);
     summary.planned = None;
     Ok((directory, summary))
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use anyhow::Context as _;
-use splitbrain_reports::measure::rate::{self, Share, Symptom};
-use splitbrain_reports::record::{RunRecord, ShardRecord, SuiteRecord};
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::measure::rate::{self, Share};
+use splitbrain_reports::record::{RunRecord, ShardRecord, SuiteRecord, Symptom};
 use splitbrain_reports::text::{self, Repro};
 use splitbrain_workloads::history::Micros;
 
@@ -14,7 +15,6 @@ use crate::results::directory::SuiteDirectory;
 use crate::run::batch::{Progress, Series, Targets, numbered};
 use crate::run::evaluate::read_history;
 use crate::run::job::Origin;
-use crate::run::result::ExitCode;
 use crate::search::replay;
 use crate::store;
 use crate::suite::stop::Stop;

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::{RunResult, ShardRecord, SuiteRecord};
 use splitbrain_reports::text::{self, Style};
 use splitbrain_reports::units;
@@ -19,7 +20,6 @@ use crate::results::directory::{self, SuiteDirectory};
 use crate::results::sparse::on_disk;
 use crate::run::batch::{Progress, Series, Targets};
 use crate::run::job::Origin;
-use crate::run::result::{self, ExitCode};
 use crate::store;
 use crate::store::spec::TargetKind;
 use crate::suite::plan::PlannedRun;
@@ -47,7 +47,7 @@ pub(super) fn main(args: RunArgs, is_whole: bool) -> Ended {
                 }));
             }
             args.output.say_if_large();
-            Ok(ExitCode::of(result::over(results.into_iter())))
+            Ok(ExitCode::of(judge::worst(results.into_iter())))
         },
     )
 }
@@ -151,7 +151,7 @@ pub(super) fn say_stopped(
 ) -> Result<(), Failure> {
     let code = stop.outcome(ExitCode::of(summary.result));
     if code as u8 != summary.exit_code {
-        let reason = result::reason(code, &summary.runs, series.runs.len());
+        let reason = judge::exit_reason(code, &summary.runs, series.runs.len());
         (summary.exit_code, summary.exit_reason) = (code as u8, reason);
         series.write(summary)?;
     }

@@ -5,13 +5,13 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use splitbrain_reports::export::verdicts;
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::text::{self, Kept};
 
 use super::{Ended, Failure, RunsArgs, print, report};
 use crate::results::abandoned;
 use crate::results::directory::{SuiteDirectory, created_at};
 use crate::results::sparse::on_disk;
-use crate::run::result::ExitCode;
 
 pub(super) fn main(args: &RunsArgs) -> Ended {
     let all = all(&args.out)?;

@@ -1,7 +1,8 @@
 //! `splitbrain schema`: the JSON Schema of a suite, for editors.
 
+use splitbrain_reports::judge::ExitCode;
+
 use super::{Ended, print};
-use crate::run::result::ExitCode;
 use crate::store;
 use crate::suite::schema::schema;
 

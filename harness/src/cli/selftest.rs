@@ -4,8 +4,9 @@
 use std::time::Instant;
 
 use anyhow::Context as _;
-use splitbrain_reports::measure::rate::{self, Share, Symptom};
-use splitbrain_reports::record::{Part, RunRecord, RunResult, ShardRecord};
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::measure::rate::{self, Share};
+use splitbrain_reports::record::{Part, RunRecord, RunResult, ShardRecord, Symptom};
 use splitbrain_reports::text::{self, Broken, Power, Selftest};
 use splitbrain_workloads::seed::Seed;
 
@@ -15,7 +16,6 @@ use crate::results::directory::RunDirectory;
 use crate::run::batch::{Targets, summary, write_summary};
 use crate::run::evaluate::read_history;
 use crate::run::job::Origin;
-use crate::run::result::ExitCode;
 use crate::run::trials::Bench;
 use crate::suite::plan::{self, PlannedRun};
 use crate::{store, suite};

@@ -7,7 +7,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use splitbrain_reports::measure::rate::{Share, Symptom};
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::measure::rate::Share;
+use splitbrain_reports::record::Symptom;
 use splitbrain_reports::text::{self, Shrunk, Tried};
 
 use super::clusters::{self, Stop};
@@ -15,7 +17,6 @@ use super::{Ended, Failure, ShrinkArgs, print, style};
 use crate::results::directory::{self, RunDirectory, SuiteDirectory};
 use crate::run::batch::Targets;
 use crate::run::evaluate::read_history;
-use crate::run::result::ExitCode;
 use crate::run::trials::Bench;
 use crate::search::replay::{self, Recorded};
 use crate::search::shrink::checkpoint::{self, Entry};

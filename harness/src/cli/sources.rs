@@ -4,10 +4,10 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::seed::Seed;
 
 use crate::results::hash::hexadecimal;
-use crate::run::result::ExitCode;
 use crate::store;
 use crate::suite::{self, Suite};
 

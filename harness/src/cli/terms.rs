@@ -2,8 +2,9 @@
 //! gates that every run has, checkers, requirements of the evidence. `explain` tells them beside what
 //! `list` has.
 
+use splitbrain_reports::record::Metric;
+
 use crate::faults::KINDS;
-use crate::suite::gates::Metric;
 use crate::suite::manual;
 
 /// These words with their texts: the sections of the manual that are on no fault and no gate of a

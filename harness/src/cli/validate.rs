@@ -1,11 +1,11 @@
 //! `splitbrain validate`: reads suites, says everything that is wrong with them, runs nothing.
 
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Seed;
 
 use super::{Ended, ValidateArgs, plan, print, sources};
 use crate::run::machine;
-use crate::run::result::ExitCode;
 use crate::store;
 
 pub(super) fn main(args: &ValidateArgs) -> Ended {

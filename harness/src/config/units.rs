@@ -123,6 +123,11 @@ impl Percent {
         if hundredths > Percent::WHOLE.0 { Percent::WHOLE } else { Percent(hundredths) }
     }
 
+    /// Returns the share in hundredths of a percent.
+    pub fn hundredths(self) -> u16 {
+        self.0
+    }
+
     /// As a fraction, from 0 to 1.
     pub fn fraction(self) -> f64 {
         f64::from(self.0) / 10_000.0

@@ -9,11 +9,11 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
 use crate::testbed::Testbed;
-use crate::testbed::network::link::Link;
 
 /// A fault as it is to be injected now.
 pub struct Resolved {

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 
 use super::*;
-use crate::testbed::network::link::Link;
 
 fn view(nodes: u16, leader: Option<u16>) -> View {
     let leader = leader.map(NodeId);

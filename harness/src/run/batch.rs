@@ -10,8 +10,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
+use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::{
-    Event, HostRecord, Part, RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
+    Event, HostRecord, RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
 };
 use splitbrain_workloads::history::Micros;
 use tokio::sync::watch;
@@ -23,7 +24,6 @@ use super::machine;
 use crate::results::directory::SuiteDirectory;
 use crate::results::hash::hash;
 use crate::run::recording::Listener;
-use crate::run::result::{self, ExitCode};
 use crate::store::spec::TargetSpec;
 use crate::store::{self, SetupError, Target};
 use crate::suite::limits::NAME_MAX;
@@ -340,14 +340,14 @@ pub fn summary(
     planned: usize,
     began: Instant,
 ) -> SuiteRecord {
-    let runs = hold_against_twins(runs);
-    let mut result = result::over(runs.iter().map(|run| run.result));
+    let runs = judge::with_controls(runs);
+    let mut result = judge::worst(runs.iter().map(|run| run.result));
     if runs.len() < planned {
         // What was not run was not decided; what was proven stays proven.
         result = result.max(RunResult::Undecided);
     }
     let code = ExitCode::of(result);
-    let mut exit_reason = result::reason(code, &runs, planned);
+    let mut exit_reason = judge::exit_reason(code, &runs, planned);
     if let Some(shard) = &origin.shard {
         let (number, of) = (shard.number, shard.of);
         exit_reason.push_str(&format!("; this is only part {number}/{of} of the suite"));
@@ -383,32 +383,6 @@ pub fn write_summary(directory: &SuiteDirectory, summary: &SuiteRecord) -> anyho
     let mut bytes = Vec::new();
     splitbrain_reports::record::json::write_suite(summary, &mut bytes).with_context(failed)?;
     crate::results::nofollow::write(&path, bytes).with_context(failed)
-}
-
-fn hold_against_twins(runs: Vec<RunRecord>) -> Vec<RunRecord> {
-    let decide = |run: &RunRecord| {
-        if run.part != Part::Canary {
-            return (run.result, run.why.clone());
-        }
-        let twins: Vec<&RunRecord> = runs
-            .iter()
-            .filter(|twin| match &twin.part {
-                Part::Control { of } => *of == run.name,
-                // Canaries of one weakened target share a fault-free run.
-                Part::FaultFree { of } => {
-                    let same = |canary: &&RunRecord| canary.name == *of;
-                    runs.iter().find(same).is_some_and(|canary| {
-                        canary.target == run.target && canary.workload == run.workload
-                    })
-                }
-                Part::Test | Part::Canary => false,
-            })
-            .collect();
-        result::with_twins(run, &twins)
-    };
-    let decisions: Vec<_> = runs.iter().map(decide).collect();
-    let held = runs.into_iter().zip(decisions);
-    held.map(|(run, (result, why))| RunRecord { result, why, ..run }).collect()
 }
 
 fn host() -> HostRecord {

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use splitbrain_reports::measure::Window;
+use splitbrain_reports::record::Bypass;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome, Reason};
 use splitbrain_workloads::seed::Stream;
@@ -25,7 +26,7 @@ use tokio::time::Instant;
 use super::recorder::Recorder;
 use crate::store::{Client, Target, Topology};
 use crate::testbed::clock::{Clock, micros};
-use crate::testbed::network::{Bypass, Lane};
+use crate::testbed::network::Lane;
 
 /// What all clients of a run share.
 pub struct Callers {

@@ -11,7 +11,7 @@ use std::path::Path;
 use anyhow::Context as _;
 use splitbrain_reports::measure::shown::{Shown, shown};
 use splitbrain_reports::measure::{Measured, RunMeasures, Window, fault_coverage};
-use splitbrain_reports::record::json;
+use splitbrain_reports::record::{Day, json};
 use splitbrain_reports::record::{
     EventRecord, GateOutcome, GateRecord, LatencyRecord, Opinion, Recheck, RunRecord, RunResult,
     Settling, TargetRecord,
@@ -27,7 +27,6 @@ use crate::results::compressed;
 use crate::results::directory::{RunDirectory, write};
 use crate::run::result::{self, Facts};
 use crate::run::{evidence, gate, liveness};
-use crate::suite::known::Day;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::clock::micros;
 

@@ -12,7 +12,7 @@ use splitbrain_reports::measure::cluster::Cluster;
 use splitbrain_reports::measure::coverage::{self, Coverage};
 use splitbrain_reports::measure::fault_coverage::Hit;
 use splitbrain_reports::record::{
-    Effect, EvidenceRecord, FaultRecord, Part, RegionsRecord, Sufficiency,
+    Effect, EvidenceRecord, FaultRecord, Part, RegionsRecord, Requirement, Sufficiency,
 };
 use splitbrain_reports::units;
 use splitbrain_workloads::history::{History, Micros, Operation};
@@ -20,7 +20,6 @@ use splitbrain_workloads::operation::{NodeId, Op, OpKind};
 
 use crate::run::Traces;
 use crate::suite::plan::{End, PlannedFault, PlannedRun};
-use crate::suite::require::Requirement;
 
 /// Operations of each kind that must have succeeded. Below ten, one client's start-up can be all there
 /// was of a kind.
@@ -318,7 +317,15 @@ fn failovers(plan: &PlannedRun, history: &History, traces: &Traces) -> Option<Ev
 
 /// What the suite requires of its faults.
 fn covered(required: &Requirement, hits: &[Hit]) -> EvidenceRecord {
-    let count = required.count(hits);
+    let count = hits
+        .iter()
+        .filter(|hit| {
+            required.fault == hit.fault
+                && required.form.as_ref().is_none_or(|form| *form == hit.form)
+                && required.hits.is_none_or(|role| hit.victims.contains(&role))
+                && required.cluster.is_none_or(|state| hit.cluster.contains(&state))
+        })
+        .count() as u64;
     question("coverage", required.to_string(), count.to_string(), count >= required.at_least)
 }
 

@@ -8,13 +8,15 @@ use splitbrain_reports::measure::recovery::{Recovery, Service};
 use splitbrain_reports::measure::restored::Served;
 use splitbrain_reports::measure::starvation::Starvation;
 use splitbrain_reports::measure::{RunMeasures, Window};
-use splitbrain_reports::record::{FaultRecord, GateOutcome, GateRecord, Settling, StopRecord};
+use splitbrain_reports::record::{
+    Bound, Comparison, FaultRecord, Gate, GateOutcome, GateRecord, Metric, Settling, StopRecord,
+};
 use splitbrain_reports::units;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::{Judgement, Verdict};
 
 use crate::run::{SETTLE_BOUND, Traces};
-use crate::suite::gates::{Bound, Comparison, Gate, Gates, Metric};
+use crate::suite::gates::Gates;
 use crate::testbed::clock::micros;
 use crate::testbed::log_tail::complains;
 
@@ -108,12 +110,12 @@ fn explaining(gate: &Gate, sample: &Sample, starved: &Starvation, load: Window) 
 /// A rule in the units of what stands beside it: `<= 4.00 s`, `>= 30 %`.
 fn rule(gate: &Gate) -> String {
     let bound = match gate.bound {
-        Bound::Time(time) => units::duration(micros(time.duration())),
-        Bound::Percent(percent) => percent.to_string().replace('%', " %"),
+        Bound::Time(time) => units::duration(time),
+        Bound::Share(share) => format!("{} %", f64::from(share) / 100.0),
         Bound::Count(count) => units::count(count),
         Bound::Within(share, time) => {
-            let time = units::duration(micros(time.duration()));
-            format!("{} within {time}", share.to_string().replace('%', " %"))
+            let time = units::duration(time);
+            format!("{} % within {time}", f64::from(share) / 100.0)
         }
     };
     format!("{} {bound}", gate.comparison)
@@ -125,10 +127,8 @@ const CLOSE: f64 = 0.8;
 /// Whether a gate that held would not have for a quarter more.
 fn is_close(gate: &Gate, sample: &Sample) -> bool {
     let (observed, bound) = match (sample, gate.bound) {
-        (Sample::Time(time), Bound::Time(bound)) => {
-            (time.0 as f64, micros(bound.duration()).0 as f64)
-        }
-        (Sample::Share(share), Bound::Percent(bound)) => (*share, bound.fraction()),
+        (Sample::Time(time), Bound::Time(bound)) => (time.0 as f64, bound.0 as f64),
+        (Sample::Share(share), Bound::Share(bound)) => (*share, f64::from(bound) / 10_000.0),
         (Sample::Count(count), Bound::Count(bound)) => (*count as f64, bound as f64),
         _ => return false,
     };
@@ -213,19 +213,19 @@ enum Sample {
 fn held_against(gate: &Gate, sample: &Sample) -> (String, GateOutcome) {
     match (sample, gate.bound) {
         (Sample::Time(time), Bound::Time(bound)) => {
-            let bound = micros(bound.duration()).0;
+            let bound = bound.0;
             (units::duration(*time), held(gate.comparison.holds(time.0, bound)))
         }
-        (Sample::Share(share), Bound::Percent(bound)) => {
-            let holds = gate.comparison.holds(*share, bound.fraction());
-            (shown(*share, bound.fraction(), gate.comparison), held(holds))
+        (Sample::Share(share), Bound::Share(bound)) => {
+            let holds = gate.comparison.holds(*share, f64::from(bound) / 10_000.0);
+            (shown(*share, f64::from(bound) / 10_000.0, gate.comparison), held(holds))
         }
         (Sample::Count(count), Bound::Count(bound)) => {
             (units::count(*count), held(gate.comparison.holds(*count, bound)))
         }
         (Sample::Served(seconds), Bound::Within(share, within)) => {
-            let within = micros(within.duration());
-            let is_back = |it: &&Served| gate.comparison.holds(it.share, share.fraction());
+            let is_back =
+                |it: &&Served| gate.comparison.holds(it.share, f64::from(share) / 10_000.0);
             let percent = |share: f64| format!("{:.0} %", share * 100.0);
             if let Some(back) = seconds.iter().find(is_back) {
                 let text = format!("{} {}", percent(back.share), units::after(back.after));
@@ -245,7 +245,7 @@ fn held_against(gate: &Gate, sample: &Sample) -> (String, GateOutcome) {
             }
         }
         (Sample::AtLeast(time, why), Bound::Time(bound)) => {
-            let bound = micros(bound.duration()).0;
+            let bound = bound.0;
             let is_upper = matches!(gate.comparison, Comparison::AtMost | Comparison::Below);
             let outcome = match gate.comparison.holds(time.0, bound) {
                 // However much longer it was, it was too long.
@@ -256,7 +256,7 @@ fn held_against(gate: &Gate, sample: &Sample) -> (String, GateOutcome) {
         }
         (Sample::Nothing(why), _) => (why.clone(), GateOutcome::NotMeasured),
         // Suites are read by metric, so a bound always has its metric's unit.
-        (_, bound) => unreachable!("{} is bounded by {bound}", gate.metric),
+        (_, bound) => unreachable!("{} is bounded by {bound:?}", gate.metric),
     }
 }
 

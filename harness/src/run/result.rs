@@ -6,18 +6,15 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_reports::judge::{violation, wording};
 use splitbrain_reports::record::{
-    Effect, EventRecord, EvidenceRecord, Expectation, FaultRecord, GateOutcome, GateRecord, Part,
-    RunRecord, RunResult, StopRecord,
+    Day, Effect, EventRecord, EvidenceRecord, Expectation, FaultRecord, GateOutcome, GateRecord,
+    KnownBug, Metric, RunResult, StopRecord,
 };
-use splitbrain_reports::text;
 use splitbrain_reports::units;
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::{OpKind, Outcome, Reason};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
-
-use crate::suite::gates::Metric;
-use crate::suite::known::{Day, Known};
 
 /// A run's result and the one line that explains it.
 pub type Decision = (RunResult, String);
@@ -41,7 +38,7 @@ pub struct Facts<'a> {
     /// What the clients saw.
     pub history: &'a History,
     /// Bugs that the target is known to have.
-    pub known: &'a [Known],
+    pub known: &'a [KnownBug],
     /// The day of the run.
     pub today: Day,
 }
@@ -100,7 +97,7 @@ fn pass(facts: &Facts<'_>) -> Decision {
         let wanted = unknown_kind.filter(|_| !facts.known.is_empty());
         return (RunResult::Fail, violated(facts, wanted));
     }
-    for Known { anomaly, issue, until } in facts.known {
+    for KnownBug { anomaly, issue, until } in facts.known {
         if let Some(until) = until.filter(|until| facts.today > *until) {
             let why = format!("the known bug {anomaly} ({issue}) was to be fixed by {until}");
             return (RunResult::Fail, why);
@@ -128,10 +125,10 @@ fn pass(facts: &Facts<'_>) -> Decision {
             (RunResult::Pass, why)
         }
         None => {
-            let known = facts.known.iter().map(|Known { anomaly, issue, .. }| {
+            let known = facts.known.iter().map(|KnownBug { anomaly, issue, .. }| {
                 format!(
                     "{} ({issue})",
-                    text::anomalies(count(facts.judgements, *anomaly), *anomaly)
+                    wording::anomalies(count(facts.judgements, *anomaly), *anomaly)
                 )
             });
             let known = known.collect::<Vec<_>>().join(", ");
@@ -241,41 +238,6 @@ pub fn with_stop(decided: Decision, facts: &Facts<'_>, stopped: &StopRecord) -> 
     }
 }
 
-/// Holds a canary against its control and its fault-free run: what it found is the work of the faults
-/// and of the switch that was off only if neither twin shows it.
-pub fn with_twins(canary: &RunRecord, twins: &[&RunRecord]) -> Decision {
-    let own = (canary.result, canary.why.clone());
-    if canary.result != RunResult::Pass {
-        return own;
-    }
-    if let Some(twin) = twins.iter().find(|twin| twin.result != RunResult::Pass) {
-        let part = match twin.part {
-            Part::Control { .. } => "control",
-            _ => "fault-free run",
-        };
-        let why = format!("{}, but its {part} {} did not pass", own.1, twin.name);
-        return (RunResult::Undecided, why);
-    }
-    // Of a canary that is repeated only the first has a fault-free run, which speaks for all.
-    let fault_free = twins.iter().find_map(|twin| match &twin.part {
-        Part::FaultFree { of } => Some((*of == canary.name, &twin.name)),
-        _ => None,
-    });
-    let control = twins.iter().any(|twin| matches!(twin.part, Part::Control { .. }));
-    let passed = match (control, fault_free) {
-        (true, Some((true, _))) => "control and fault-free run passed".to_string(),
-        (true, Some((false, fault_free))) => {
-            format!("control passed, and so did the fault-free run {fault_free}")
-        }
-        (false, Some((_, fault_free))) => format!("fault-free run {fault_free} passed"),
-        (_, None) => "control passed".to_string(),
-    };
-    match twins {
-        [] => own,
-        _ => (RunResult::Pass, format!("{}; {passed}", own.1)),
-    }
-}
-
 /// Why there is not enough evidence, if so.
 fn doubt(facts: &Facts<'_>) -> Option<String> {
     if is_undecided(facts) {
@@ -284,7 +246,7 @@ fn doubt(facts: &Facts<'_>) -> Option<String> {
     if let Some(question) = facts.evidence.iter().find(|question| question.is_missed()) {
         let EvidenceRecord { name, observed, rule, .. } = question;
         let missed = facts.faults.iter().find_map(|fault| match &fault.effect {
-            Effect::None(why) => Some(format!("{} had no effect: {why}", text::fault(fault))),
+            Effect::None(why) => Some(format!("{} had no effect: {why}", wording::fault(fault))),
             _ => None,
         });
         if let Some(missed) = missed.filter(|_| name == "faults-took-effect") {
@@ -344,7 +306,7 @@ fn unknown(judgements: &[Judgement]) -> String {
 /// What was found, when, and under which fault; of several anomalies the wanted one.
 fn violated(facts: &Facts<'_>, wanted: Option<AnomalyKind>) -> String {
     let wanted = wanted.or(facts.expectation.anomaly());
-    text::violated(facts.history, facts.judgements, wanted, facts.events, facts.faults)
+    violation::violated(facts.history, facts.judgements, wanted, facts.events, facts.faults)
 }
 
 /// How often an anomaly was found; two checkers that find the same one do not add up.
@@ -362,105 +324,6 @@ fn begins_after(facts: &Facts<'_>, kind: AnomalyKind, effect: Micros) -> bool {
     let last = culprits.filter_map(|culprits| culprits.last());
     last.filter_map(|culprit| facts.history.operations.get(culprit.0 as usize))
         .any(|culprit| culprit.invoked.at >= effect)
-}
-
-/// Why the command ended as it did. The numbers are an interface; scripts and CI read them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum ExitCode {
-    /// Every run met its expectation and every gate.
-    Pass = 0,
-    /// A violation was proven, a gate was broken, or a canary stayed green with its faults
-    /// proven.
-    Fail = 1,
-    /// Usage or suite error; nothing was run.
-    Usage = 2,
-    /// Nothing proven wrong, not enough evidence.
-    Undecided = 3,
-    /// A port, a binary, a privilege, a full disk, a node killed by somebody else.
-    Environment = 4,
-    /// A bug in the harness.
-    HarnessBug = 70,
-    /// Interrupted by SIGINT, after cleaning up, nothing proven.
-    Interrupted = 130,
-    /// Ended by SIGTERM, after cleaning up, nothing proven.
-    Terminated = 143,
-}
-
-impl ExitCode {
-    /// Every code, in the order in which help lists them.
-    pub const ALL: [ExitCode; 8] = [
-        ExitCode::Pass,
-        ExitCode::Fail,
-        ExitCode::Usage,
-        ExitCode::Undecided,
-        ExitCode::Environment,
-        ExitCode::HarnessBug,
-        ExitCode::Interrupted,
-        ExitCode::Terminated,
-    ];
-
-    /// The code of a suite's result.
-    pub fn of(result: RunResult) -> ExitCode {
-        match result {
-            RunResult::Pass => ExitCode::Pass,
-            RunResult::Fail => ExitCode::Fail,
-            RunResult::Undecided => ExitCode::Undecided,
-            RunResult::Environment => ExitCode::Environment,
-            RunResult::HarnessBug => ExitCode::HarnessBug,
-        }
-    }
-
-    /// The sentence behind the number.
-    pub fn meaning(self) -> &'static str {
-        match self {
-            ExitCode::Pass => "every run ended as expected and every gate held",
-            ExitCode::Fail => "a violation was proven, a gate failed, or a canary was not caught",
-            ExitCode::Usage => "wrong arguments or an invalid suite; nothing was run",
-            ExitCode::Undecided => {
-                "no violation was found, but there is too little evidence to pass"
-            }
-            ExitCode::Environment => {
-                "a run could not take place: the store did not start, or the machine lacks something"
-            }
-            ExitCode::HarnessBug => "a bug in Splitbrain",
-            ExitCode::Interrupted => "interrupted and cleaned up; no violation was found",
-            ExitCode::Terminated => "terminated and cleaned up; no violation was found",
-        }
-    }
-}
-
-/// The reason of a suite's exit code: of the three things that code 1 may mean those that happened,
-/// and of runs that were not carried out how many. `planned` is how many runs the suite has.
-pub fn reason(code: ExitCode, runs: &[RunRecord], planned: usize) -> String {
-    let mut reasons = Vec::new();
-    if code == ExitCode::Fail {
-        let not_met = || runs.iter().filter(|run| run.result == RunResult::Fail);
-        let is_canary = |run: &&RunRecord| run.expectation.anomaly().is_some();
-        let violated = |run: &RunRecord| run.verdict == Verdict::Fail;
-        if not_met().any(|run| !is_canary(&run) && violated(run)) {
-            reasons.push("a violation was proven".to_string());
-        }
-        if not_met().any(|run| !is_canary(&run) && !violated(run)) {
-            reasons.push("a gate failed".to_string());
-        }
-        if not_met().any(|run| is_canary(&run)) {
-            reasons.push("a canary did not fail as predicted, or broke a gate".to_string());
-        }
-    }
-    if reasons.is_empty() {
-        reasons.push(code.meaning().to_string());
-    }
-    if runs.len() < planned {
-        let missing = units::counted(planned as u64, "run");
-        reasons.push(format!("{} of {missing} did not take place", planned - runs.len()));
-    }
-    reasons.join("; ")
-}
-
-/// The result over several runs: nothing masks a proven violation, and no runs prove nothing.
-pub fn over(results: impl Iterator<Item = RunResult>) -> RunResult {
-    results.max().unwrap_or(RunResult::Undecided)
 }
 
 #[cfg(test)]
@@ -606,7 +469,7 @@ mod tests {
     #[test]
     fn a_known_bug_does_not_hide_a_checker_that_gave_up() {
         let known =
-            [Known { anomaly: AnomalyKind::LostWrite, issue: "7".to_string(), until: None }];
+            [KnownBug { anomaly: AnomalyKind::LostWrite, issue: "7".to_string(), until: None }];
         let decided = |judgements: &[Judgement]| {
             let case = Case { judgement: lost(1), ..good() };
             with_facts(case, |facts| decide(&Facts { judgements, known: &known, ..*facts }).0)
@@ -748,23 +611,5 @@ mod tests {
         let mut renamed = lost(1);
         renamed.found = [(AnomalyKind::FlipFlop, 1)].into();
         assert_eq!(of(canary(renamed)), RunResult::Undecided, "the whole run might have met it");
-    }
-
-    #[test]
-    fn over_a_suite_the_worst_wins_and_nothing_proves_nothing() {
-        use RunResult::{Environment, Fail, HarnessBug, Pass, Undecided};
-        let order = [Pass, Undecided, Environment, HarnessBug, Fail];
-        for (index, worse) in order.iter().enumerate() {
-            for better in &order[..=index] {
-                assert_eq!(over([*better, *worse, *better].into_iter()), *worse);
-            }
-        }
-        assert_eq!(over([].into_iter()), Undecided);
-    }
-
-    #[test]
-    fn exit_codes_are_an_interface() {
-        let codes = ExitCode::ALL.map(|code| code as u8);
-        assert_eq!(codes, [0, 1, 2, 3, 4, 70, 130, 143]);
     }
 }

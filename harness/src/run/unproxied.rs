@@ -3,13 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_reports::record::{Effect, FaultRecord, RunResult};
+use splitbrain_reports::record::{Bypass, DroppedUdp, Effect, FaultRecord, Link, Party, RunResult};
 use splitbrain_workloads::operation::NodeId;
 
 use crate::run::result::Decision;
 use crate::suite::plan::PlannedRun;
-use crate::testbed::network::link::{Link, Party};
-use crate::testbed::network::{Bypass, DroppedUdp};
 
 /// How many findings are named. They usually have one cause.
 const NAMED: usize = 2;

@@ -2,11 +2,11 @@
 //! Called by `form` with the error of a type.
 
 use serde_json::json;
+use splitbrain_reports::record::Metric;
 use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::fault::FaultSpec;
-use super::gates::Metric;
 use super::schedule::Schedule;
 use super::{Suite, workload};
 use crate::config::Step;

@@ -24,7 +24,7 @@ pub(crate) fn section(name: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
     use crate::faults::KINDS;
-    use crate::suite::gates::Metric;
+    use splitbrain_reports::record::Metric;
 
     #[test]
     fn every_fault_and_every_gate_has_its_section_in_the_order_of_list() {

@@ -20,7 +20,6 @@ pub(crate) mod manual;
 pub mod mix;
 pub mod plan;
 pub mod regions;
-pub mod require;
 pub mod schedule;
 pub mod schema;
 pub mod settings;
@@ -36,7 +35,7 @@ use crate::store::like;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use splitbrain_reports::record::Expectation;
+use splitbrain_reports::record::{Expectation, KnownBug, Requirement};
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WorkloadSpec;
@@ -47,10 +46,8 @@ use crate::config::units::{Rate, Time};
 use crate::store::spec::{TargetKind, TargetSpec};
 use fault::FaultSpec;
 use gates::Gates;
-use known::Known;
 use mix::Mix;
 use regions::Regions;
-use require::Requirement;
 use stop::Stop;
 
 pub use crate::config::yaml::write;
@@ -186,7 +183,7 @@ pub struct Run {
         deserialize_with = "known::one_or_several",
         skip_serializing_if = "Vec::is_empty"
     )]
-    pub known: Vec<Known>,
+    pub known: Vec<KnownBug>,
     /// When it ends.
     #[serde(default, deserialize_with = "tagged::read", skip_serializing_if = "is_default")]
     pub stop: Stop,

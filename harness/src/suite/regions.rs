@@ -13,6 +13,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::{DistanceRecord, RegionsRecord};
+use splitbrain_reports::record::{Link, Party};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
@@ -20,7 +21,6 @@ use crate::config::units::Time;
 use crate::faults::{BytesPerSecond, Problem};
 use crate::testbed::clock::micros;
 use crate::testbed::network::Shape;
-use crate::testbed::network::link::{Link, Party};
 
 /// The longest way there and back. No two places on Earth are half as far from each other.
 const ROUND_TRIP_MAX: Time = Time::from_secs(2);

@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value as Json, json};
+use splitbrain_reports::record::Metric;
 use splitbrain_workloads::workload::WORKLOADS;
 
 use super::Suite;
 use super::advice::quoted;
-use super::gates::Metric;
 use crate::config::Step;
 use crate::config::form;
 use crate::config::tree::{Entry, Node, Scalar, Value};

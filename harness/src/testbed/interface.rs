@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use thiserror::Error;
 
@@ -19,7 +20,6 @@ use crate::store::disk::{DiskOrders, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::host::local::process_table::Entry;
-use crate::testbed::network::link::Link;
 use crate::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
 use crate::testbed::status::ClusterStatus;
 

@@ -15,8 +15,8 @@ use nix::sys::socket::{
     ControlMessage, MsgFlags, Shutdown, SockaddrIn, getsockname, sendmsg, shutdown,
 };
 use splitbrain::testbed::host::local::process_table::Root;
-use splitbrain::testbed::network::link::Link;
 use splitbrain::testbed::network::{Dials, Shape};
+use splitbrain_reports::record::Link;
 
 use rig::*;
 use splitbrain_workloads::operation::NodeId;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use splitbrain::testbed::host::local::RunAddress;
 use splitbrain::testbed::host::local::process_table::Root;
-use splitbrain::testbed::network::link::Link;
 use splitbrain::testbed::network::{LinkEvidence, Network, Stranger};
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

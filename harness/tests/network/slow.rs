@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use splitbrain::testbed::network::link::Link;
 use splitbrain::testbed::network::{Dials, Shape};
+use splitbrain_reports::record::Link;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;

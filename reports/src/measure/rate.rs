@@ -7,24 +7,11 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::shown::shown;
-use crate::record::{GateOutcome, RunRecord, RunResult};
-
-/// What a failing run is recognized by.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Symptom {
-    /// An anomaly of this kind.
-    Anomaly(AnomalyKind),
-    /// This gate is broken.
-    Gate(String),
-    /// Any anomaly and any broken gate: what a run that did not fail is watched for.
-    Anything,
-}
+use crate::record::{GateOutcome, RunRecord, RunResult, Symptom};
 
 impl Symptom {
     /// What a recorded run is recognized by: the expected anomaly where it was found, else the

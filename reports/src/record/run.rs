@@ -9,7 +9,6 @@ use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::coverage::CoverageRecord;
 use super::event::FaultId;
-use crate::measure::rate::Symptom;
 
 /// A whole suite: what CI reads.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -72,6 +71,18 @@ pub struct ShardRecord {
     /// How many plans decided nothing, if these are the runs of `explore`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecided: Option<u64>,
+}
+
+/// The property by which the repetitions of a run are counted as failing in the same way.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Symptom {
+    /// An anomaly of this kind.
+    Anomaly(AnomalyKind),
+    /// The gate of this name is broken.
+    Gate(String),
+    /// Any anomaly or broken gate. Used when the original run did not fail.
+    Anything,
 }
 
 /// The machine of a run, for whoever compares two.

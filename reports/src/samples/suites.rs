@@ -231,7 +231,7 @@ fn run(
     let coverage = fault_coverage::matrix(&faults, &hits);
     let why = match (told.result, verdict) {
         (RunResult::Fail, Verdict::Fail) => {
-            text::violated(&history, &judgements, None, &events, &faults)
+            crate::judge::violation::violated(&history, &judgements, None, &events, &faults)
         }
         _ => told.why.to_string(),
     };

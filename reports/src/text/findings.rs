@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use splitbrain_workloads::verdict::AnomalyKind;
 
-use super::{RunDetail, page, table, violated, words};
+use super::{RunDetail, page, table, words};
+use crate::judge::violation;
 use crate::record::{FaultRecord, Part, RunRecord, SuiteRecord, TargetRecord};
 use crate::units;
 
@@ -90,7 +91,8 @@ impl Row {
         found.retain(|kind, _| {
             *kind == AnomalyKind::LostWrite || Some(*kind) == canary.expectation.anomaly()
         });
-        let blamed = detail.and_then(|detail| violated::fault(canary, detail));
+        let blamed =
+            detail.and_then(|detail| violation::fault(canary, &detail.history, &detail.events));
         Row {
             settings: settings(&canary.target, control.map(|run| &run.target), common),
             fault: fault(canary, blamed),

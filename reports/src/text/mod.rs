@@ -35,7 +35,6 @@ mod summary;
 mod table;
 mod theme;
 mod timeline;
-mod violated;
 mod watch;
 pub(crate) mod words;
 
@@ -57,8 +56,6 @@ pub use stored_runs::{Kept, kept};
 pub use table::wrapped;
 pub use theme::{Charset, Style};
 pub(crate) use timeline::window as load_and_heal;
-pub use violated::violated;
-pub use words::{anomalies, fault};
 
 /// The columns of a report in a file or a pipe. Commands and paths can be longer there.
 pub const WIDTH: usize = 100;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::history::Micros;
 
 use super::{Style, next, page, table, theme, words};
-use crate::measure::rate::{self, Share, Symptom};
-use crate::record::{RunRecord, RunResult, SuiteRecord};
+use crate::measure::rate::{self, Share};
+use crate::record::{RunRecord, RunResult, SuiteRecord, Symptom};
 use crate::units;
 
 /// How many folders of failed runs are named before the rest is only counted.

@@ -3,7 +3,8 @@
 use splitbrain_workloads::history::Micros;
 
 use super::{Style, next, page, table, theme, words};
-use crate::measure::rate::{Share, Symptom};
+use crate::measure::rate::Share;
+use crate::record::Symptom;
 use crate::units;
 
 /// One plan was tried.

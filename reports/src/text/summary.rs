@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 
-use super::{RunDetail, Unfinished, findings, page, table, violated, words};
+use super::{RunDetail, Unfinished, findings, page, table, words};
+use crate::judge::violation;
 use crate::record::{Expectation, Opinion, Part, RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
@@ -112,7 +113,8 @@ pub(super) fn verdict(
 /// What somebody wants to know of a failed run who has never seen a report.
 fn told(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> Vec<String> {
     let answers = detail.filter(|_| run.expectation == Expectation::Pass);
-    let answers = answers.and_then(|detail| violated::answers(run, &detail));
+    let answers =
+        answers.and_then(|detail| violation::answers(run, &detail.history, &detail.events));
     let mut lines = Vec::new();
     for (question, answer) in answers.unwrap_or_else(|| vec![("what", run.why.clone())]) {
         for (place, line) in answer.lines().enumerate() {

@@ -14,6 +14,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use clap::builder::PossibleValuesParser;
+use splitbrain_reports::judge::{ExitCode, wording};
 use splitbrain_reports::measure::shown::{Shown, shown};
 use splitbrain_reports::record::Opinion;
 use splitbrain_reports::text::{self, Checked, Modelled};
@@ -33,7 +34,6 @@ use super::{CheckArgs, Ended, Failure, print, report, say, style};
 use crate::config::units::Time;
 use crate::results::directory::SuiteDirectory;
 use crate::run::evaluate::second_opinion;
-use crate::run::result::ExitCode;
 
 /// What no format and no model is called: to find out.
 const AUTO: &str = "auto";
@@ -262,7 +262,7 @@ fn kept(levels: Option<&Standing>) -> String {
 /// The checker that decided, and what it says: `linearizable: 1 lost write`.
 fn decisive(judgements: &[Judgement]) -> Option<String> {
     let first = judgements.iter().find(|it| it.verdict == overall(judgements))?;
-    let found = first.found.iter().map(|(kind, number)| text::anomalies(*number, *kind));
+    let found = first.found.iter().map(|(kind, number)| wording::anomalies(*number, *kind));
     let found = found.collect::<Vec<_>>().join(", ");
     let what = if found.is_empty() { &first.summary } else { &found };
     Some(format!("{}: {what}", first.checker))

@@ -4,12 +4,12 @@ use std::io::{self, BufRead};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
+use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::history::{self, HistoryError, Opened, Reading};
 
 use crate::cli::Failure;
 use crate::results::compressed;
 use crate::results::directory::RunDirectory;
-use crate::run::result::ExitCode;
 
 const HELP: &str = "give a history file, or the directory of a run, of a suite or of a Jepsen test";
 

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use rand_xoshiro::rand_core::Rng;
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use super::traffic::{Counters, each_part};
 use crate::faults::network::partition::links_of;
 use crate::faults::{Action, Direction, Evidence, Resolved, Scope, Selector, Site, Skip, View};
-use crate::testbed::network::link::Link;
 use crate::testbed::network::{Shape, Slowed};
 
 /// Links of nodes, by direction and scope. Not written itself: its parts are keys of a fault.

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_reports::record::{Link, Party};
 use splitbrain_workloads::operation::NodeId;
 
 use crate::faults::Site;
 use crate::testbed::network::LinkEvidence;
-use crate::testbed::network::link::{Link, Party};
 
 /// What had been counted on some links at a moment.
 #[derive(Default)]

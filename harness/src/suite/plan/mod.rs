@@ -10,7 +10,7 @@ mod mix;
 mod text;
 
 use rand::RngExt;
-use splitbrain_reports::record::{Expectation, FaultId, Part};
+use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Part, Requirement};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::{Seed, Stream};
 use splitbrain_workloads::verdict::level::Level;
@@ -19,9 +19,7 @@ use thiserror::Error;
 
 use super::fault::FaultSpec;
 use super::gates::Gates;
-use super::known::Known;
 use super::regions::Regions;
-use super::require::Requirement;
 use super::schedule::{Condition, Follow, Keep, Schedule};
 use super::stop::Stop;
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
@@ -73,7 +71,7 @@ pub struct PlannedRun {
     /// When it ends.
     pub stop: Stop,
     /// Bugs that the target is known to have.
-    pub known: Vec<Known>,
+    pub known: Vec<KnownBug>,
     /// What the verdict must be.
     pub expect: Expectation,
     /// For a canary: the target of its control.

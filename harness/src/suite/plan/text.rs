@@ -7,6 +7,7 @@ use splitbrain_reports::text;
 
 use super::{End, PlannedRun, Start};
 use crate::config::units::{Rate, Time};
+use crate::suite::gates::format_rule;
 use crate::suite::stop::Wanted;
 
 /// The planned runs of a suite for people: what will be done and when, without doing it.
@@ -57,7 +58,8 @@ impl fmt::Display for PlannedRun {
             }
         }
         if !self.gates.is_empty() {
-            let gates = self.gates.iter().map(|gate| format!("{} {gate}", gate.metric));
+            let gates =
+                self.gates.iter().map(|gate| format!("{} {}", gate.metric, format_rule(gate)));
             say("gates", &gates.collect::<Vec<_>>().join(", "))?;
         }
         if let Some(bound) = self.liveness {

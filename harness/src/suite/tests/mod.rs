@@ -95,7 +95,8 @@ fn the_reference_names_every_key_default_and_limit() {
     let mut words: Vec<String> = Suite::KEYS.iter().map(|key| format!("`{key}`")).collect();
     words.extend(Schedule::KEYS.iter().map(|key| format!("`{key}`")));
     words.extend(crate::faults::KINDS.iter().map(|kind| format!("### `{}`", kind.name)));
-    words.extend(super::gates::Metric::ALL.iter().map(|metric| format!("`{metric}`")));
+    words
+        .extend(splitbrain_reports::record::Metric::ALL.iter().map(|metric| format!("`{metric}`")));
     let anomalies = splitbrain_workloads::verdict::AnomalyKind::ALL;
     words.extend(anomalies.iter().map(|kind| format!("`{kind}`")));
     // Every key that a written run can have, with every part of it given.

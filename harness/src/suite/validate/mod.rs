@@ -9,7 +9,7 @@ mod target;
 
 use std::collections::BTreeSet;
 
-use splitbrain_reports::record::Expectation;
+use splitbrain_reports::record::{Bound, Expectation, Gate, Metric};
 use splitbrain_workloads::operation::Capability;
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::verdict::level::Level;
@@ -17,7 +17,6 @@ use splitbrain_workloads::workload::WorkloadSpec;
 
 use crate::config::{Path, Problem, Problems};
 
-use super::gates::{Bound, Gate, Metric};
 use super::stop::{Stop, shows_early};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 use crate::config::units::{Rate, Time};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_reports::record::{ClusterState, Expectation, VictimRole};
+use splitbrain_reports::record::{ClusterState, Expectation, Requirement, VictimRole};
 use splitbrain_reports::units;
 
 use crate::config::similar;
@@ -11,7 +11,6 @@ use crate::config::units::Time;
 use crate::config::{Path, Problems};
 use crate::faults::{AnyFault, Selector};
 use crate::suite::fault::FaultSpec;
-use crate::suite::require::Requirement;
 use crate::suite::{Run, limits, plan};
 
 pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run, duration: Time) {

@@ -8,7 +8,7 @@ use anyhow::{Context as _, bail};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use nix::sys::signal::Signal;
-use splitbrain_reports::record::ProcessChange;
+use splitbrain_reports::record::{Link, ProcessChange};
 use splitbrain_workloads::operation::NodeId;
 
 use super::launch::{ASK_INTERVAL, absolute};
@@ -24,7 +24,6 @@ use crate::testbed::host::local::limits;
 use crate::testbed::host::local::process::{ClusterError, Owner};
 use crate::testbed::host::local::process_table::{self, Entry, ProcessTable};
 use crate::testbed::log_tail::tail_of_node;
-use crate::testbed::network::link::Link;
 use crate::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
 use crate::testbed::status::ClusterStatus;
 use crate::testbed::{DataChange, Instrument, Program, Replacement, TargetFailed, Testbed};

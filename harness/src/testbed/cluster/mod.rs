@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use splitbrain_reports::record::Event;
+use splitbrain_reports::record::{Event, Link};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::{RwLock, mpsc, watch};
@@ -38,7 +38,6 @@ use crate::store::{Target, Topology};
 use crate::testbed::host::local::address::RunAddress;
 use crate::testbed::host::local::command::Commands;
 use crate::testbed::host::local::process::{ClusterError, Exit, Process, Processes};
-use crate::testbed::network::link::Link;
 use crate::testbed::network::{self, Lane, Network, Shape, Stranger};
 use crate::testbed::{Instrument, Testbed};
 

@@ -1,9 +1,10 @@
 //! The watch for traffic past the proxies, from the start of the load to the end of the run.
 
 use anyhow::Context as _;
+use splitbrain_reports::record::{Bypass, DroppedUdp};
 
 use super::Cluster;
-use crate::testbed::network::{Bypass, DroppedUdp, Monitor};
+use crate::testbed::network::Monitor;
 
 /// A watch that has begun.
 pub(super) struct Watch {

@@ -12,10 +12,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant as StdInstant};
 
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::{Link, Party};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::link::{Link, Party};
 use super::link_profile::{Due, Shape, Shaping};
 
 /// What becomes of a new connection over a cut link.

@@ -8,10 +8,8 @@
 //! [`Lane`]. `monitor` looks for traffic that goes past the proxies. Nothing here knows faults, plans or
 //! targets: it is told to cut, to slow, to reset and to heal, and tells what it saw.
 
-mod bypass;
 mod client_proxy;
 mod diag;
-pub mod link;
 mod link_profile;
 mod link_state;
 mod monitor;
@@ -30,11 +28,11 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, connect, socket_with};
+use splitbrain_reports::record::{DroppedUdp, Link, Party};
 use splitbrain_workloads::operation::NodeId;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
-pub use bypass::{Bypass, DroppedUdp};
 pub use client_proxy::Lane;
 pub use link_profile::Shape;
 pub use link_state::{Dials, LinkEvidence, Slowed};
@@ -45,7 +43,6 @@ use crate::testbed::host::local::RunAddress;
 use crate::testbed::host::local::address::AddressError;
 use crate::testbed::host::local::namespace::Namespace;
 use crate::testbed::host::local::process_table::Root;
-use link::{Link, Party};
 use link_state::{Ending, Gate};
 use peer_identity::Diallers;
 use proxy::{Entrance, Place, Proxy};

@@ -15,12 +15,11 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use nix::time::ClockId;
+use splitbrain_reports::record::{Bypass, Party};
 use splitbrain_workloads::operation::NodeId;
 
 use super::Shared;
-use super::bypass::Bypass;
 use super::diag::{CONNECTED, Diag, InetSocket, LISTENING, TIME_WAIT, UnixSocket};
-use super::link::Party;
 use crate::testbed::host::local::address::ephemeral_range;
 use crate::testbed::host::local::namespace::SocketKind;
 use crate::testbed::host::local::process_table::{self, ProcessTable};

@@ -18,9 +18,9 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::socket::{SockaddrIn, getpeername, getsockname};
+use splitbrain_reports::record::Party;
 
 use super::diag::Diag;
-use super::link::Party;
 use crate::testbed::host::local::process_table::{ProcessTable, Root, holds};
 
 /// The answer to who dialled.

@@ -12,12 +12,12 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use nix::sys::socket::{Backlog, Shutdown, listen, shutdown};
+use splitbrain_reports::record::{Link, Party};
 use splitbrain_workloads::operation::NodeId;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use super::link::{Link, Party};
 use super::link_state::Gate;
 use super::peer_identity::{Caller, we_hold};
 use super::pump::{self, Upstream, Way};

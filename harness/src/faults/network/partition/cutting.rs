@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
+use splitbrain_reports::record::Link;
 use splitbrain_reports::units;
 
 use super::Flap;
 use crate::faults::support::traffic::{Counters, each_part, has_carried};
 use crate::faults::{Action, Evidence, InForce, Site};
-use crate::testbed::network::link::Link;
 use crate::testbed::network::{Dials, LinkEvidence};
 
 /// Draws the links of the next cut anew.

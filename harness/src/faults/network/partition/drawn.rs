@@ -5,9 +5,8 @@ use std::marker::PhantomData;
 
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
-
-use crate::testbed::network::link::Link;
 
 /// Nodes in an order, groups of nodes or links, written `random`, `redrawn` or as a list.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,12 +1,12 @@
 //! How a partition is read: the form is the one key of the forms that is given.
 
 use serde::Deserialize;
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 
 use super::{Direction, Drawn, Flap, OneWay, Partition, PartitionForm, Scope, Side};
 use crate::faults::Selector;
 use crate::testbed::network::Dials;
-use crate::testbed::network::link::Link;
 
 /// The parameters as they are written.
 #[derive(Default, Deserialize)]

@@ -1,11 +1,11 @@
 //! Whether what a partition lists makes sense for a cluster of so many nodes.
 
+use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 
 use super::random::ends_of;
 use crate::faults::Problem;
 use crate::faults::selector::unknown_node;
-use crate::testbed::network::link::Link;
 
 pub(super) fn side_problems(side: &[NodeId], nodes: u16) -> Vec<Problem> {
     let help = "name the nodes of one side, such as `[n1, n2]`, or write `random`";

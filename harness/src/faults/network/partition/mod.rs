@@ -14,7 +14,7 @@ use std::fmt;
 
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use serde::{Deserialize, Serialize};
-use splitbrain_reports::record::OnLinks;
+use splitbrain_reports::record::{Link, OnLinks, Party};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
@@ -28,7 +28,6 @@ use crate::config::units::Time;
 use crate::faults::selector::{minority, some_free};
 use crate::faults::{Aimed, Check, Fault, Problem, Resolved, Selector, Skip, View};
 use crate::testbed::network::Dials;
-use crate::testbed::network::link::{Link, Party};
 
 pub use self::drawn::Drawn;
 pub(crate) use self::topology::links_of;

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
+use splitbrain_reports::record::{Link, Party};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
-
-use crate::testbed::network::link::{Link, Party};
 
 /// The smaller half of the nodes, by chance, sorted.
 pub(super) fn half_of(nodes: Vec<NodeId>, rng: &mut Stream) -> Vec<NodeId> {

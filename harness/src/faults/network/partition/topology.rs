@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_reports::record::{Link, Party};
 use splitbrain_workloads::operation::NodeId;
 
 use super::{Direction, Scope};
-use crate::testbed::network::link::{Link, Party};
 
 /// Who does not hear whom.
 #[derive(Clone, Debug, PartialEq, Eq)]

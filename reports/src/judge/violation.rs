@@ -5,7 +5,7 @@
 use splitbrain_workloads::history::{History, Micros, OperationId};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
-use super::{RunDetail, words};
+use super::wording;
 use crate::measure::cluster::Cluster;
 use crate::measure::loss::{self, Blame};
 use crate::measure::shown::shown;
@@ -32,13 +32,16 @@ pub fn violated(
     let cluster = Cluster::of(history.header.nodes, events, faults);
     let lost = judgements.iter().filter_map(|it| it.culprits.get(&AnomalyKind::LostWrite));
     let lost: Vec<OperationId> = lost.flatten().copied().collect();
-    let held = words::still_held(&loss::still_held(history, &lost));
+    let held = wording::still_held(&loss::still_held(history, &lost));
     format!("{text}, sent at {}, {}{held}", moments.when(), moments.under(faults, &cluster))
 }
 
 /// The same for somebody who has never seen a report: what, when, under which fault, who led.
-pub(super) fn answers(run: &RunRecord, detail: &RunDetail) -> Option<Vec<(&'static str, String)>> {
-    let RunDetail { history, events } = detail;
+pub(crate) fn answers(
+    run: &RunRecord,
+    history: &History,
+    events: &[EventRecord],
+) -> Option<Vec<(&'static str, String)>> {
     let moments = Moments::of(history, &run.judgements, run.expectation.anomaly())?;
     let cluster = Cluster::of(history.header.nodes, events, &run.faults);
     let others = moments.are_lost.then(|| first_of_others(history, &run.judgements)).flatten();
@@ -64,7 +67,7 @@ pub(super) fn answers(run: &RunRecord, detail: &RunDetail) -> Option<Vec<(&'stat
                 (Some(from), None) => format!(", active from {}", units::moment(from)),
                 (None, _) => String::new(),
             };
-            let fault = words::fault(fault);
+            let fault = wording::fault(fault);
             format!("{}{active}; sent {}", fault.replacen("fault ", "", 1), beside(blame, None))
         }
         None => moments.under(&run.faults, &cluster),
@@ -85,8 +88,11 @@ fn first_of_others(history: &History, judgements: &[Judgement]) -> Option<Micros
 }
 
 /// The fault under which most of what stands for all was sent.
-pub(super) fn fault<'r>(run: &'r RunRecord, detail: &RunDetail) -> Option<&'r FaultRecord> {
-    let RunDetail { history, events } = detail;
+pub(crate) fn fault<'r>(
+    run: &'r RunRecord,
+    history: &History,
+    events: &[EventRecord],
+) -> Option<&'r FaultRecord> {
     let moments = Moments::of(history, &run.judgements, run.expectation.anomaly())?;
     let cluster = Cluster::of(history.header.nodes, events, &run.faults);
     let most = moments.blamed(&run.faults, &cluster).into_iter().max_by_key(|blame| blame.count)?;
@@ -95,7 +101,7 @@ pub(super) fn fault<'r>(run: &'r RunRecord, detail: &RunDetail) -> Option<&'r Fa
 
 /// All that was found, most of it first: `57 of 1 204 acknowledged writes lost and 3 stale reads`.
 fn found(judgements: &[Judgement]) -> String {
-    let mut found: Vec<_> = words::found(judgements).into_iter().collect();
+    let mut found: Vec<_> = wording::found(judgements).into_iter().collect();
     found.retain(|(_, number)| *number > 0);
     found.sort_by_key(|(kind, number)| {
         (*kind != AnomalyKind::LostWrite, std::cmp::Reverse(*number))
@@ -115,9 +121,9 @@ fn found(judgements: &[Judgement]) -> String {
             let writes = units::counted(all, "acknowledged write");
             format!("{} of {writes} lost", units::count(number))
         }
-        _ => words::anomalies(number, kind),
+        _ => wording::anomalies(number, kind),
     });
-    words::row(&told.collect::<Vec<_>>())
+    wording::row(&told.collect::<Vec<_>>())
 }
 
 /// When the operations began that a checker found wrong: the lost writes, if they stand for all.
@@ -176,7 +182,7 @@ impl Moments {
         blamed.sort_by_key(|blame| std::cmp::Reverse(blame.count));
         let named = blamed.iter().take(FAULTS_MAX).filter_map(|blame| {
             let fault = faults.iter().find(|fault| fault.id == blame.fault)?;
-            Some(beside(blame, Some(&words::fault(fault))))
+            Some(beside(blame, Some(&wording::fault(fault))))
         });
         let mut named: Vec<String> = named.collect();
         if blamed.len() > FAULTS_MAX {

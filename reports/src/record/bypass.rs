@@ -1,17 +1,16 @@
 //! Traffic that does not pass the proxies, so that no fault of links acts on it.
-//!
-//! [`monitor`](super::monitor) finds it between nodes, the clients find it for a driver, and
-//! [`Network`](super::Network) finds datagrams at its own addresses.
 
 use std::fmt;
 use std::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
 use super::link::{Link, Party};
 
 /// One way past the proxies.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Bypass {
     /// A process of one node held a connection to another node.
     Connection {
@@ -101,7 +100,7 @@ impl fmt::Display for Bypass {
 }
 
 /// Datagrams that a node sent to the address of a proxy, where they were dropped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DroppedUdp {
     /// The sender, if only one node is given that address.
     pub from: Option<NodeId>,

@@ -8,8 +8,6 @@ use std::str::FromStr;
 
 use splitbrain_workloads::operation::NodeId;
 
-use crate::config::scalar::as_text;
-
 /// An end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Party {
@@ -97,4 +95,4 @@ impl FromStr for Link {
     }
 }
 
-as_text!(Link);
+serde_as_string!(Link);

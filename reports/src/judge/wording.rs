@@ -1,0 +1,130 @@
+//! Phrases for anomalies and faults, shared by the reason of a result and by the reports.
+
+use std::collections::BTreeMap;
+
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
+
+use crate::record::{FaultRecord, called};
+use crate::units;
+
+/// Formats a number of anomalies: `57 lost writes`.
+pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
+    let (one, many) = match kind {
+        AnomalyKind::LostWrite => ("lost write", "lost writes"),
+        AnomalyKind::StaleRead => ("stale read", "stale reads"),
+        AnomalyKind::FlipFlop => ("flip-flop", "flip-flops"),
+        AnomalyKind::FutureRead => ("future read", "future reads"),
+        AnomalyKind::Phantom => ("phantom", "phantoms"),
+        AnomalyKind::MalformedAnswer => ("malformed answer", "malformed answers"),
+        AnomalyKind::AbortedRead => ("aborted read", "aborted reads"),
+        AnomalyKind::LostUpdate => ("lost update", "lost updates"),
+        AnomalyKind::ChainOrder => ("chain out of order", "chains out of order"),
+        AnomalyKind::CyclicCas => ("cycle of swaps", "cycles of swaps"),
+        AnomalyKind::SpuriousMismatch => ("spurious mismatch", "spurious mismatches"),
+        AnomalyKind::Duplicate => ("duplicate", "duplicates"),
+        AnomalyKind::Resurrected => ("resurrected element", "resurrected elements"),
+        AnomalyKind::NonLinearizable => ("impossible order", "impossible orders"),
+        AnomalyKind::Divergence => ("divergence", "divergences"),
+        AnomalyKind::OutOfOrder => ("element out of order", "elements out of order"),
+        AnomalyKind::PollSkip => ("skipped message", "skipped messages"),
+        AnomalyKind::NonmonotonicPoll => ("non-monotonic poll", "non-monotonic polls"),
+        AnomalyKind::InconsistentOffsets => ("inconsistent offset", "inconsistent offsets"),
+        AnomalyKind::IncompatibleOrder => ("incompatible order", "incompatible orders"),
+        AnomalyKind::WrongTotal => ("wrong total", "wrong totals"),
+        AnomalyKind::Overdraft => ("overdraft", "overdrafts"),
+        AnomalyKind::ReadYourWrites => ("own write not seen", "own writes not seen"),
+        AnomalyKind::MonotonicReads => ("non-monotonic read", "non-monotonic reads"),
+        AnomalyKind::MonotonicWrites => ("write seen out of order", "writes seen out of order"),
+        AnomalyKind::G0 => ("dirty write (G0)", "dirty writes (G0)"),
+        AnomalyKind::G1a => ("aborted read (G1a)", "aborted reads (G1a)"),
+        AnomalyKind::G1b => ("intermediate read (G1b)", "intermediate reads (G1b)"),
+        AnomalyKind::G1c => ("circular flow (G1c)", "circular flows (G1c)"),
+        AnomalyKind::GSingle => ("read skew (G-single)", "read skews (G-single)"),
+        AnomalyKind::GNonadjacent => ("long fork (G-nonadjacent)", "long forks (G-nonadjacent)"),
+        AnomalyKind::G2 => ("write skew (G2)", "write skews (G2)"),
+        AnomalyKind::G0Process => {
+            ("dirty write of a session (G0)", "dirty writes of sessions (G0)")
+        }
+        AnomalyKind::G1cProcess => {
+            ("circular flow of a session (G1c)", "circular flows of sessions (G1c)")
+        }
+        AnomalyKind::GSingleProcess => {
+            ("read skew of a session (G-single)", "read skews of sessions (G-single)")
+        }
+        AnomalyKind::GNonadjacentProcess => {
+            ("long fork of a session (G-nonadjacent)", "long forks of sessions (G-nonadjacent)")
+        }
+        AnomalyKind::G2Process => ("write skew of a session (G2)", "write skews of sessions (G2)"),
+        AnomalyKind::G0RealTime => ("real-time dirty write (G0)", "real-time dirty writes (G0)"),
+        AnomalyKind::G1cRealTime => {
+            ("real-time circular flow (G1c)", "real-time circular flows (G1c)")
+        }
+        AnomalyKind::GSingleRealTime => {
+            ("real-time read skew (G-single)", "real-time read skews (G-single)")
+        }
+        AnomalyKind::GNonadjacentRealTime => {
+            ("real-time long fork (G-nonadjacent)", "real-time long forks (G-nonadjacent)")
+        }
+        AnomalyKind::G2RealTime => ("real-time write skew (G2)", "real-time write skews (G2)"),
+        AnomalyKind::Internal => {
+            ("read that contradicts its transaction", "reads that contradict their transactions")
+        }
+        AnomalyKind::TwoHolders => ("lock held twice", "locks held twice"),
+        AnomalyKind::LockLost => ("lock lost too early", "locks lost too early"),
+        AnomalyKind::TokenOrder => ("token out of order", "tokens out of order"),
+        AnomalyKind::StaleToken => ("write with a stale token", "writes with a stale token"),
+    };
+    if number == 1 { format!("1 {one}") } else { format!("{} {many}", units::count(number)) }
+}
+
+/// How many anomalies of each kind were found. Two checkers may find the same ones, so of each
+/// kind it is the most that one checker found; but what the checker of that very name counts is
+/// the number, for others count more by it. A set knows as lost also what nobody acknowledged and
+/// somebody listed.
+pub(crate) fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
+    let mut found = BTreeMap::new();
+    for (kind, number) in judgements.iter().flat_map(|judgement| &judgement.found) {
+        let most: &mut u64 = found.entry(*kind).or_default();
+        *most = (*most).max(*number);
+    }
+    for (kind, number) in &mut found {
+        let own = judgements.iter().find(|judgement| judgement.checker == kind.name());
+        if let Some(own) = own.and_then(|own| own.found.get(kind)).filter(|own| **own > 0) {
+            *number = *own;
+        }
+    }
+    found
+}
+
+/// A fault in a sentence: `fault 2 (partition of the leader n3)`.
+pub fn fault(fault: &FaultRecord) -> String {
+    let victims = fault.victims.iter().map(|node| match fault.leaders.contains(node) {
+        true => format!("the leader {node}"),
+        false => called(&fault.beside, *node),
+    });
+    let victims: Vec<String> = victims.collect();
+    match &victims[..] {
+        [] => format!("fault {} ({})", fault.id.0, fault.kind),
+        _ => format!("fault {} ({} of {})", fault.id.0, fault.kind, row(&victims)),
+    }
+}
+
+/// Which nodes still had lost writes at the end: `; at the end n1 still had 212 of them`.
+pub(crate) fn still_held(held: &BTreeMap<NodeId, u64>) -> String {
+    let held =
+        held.iter().map(|(node, number)| format!("{node} still had {}", units::count(*number)));
+    match &held.collect::<Vec<_>>()[..] {
+        [] => String::new(),
+        held => format!("; at the end {} of them", row(held)),
+    }
+}
+
+/// Things in a row: `a`, `a and b`, `a, b and c`.
+pub(crate) fn row(things: &[String]) -> String {
+    match things {
+        [] => String::new(),
+        [one] => one.clone(),
+        [most @ .., last] => format!("{} and {last}", most.join(", ")),
+    }
+}
