@@ -17,7 +17,7 @@ mod etcd;
 mod faketime;
 mod load;
 mod namespaces;
-mod nemesis;
+mod faults;
 mod network;
 mod no_harm;
 mod power_cut;

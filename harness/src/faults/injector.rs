@@ -23,10 +23,10 @@ use super::{Action, Evidence, InForce, Lane, Resolved, Site, Skip, View, WAIT_AT
 use crate::run::recorder::Recorder;
 use crate::store::GroupId;
 use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
-use crate::suite::schedule::{Condition, Follow};
 use crate::testbed::clock::{Clock, micros};
 use crate::testbed::events::EventLog;
 use crate::testbed::status::ClusterStatus;
+use crate::faults::schedule::{Condition, Follow};
 use crate::testbed::{TargetFailed, Testbed};
 
 /// Time between two looks at a condition that counts acknowledged writes. Roles are waited for

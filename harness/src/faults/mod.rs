@@ -16,6 +16,7 @@
 //! of this file, and one section in docs/manual.md, which `explain` prints; reading, writing,
 //! `validate`, `list` and the timeline follow.
 
+pub mod schedule;
 mod action;
 pub mod admin;
 mod catch_up;

@@ -7,7 +7,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::Resolved;
 use super::selector::minority;
-use crate::suite::schedule::Keep;
+use crate::faults::schedule::Keep;
 
 /// The cluster at the moment of injection, as the harness last saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]

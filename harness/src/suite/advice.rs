@@ -7,10 +7,10 @@ use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::fault::FaultSpec;
-use super::schedule::Schedule;
 use super::{Suite, workload};
 use crate::config::Step;
 use crate::config::nearest;
+use crate::faults::schedule::Schedule;
 use crate::config::tree::{ITEM, Node, Value};
 use crate::config::units::Time;
 use crate::faults::KINDS;

@@ -11,8 +11,8 @@ use serde::de::{DeserializeSeed, Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, forward_to_deserialize_any};
 use serde_json::{Value as Json, json};
 
-use super::schedule::{Condition, Schedule};
 use crate::config::from_json;
+use crate::faults::schedule::{Condition, Schedule};
 use crate::config::tagged::{self, text};
 use crate::faults::{AnyFault, KINDS};
 

@@ -20,7 +20,6 @@ pub(crate) mod manual;
 pub mod mix;
 pub mod plan;
 pub mod regions;
-pub mod schedule;
 pub mod schema;
 pub mod settings;
 pub mod stop;

@@ -20,7 +20,7 @@ use thiserror::Error;
 use super::fault::FaultSpec;
 use super::gates::Gates;
 use super::regions::Regions;
-use super::schedule::{Condition, Follow, Keep, Schedule};
+use crate::faults::schedule::{Condition, Follow, Keep, Schedule};
 use super::stop::Stop;
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
 use crate::config::nearest;

@@ -10,7 +10,7 @@ use crate::faults::{Selector, View};
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
 use crate::suite::fault::FaultSpec;
-use crate::suite::schedule::{Condition, Keep};
+use crate::faults::schedule::{Condition, Keep};
 use crate::suite::{Run, limits, plan};
 
 /// Faults that need nothing of a node but that it is a process.

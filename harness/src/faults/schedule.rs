@@ -11,8 +11,8 @@ use crate::config::scalar::{self, read_some};
 use crate::config::units::Time;
 
 /// The schedule of a fault as a suite writes it. `validate` makes sure that it has a beginning and
-/// an end; the plan turns it into a [`Start`](super::plan::Start) and an
-/// [`End`](super::plan::End).
+/// an end; the plan turns it into a [`Start`](crate::suite::plan::Start) and an
+/// [`End`](crate::suite::plan::End).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Schedule {
     /// Time from the start of the load; with `every` of the first repetition, with `when` the
@@ -93,7 +93,7 @@ impl Schedule {
     ];
 
     /// Reads the value of one of [`Schedule::KEYS`].
-    pub(super) fn read<'de, A: MapAccess<'de>>(
+    pub(crate) fn read<'de, A: MapAccess<'de>>(
         &mut self,
         key: &'static str,
         map: &mut A,
