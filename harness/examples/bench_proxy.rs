@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splitbrain::testbed::host::local::RunAddress;
-use splitbrain::testbed::network::{Network, Shape};
+use splitbrain::testbed::network::{LinkProfile, Network};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -109,7 +109,7 @@ fn measure() -> Result<bool> {
     let (network, _strangers) = Network::new(Arc::new(RunAddress::take()?));
     let node = NodeId(1);
     network.add_node(node, upstream, upstream);
-    let lane = runtime.block_on(network.client_lane(node))?;
+    let lane = runtime.block_on(network.client_proxy(node))?;
     let copy = runtime.block_on(copy_loop(upstream))?;
     let ways = [("direct", upstream), ("plain copy loop", copy), ("our proxy", lane.addr())];
 
@@ -279,7 +279,7 @@ fn delays(network: &Network, node: NodeId, address: SocketAddr) -> Result<()> {
     base.sort_unstable();
     let base = base[base.len() / 2];
     for millis in [1, 2, 5, 20] {
-        let shape = Shape { delay: Duration::from_millis(millis), ..Shape::default() };
+        let shape = LinkProfile { delay: Duration::from_millis(millis), ..LinkProfile::default() };
         network.shape(&[Link::to_node(node)], shape)?;
         let mut late: Vec<f64> = ping(address, 200)?
             .into_iter()

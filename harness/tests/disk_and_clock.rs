@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use splitbrain::faults::{Evidence, InForce, View};
+use splitbrain::faults::{ActivePeriod, ClusterView, Evidence};
 use splitbrain::results::sparse;
 use splitbrain::store::clock::{ClockControl, ClockReading, NodeClock};
 use splitbrain::store::description::Description;
@@ -24,7 +24,7 @@ use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
 use splitbrain::testbed::host::local::process_table::Entry;
 use splitbrain::testbed::host::local::{ExitStatus, limits};
-use splitbrain::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
+use splitbrain::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile};
 use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
 use splitbrain_reports::record::Link;
@@ -327,19 +327,19 @@ impl Testbed for Store {
         unreachable!()
     }
 
-    async fn cut(&self, _links: &[Link], _dials: Dials) -> anyhow::Result<()> {
+    async fn cut(&self, _links: &[Link], _dials: DialPolicy) -> anyhow::Result<()> {
         unreachable!()
     }
 
-    async fn heal(&self, _links: &[Link], _dials: Dials) -> anyhow::Result<()> {
+    async fn heal(&self, _links: &[Link], _dials: DialPolicy) -> anyhow::Result<()> {
         unreachable!()
     }
 
-    async fn shape(&self, _links: &[Link], _shape: Shape) -> anyhow::Result<()> {
+    async fn shape(&self, _links: &[Link], _shape: LinkProfile) -> anyhow::Result<()> {
         unreachable!()
     }
 
-    async fn unshape(&self, _links: &[Link], _shape: Shape) -> anyhow::Result<()> {
+    async fn unshape(&self, _links: &[Link], _shape: LinkProfile) -> anyhow::Result<()> {
         unreachable!()
     }
 
@@ -401,8 +401,8 @@ fn planned(fault: &str) -> plan::PlannedRun {
 /// acknowledged.
 async fn carry_out(store: &Arc<Store>, fault: &str) -> (Evidence, BTreeSet<u64>) {
     let plan = planned(fault);
-    let mut rng = plan.injection(plan.faults[0].id);
-    let view = View {
+    let mut rng = plan.fault_plan().rng(plan.faults[0].id);
+    let view = ClusterView {
         spares: Vec::new(),
         nodes: vec![NODE],
         leader: Some(NODE),
@@ -437,7 +437,7 @@ async fn carry_out(store: &Arc<Store>, fault: &str) -> (Evidence, BTreeSet<u64>)
     let before = DiskReport::read(&store.orders());
     action.inject(&site).await.unwrap();
     let (end, is_over) = tokio::sync::watch::channel(false);
-    let mut force = InForce::until(is_over);
+    let mut force = ActivePeriod::until(is_over);
     tokio::time::sleep(Duration::from_millis(800)).await;
     // What is only counted when the node runs into it is waited for.
     let is_counted =

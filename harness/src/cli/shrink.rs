@@ -398,7 +398,7 @@ impl Shrinking<'_> {
         let faults: Vec<String> = best
             .faults
             .iter()
-            .map(|fault| format!("{}  {} {}", fault.start, fault.fault.kind(), fault.shape()))
+            .map(|fault| format!("{}  {} {}", fault.start, fault.fault.kind(), fault.describe()))
             .collect();
         let shrunk = Shrunk {
             of: &self.recorded.directory.path().display().to_string(),

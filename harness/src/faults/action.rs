@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::testbed::Testbed;
 
 /// A fault as it is to be injected now.
-pub struct Resolved {
+pub struct ResolvedFault {
     /// The nodes it is aimed at, sorted.
     pub victims: Vec<NodeId>,
     /// The nodes that no other fault may hit meanwhile: the victims, and whoever else must stay
@@ -28,36 +28,39 @@ pub struct Resolved {
     pub action: Box<dyn Action>,
 }
 
-impl Resolved {
+impl ResolvedFault {
     /// An action on these nodes alone.
-    pub fn new(victims: Vec<NodeId>, action: impl Action + 'static) -> Resolved {
+    pub fn new(victims: Vec<NodeId>, action: impl Action + 'static) -> ResolvedFault {
         let reserves = victims.clone();
-        Resolved { victims, reserves, links: Vec::new(), action: Box::new(action) }
+        ResolvedFault { victims, reserves, links: Vec::new(), action: Box::new(action) }
     }
 
     /// The action, and where it is to act.
-    pub fn on<'a>(&'a mut self, testbed: &'a dyn Testbed) -> (&'a mut dyn Action, Site<'a>) {
-        let site = Site { testbed, victims: &self.victims, links: &self.links };
+    pub fn on<'a>(
+        &'a mut self,
+        testbed: &'a dyn Testbed,
+    ) -> (&'a mut dyn Action, FaultContext<'a>) {
+        let site = FaultContext { testbed, victims: &self.victims, links: &self.links };
         (&mut *self.action, site)
     }
 }
 
-impl fmt::Debug for Resolved {
+impl fmt::Debug for ResolvedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a fault on {:?} and {:?}", self.victims, self.links)
     }
 }
 
 /// Where an action acts: the cluster, and what of it the fault hits.
-pub struct Site<'a> {
+pub struct FaultContext<'a> {
     testbed: &'a dyn Testbed,
-    /// [`Resolved::victims`].
+    /// [`ResolvedFault::victims`].
     pub victims: &'a [NodeId],
-    /// [`Resolved::links`].
+    /// [`ResolvedFault::links`].
     pub links: &'a [Link],
 }
 
-impl<'a> Deref for Site<'a> {
+impl<'a> Deref for FaultContext<'a> {
     type Target = dyn Testbed + 'a;
 
     fn deref(&self) -> &Self::Target {
@@ -76,7 +79,7 @@ pub trait Action: Send {
     /// # Errors
     ///
     /// When the cluster could not be made to do it.
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()>;
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()>;
 
     /// Keeps at it while the fault is in force: returns when that is over, or earlier when there
     /// is nothing more to do, upon which the fault is healed.
@@ -84,7 +87,11 @@ pub trait Action: Send {
     /// # Errors
     ///
     /// When the cluster could not be made to do it.
-    async fn sustain(&mut self, _site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+    async fn sustain(
+        &mut self,
+        _site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
         force.end().await;
         Ok(())
     }
@@ -96,23 +103,23 @@ pub trait Action: Send {
     ///
     /// [`TargetFailed`](crate::testbed::TargetFailed) when the target does not come back; the run goes on,
     /// and has not met its expectation. After any other error it ends as `environment`.
-    async fn undo(&mut self, _site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, _site: &FaultContext<'_>) -> anyhow::Result<()> {
         Ok(())
     }
 
     /// What was seen of it. Asked once, after the heal.
-    fn effect(&self, site: &Site<'_>) -> Evidence;
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence;
 }
 
 /// The time a fault is in force, as its action sees it.
-pub struct InForce {
+pub struct ActivePeriod {
     over: watch::Receiver<bool>,
 }
 
-impl InForce {
+impl ActivePeriod {
     /// Lasts until the value becomes true, or its sender is gone.
-    pub fn until(over: watch::Receiver<bool>) -> InForce {
-        InForce { over }
+    pub fn until(over: watch::Receiver<bool>) -> ActivePeriod {
+        ActivePeriod { over }
     }
 
     /// Waits for the end.

@@ -19,14 +19,15 @@ use splitbrain_workloads::seed::Stream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::{Action, Evidence, InForce, Lane, Resolved, Site, Skip, View, WAIT_AT_MOST, catch_up};
-use crate::run::recorder::Recorder;
+use super::{
+    Action, ActivePeriod, ClusterView, Evidence, FaultContext, ResolvedFault, Resource, Skip,
+    WAIT_AT_MOST, catch_up,
+};
+use crate::faults::schedule::{Condition, End, FaultPlan, Follow, PlannedFault, Start};
 use crate::store::GroupId;
-use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
 use crate::testbed::clock::{Clock, micros};
 use crate::testbed::events::EventLog;
 use crate::testbed::status::ClusterStatus;
-use crate::faults::schedule::{Condition, Follow};
 use crate::testbed::{TargetFailed, Testbed};
 
 /// Time between two looks at a condition that counts acknowledged writes. Roles are waited for
@@ -44,8 +45,8 @@ pub struct Injector {
     pub testbed: Arc<dyn Testbed>,
     /// Who leads.
     pub status: watch::Receiver<ClusterStatus>,
-    /// Counts acknowledged writes.
-    pub recorder: Arc<Recorder>,
+    /// Returns the number of writes acknowledged so far by one node, or by all for `None`.
+    pub acknowledged: Box<dyn Fn(Option<NodeId>) -> u64 + Send + Sync>,
     /// Takes every step.
     pub events: Arc<EventLog>,
     /// The clock of the run.
@@ -60,13 +61,13 @@ pub struct Injection {
 
 impl Injector {
     /// Begins to carry out a plan; its times count from now.
-    pub fn start(self, plan: &PlannedRun) -> Injection {
+    pub fn start(self, plan: &FaultPlan) -> Injection {
         let (over, is_over) = watch::channel(false);
         let shared = Arc::new(Shared {
             began: self.clock.now(),
             faulted: Mutex::default(),
             in_order: plan.in_order,
-            regions: plan.regions.as_ref().map(|it| it.nodes.clone()).unwrap_or_default(),
+            regions: plan.regions.clone(),
             injector: self,
         });
         let mut tasks = JoinSet::new();
@@ -80,7 +81,7 @@ impl Injector {
                 // Nobody can say when a condition will hold, so nobody waits for its fault.
                 Start::When { .. } => (None, watch::Sender::new(false)),
             };
-            let (rng, shared) = (plan.injection(fault.id), shared.clone());
+            let (rng, shared) = (plan.rng(fault.id), shared.clone());
             let reserved = Vec::new();
             let over = is_over.clone();
             let before = ClusterStatus::default();
@@ -116,7 +117,7 @@ impl Injection {
 struct Shared {
     injector: Injector,
     began: Micros,
-    faulted: Mutex<BTreeSet<(Lane, NodeId)>>,
+    faulted: Mutex<BTreeSet<(Resource, NodeId)>>,
     in_order: bool,
     regions: BTreeMap<String, Vec<NodeId>>,
 }
@@ -126,9 +127,9 @@ impl Shared {
     /// takes a node in between.
     fn take(
         &self,
-        lane: Lane,
-        choose: impl FnOnce(&View) -> Result<Resolved, Skip>,
-    ) -> Result<Resolved, Skip> {
+        lane: Resource,
+        choose: impl FnOnce(&ClusterView) -> Result<ResolvedFault, Skip>,
+    ) -> Result<ResolvedFault, Skip> {
         let mut faulted = self.faulted.lock().expect("no holder of this lock panics");
         let view = self.view(lane, &faulted);
         let fault = choose(&view)?;
@@ -139,20 +140,20 @@ impl Shared {
         Ok(fault)
     }
 
-    fn release(&self, lane: Lane, nodes: &[NodeId]) {
+    fn release(&self, lane: Resource, nodes: &[NodeId]) {
         let mut faulted = self.faulted.lock().expect("no holder of this lock panics");
         for node in nodes {
             faulted.remove(&(lane, *node));
         }
     }
 
-    fn view(&self, lane: Lane, faulted: &BTreeSet<(Lane, NodeId)>) -> View {
+    fn view(&self, lane: Resource, faulted: &BTreeSet<(Resource, NodeId)>) -> ClusterView {
         let status = self.injector.status.borrow();
         let leader = status.leader(GroupId::DEFAULT);
         let nodes: Vec<NodeId> = status.nodes().collect();
         let follows = |node: &NodeId| Some(*node) != leader && status.answers(*node);
         let faulted = faulted.iter().filter(|(other, _)| *other == lane);
-        View {
+        ClusterView {
             followers: nodes.iter().copied().filter(follows).collect(),
             nodes,
             leader,
@@ -164,7 +165,7 @@ impl Shared {
 
     fn acknowledged(&self, by: &[NodeId]) -> u64 {
         let nodes = self.owners(by).into_iter();
-        nodes.map(|node| self.injector.recorder.acknowledged(Some(node))).sum()
+        nodes.map(|node| (self.injector.acknowledged)(Some(node))).sum()
     }
 
     /// The nodes to which processes belong.
@@ -256,7 +257,7 @@ impl Task {
     fn planned(&self) -> FaultRecord {
         let PlannedFault { id, fault, start, .. } = &self.fault;
         FaultRecord {
-            shape: self.fault.shape(),
+            shape: self.fault.describe(),
             form: fault.form().to_string(),
             on_links: fault.on_links().unwrap_or_default(),
             drawn: self.fault.drawn,
@@ -268,11 +269,11 @@ impl Task {
         }
     }
 
-    fn lane(&self) -> Lane {
+    fn lane(&self) -> Resource {
         self.fault.fault.lane()
     }
 
-    async fn wait_and_resolve(&mut self) -> Result<Resolved, Skipped> {
+    async fn wait_and_resolve(&mut self) -> Result<ResolvedFault, Skipped> {
         match self.fault.start.clone() {
             Start::At(at) => {
                 self.sleep_until(at.duration()).await?;
@@ -301,7 +302,7 @@ impl Task {
 
     /// Finds the victims and reserves them; waits, bounded, for a role that nobody plays and for
     /// nodes that are under another fault. Where a stand-in is named, it is hit instead.
-    async fn resolve(&mut self) -> Result<Resolved, Skipped> {
+    async fn resolve(&mut self) -> Result<ResolvedFault, Skipped> {
         let began = tokio::time::Instant::now();
         let deadline = began + WAIT_AT_MOST;
         let mut waited_for = None;
@@ -338,7 +339,7 @@ impl Task {
 
     /// What is to be done as the cluster stands, with its nodes reserved; by a stand-in, if one is
     /// named, instead of waiting.
-    fn take(&mut self) -> Result<Resolved, Skip> {
+    fn take(&mut self) -> Result<ResolvedFault, Skip> {
         let PlannedFault { fault, otherwise, keep, .. } = &self.fault;
         let rng = &mut self.rng;
         self.shared.take(fault.lane(), |view| {
@@ -360,7 +361,7 @@ impl Task {
 
     async fn carry_out(
         &mut self,
-        mut fault: Resolved,
+        mut fault: ResolvedFault,
         record: &mut FaultRecord,
     ) -> anyhow::Result<()> {
         let shared = self.shared.clone();
@@ -368,7 +369,7 @@ impl Task {
         self.aimed(&fault, record);
         self.before = shared.injector.status.borrow().clone();
         let baseline = Baseline {
-            all: shared.injector.recorder.acknowledged(None),
+            all: (shared.injector.acknowledged)(None),
             by_victims: shared.acknowledged(&fault.victims),
         };
 
@@ -428,7 +429,7 @@ impl Task {
     /// follow is another one.
     async fn inject_and_hold(
         &self,
-        fault: &mut Resolved,
+        fault: &mut ResolvedFault,
         record: &mut FaultRecord,
         since: &mut Since,
     ) -> anyhow::Result<Ended> {
@@ -444,7 +445,7 @@ impl Task {
     }
 
     /// Adds whom a fault hits to its record.
-    fn aimed(&self, fault: &Resolved, record: &mut FaultRecord) {
+    fn aimed(&self, fault: &ResolvedFault, record: &mut FaultRecord) {
         let hit: BTreeSet<NodeId> = record.victims.iter().chain(&fault.victims).copied().collect();
         record.victims = hit.into_iter().collect();
         for link in fault.links.iter().map(ToString::to_string) {
@@ -462,11 +463,11 @@ impl Task {
     async fn hold(
         &self,
         action: &mut dyn Action,
-        site: &Site<'_>,
+        site: &FaultContext<'_>,
         since: &Since,
     ) -> anyhow::Result<Ended> {
         let (end, is_over) = watch::channel(false);
-        let mut force = InForce::until(is_over);
+        let mut force = ActivePeriod::until(is_over);
         let limit = self.limit();
         let mut work = action.sustain(site, &mut force);
         let (ended, done) = tokio::select! {
@@ -559,8 +560,7 @@ impl Task {
     }
 
     fn holds(&self, condition: &Condition, victims: &[NodeId], baseline: &Baseline) -> bool {
-        let Injector { status, recorder, .. } = &self.shared.injector;
-        let status = status.borrow();
+        let status = self.shared.injector.status.borrow();
         let Condition { leader_is, acknowledged, acknowledged_by_victim, other_leader } = condition;
         let enough = |count: u64, since: u64, wanted: &Option<u64>| {
             wanted.is_none_or(|wanted| count.saturating_sub(since) >= wanted)
@@ -569,7 +569,7 @@ impl Task {
         let hit = self.shared.owners(victims);
         let other = || status.leaders(GroupId::DEFAULT).any(|(node, _)| !hit.contains(&node));
         leader_is.is_none_or(|node| status.leader(GroupId::DEFAULT) == Some(node))
-            && enough(recorder.acknowledged(None), baseline.all, acknowledged)
+            && enough((self.shared.injector.acknowledged)(None), baseline.all, acknowledged)
             && enough(
                 self.shared.acknowledged(victims),
                 baseline.by_victims,

@@ -3,12 +3,12 @@
 //! A fault goes through three hands. A suite *specifies* it with roles (`kill: { node: leader }`);
 //! the plan *draws* what chance decides, so that a plan names `n2` where the suite said `random`
 //! (roles stay roles: who leads is known only when it is time); at injection the fault is
-//! *resolved* against a [`View`] of the cluster into its victims and an [`Action`], which begins,
+//! *resolved* against a [`ClusterView`] of the cluster into its victims and an [`Action`], which begins,
 //! keeps at it, undoes and judges what was seen, through [`Testbed`]. All of a fault stands in its own file.
 //! Waiting for the time or the condition and healing in time are the injector's work.
 //!
 //! Two rules hold for every fault. A node that is under a fault is never hit by a second one of the
-//! same [`Lane`], since nobody could tell whose effect was seen. And a fault that cannot begin yet,
+//! same [`Resource`], since nobody could tell whose effect was seen. And a fault that cannot begin yet,
 //! because its node is under another one or nobody plays its role, waits, bounded by
 //! [`WAIT_AT_MOST`], and is then skipped; either is said in the events.
 //!
@@ -16,7 +16,6 @@
 //! of this file, and one section in docs/manual.md, which `explain` prints; reading, writing,
 //! `validate`, `list` and the timeline follow.
 
-pub mod schedule;
 mod action;
 pub mod admin;
 mod catch_up;
@@ -25,6 +24,7 @@ pub mod disk;
 mod injector;
 pub mod network;
 pub mod process;
+pub mod schedule;
 mod selector;
 pub mod support;
 #[cfg(test)]
@@ -43,12 +43,12 @@ pub use crate::config::{Check, Problem};
 
 use crate::store::files::FileRole;
 use crate::testbed::{Instrument, Replacement};
-pub use action::{Action, Evidence, InForce, Resolved, Site};
+pub use action::{Action, ActivePeriod, Evidence, FaultContext, ResolvedFault};
 pub use admin::command::Command;
 pub use admin::membership::{Change, Membership};
 pub use admin::promote::Promote;
 pub use clock::drift::{ClockDrift, ClockRate};
-pub use clock::jump::{ClockJump, Way, Which};
+pub use clock::jump::{ClockJump, ClockKind, JumpDirection};
 pub use disk::error::DiskError;
 pub use disk::flip::DiskFlip;
 pub use disk::full::DiskFull;
@@ -63,7 +63,7 @@ pub use network::bandwidth::{Bandwidth, BytesPerSecond};
 pub use network::delay::Delay;
 pub use network::half_open::HalfOpen;
 pub use network::partition::{
-    Direction, Drawn, Flap, OneWay, Partition, PartitionForm, Scope, Side,
+    Direction, Flap, Members, OneWay, Partition, PartitionForm, Scope, Side,
 };
 pub use network::reset::Reset;
 pub use network::slow_close::SlowClose;
@@ -75,7 +75,7 @@ pub use process::stop::Stop;
 pub use process::upgrade::Upgrade;
 pub use selector::Selector;
 pub use support::stored_byte::Bytes;
-pub use view::{Skip, View};
+pub use view::{ClusterView, Skip};
 
 /// How long the injector waits for a role that nobody plays, such as a leader during an election,
 /// or for the heal of the fault that a node is under, before it skips the fault. Longer than an
@@ -86,7 +86,7 @@ pub const WAIT_AT_MOST: Duration = Duration::from_secs(5);
 /// What of a node a fault takes for itself: two faults of one lane never hit one node at a time,
 /// since nobody could tell whose effect was seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lane {
+pub enum Resource {
     /// The node as a whole: its process, its links, its disk.
     Node,
     /// Its clocks, which show by themselves how wrong they are.
@@ -111,7 +111,7 @@ pub trait Aimed {
 pub trait Fault: Aimed {
     /// The parameters in words, such as "leader" or "leader from peers and clients". Reports add
     /// how long.
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         self.aimed_at().map_or_else(String::new, |node| node.to_string())
     }
 
@@ -131,10 +131,10 @@ pub trait Fault: Aimed {
     }
 
     /// What of its victims it takes for itself.
-    fn lane(&self) -> Lane {
+    fn lane(&self) -> Resource {
         match self.instrument() {
-            Some(Instrument::Clock) => Lane::Clock,
-            Some(Instrument::Disk) | None => Lane::Node,
+            Some(Instrument::Clock) => Resource::Clock,
+            Some(Instrument::Disk) | None => Resource::Node,
         }
     }
 
@@ -204,7 +204,7 @@ pub trait Fault: Aimed {
     /// # Errors
     ///
     /// [`Skip`] when the fault cannot be injected as the cluster stands.
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip>;
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip>;
 }
 
 /// What `list` and `explain` know of a kind of fault.

@@ -1,12 +1,16 @@
 //! When a fault begins and ends: times, repetitions and bounded conditions. These keys stand beside
 //! a fault's own parameters in one map.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::de::MapAccess;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::{Seed, Stream};
 
+use super::AnyFault;
 use crate::config::scalar::{self, read_some};
 use crate::config::units::Time;
 
@@ -158,5 +162,131 @@ impl fmt::Display for Condition {
             self.other_leader.then(|| "another node leads".to_string()),
         ];
         f.pad(&parts.into_iter().flatten().collect::<Vec<_>>().join(" and "))
+    }
+}
+
+/// The faults of one run, with everything that the injector needs to execute them.
+pub struct FaultPlan {
+    /// The faults, ordered by their earliest start.
+    pub faults: Vec<PlannedFault>,
+    /// Whether a fault waits until all earlier faults have started or were skipped.
+    pub in_order: bool,
+    /// The nodes of each region.
+    pub regions: BTreeMap<String, Vec<NodeId>>,
+    /// The seed of the run.
+    pub seed: Seed,
+}
+
+impl FaultPlan {
+    /// Returns the random stream for choices made when `fault` is injected. It is independent of
+    /// the stream used for planning, so that a replay of a saved plan makes the same choices.
+    pub fn rng(&self, fault: FaultId) -> Stream {
+        self.seed.stream(&format!("fault-{}", fault.0))
+    }
+}
+
+/// A fault with its time or condition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedFault {
+    /// Its number in the plan, from one.
+    pub id: FaultId,
+    /// What is broken, everything drawn.
+    pub fault: AnyFault,
+    /// When it begins.
+    pub start: Start,
+    /// When it is healed.
+    pub end: End,
+    /// Time from the start of the load at which its heal begins at the latest, and after which it
+    /// does not begin.
+    pub before: Option<Time>,
+    /// What it must leave untouched, or it is skipped.
+    pub keep: Option<Keep>,
+    /// Whom it goes after while it is in force.
+    pub follow: Option<Follow>,
+    /// Whom it hits at its time when nobody who plays its role can be hit.
+    pub otherwise: Option<NodeId>,
+    /// Whether chance drew it from a mix.
+    pub drawn: bool,
+}
+
+/// When a fault begins, in time from the start of the load.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// At this time.
+    At(Time),
+    /// As soon as the condition holds.
+    When {
+        /// What must hold.
+        condition: Condition,
+        /// Not before this time.
+        from: Time,
+        /// How long it is waited for from then on, before the fault is skipped.
+        at_most: Time,
+    },
+}
+
+/// When a fault is healed, in time since it is in force.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum End {
+    /// After so long.
+    After(Time),
+    /// As soon as the condition holds.
+    Until {
+        /// What must hold.
+        condition: Condition,
+        /// After so long even if it does not.
+        at_most: Time,
+    },
+}
+
+impl PlannedFault {
+    /// The fault and its end in words for the report, such as "leader, for 1s".
+    pub fn describe(&self) -> String {
+        let mut text = format!("{}, {}", self.fault.describe(), self.end);
+        if let Some(before) = self.before {
+            text.push_str(&format!(", healed by {before}"));
+        }
+        if let Some(Keep::Majority) = self.keep {
+            text.push_str(", if a majority is left");
+        }
+        if let Some(Follow::Leader) = self.follow {
+            text.push_str(", following the leader");
+        }
+        if let Some(node) = self.otherwise {
+            text.push_str(&format!(", otherwise {node}"));
+        }
+        text
+    }
+}
+
+impl Start {
+    /// The time from which it may begin.
+    pub fn earliest(&self) -> Time {
+        match self {
+            Start::At(at) => *at,
+            Start::When { from, .. } => *from,
+        }
+    }
+}
+
+impl fmt::Display for Start {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Start::At(at) => write!(f, "at {at}"),
+            Start::When { condition, from, at_most } => {
+                write!(f, "from {from}, when {condition}, waiting at most {at_most}")
+            }
+        }
+    }
+}
+
+impl fmt::Display for End {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            End::After(time) => write!(f, "for {time}"),
+            End::Until { condition, at_most } => {
+                write!(f, "until {condition}, at most {at_most}")
+            }
+        }
     }
 }

@@ -7,7 +7,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use super::{Problem, Skip, View};
+use super::{ClusterView, Problem, Skip};
 use crate::config::scalar::as_text;
 
 /// The roles, for messages.
@@ -50,7 +50,7 @@ impl Selector {
     /// # Errors
     ///
     /// [`Skip`] when nobody plays the role, or whoever does is under another fault.
-    pub fn pick(&self, view: &View, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
+    pub fn pick(&self, view: &ClusterView, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
         match self {
             Selector::Leader => Ok(vec![view.free_leader()?]),
             Selector::Follower if view.followers.is_empty() => Err(Skip::wait("no node follows")),
@@ -72,7 +72,7 @@ impl Selector {
     /// # Errors
     ///
     /// As [`pick`](Selector::pick).
-    pub fn pick_one(&self, view: &View, rng: &mut Stream) -> Result<NodeId, Skip> {
+    pub fn pick_one(&self, view: &ClusterView, rng: &mut Stream) -> Result<NodeId, Skip> {
         self.pick(view, rng)?.first().copied().ok_or_else(|| Skip::wait("nobody"))
     }
 
@@ -121,7 +121,7 @@ pub(super) fn unknown_node(
     Problem::found(&[(node.0 > nodes, keys, &unknown, help)])
 }
 
-fn one_of(nodes: &[NodeId], view: &View, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
+fn one_of(nodes: &[NodeId], view: &ClusterView, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
     let free: Vec<NodeId> = nodes.iter().filter_map(|node| view.free(*node).ok()).collect();
     match free.choose(rng) {
         Some(node) => Ok(vec![*node]),
@@ -138,7 +138,7 @@ pub(super) fn minority(nodes: usize) -> usize {
 pub(super) fn some_free(
     nodes: &[NodeId],
     count: usize,
-    view: &View,
+    view: &ClusterView,
     rng: &mut Stream,
 ) -> Result<Vec<NodeId>, Skip> {
     let free = nodes.iter().copied().filter(|node| view.free(*node).is_ok());

@@ -9,9 +9,9 @@ use splitbrain_workloads::seed::Seed;
 
 use super::*;
 
-fn view(nodes: u16, leader: Option<u16>) -> View {
+fn view(nodes: u16, leader: Option<u16>) -> ClusterView {
     let leader = leader.map(NodeId);
-    View {
+    ClusterView {
         nodes: NodeId::first(nodes).collect(),
         leader,
         followers: NodeId::first(nodes).filter(|node| Some(*node) != leader).collect(),
@@ -415,8 +415,9 @@ fn a_fault_on_a_faulted_node_waits_for_its_heal() {
 #[test]
 fn a_stand_in_plays_a_role_that_nobody_can_be_hit_in() {
     let mut rng = Seed(1).stream("test");
-    let mut hit =
-        |view: View, node| Kill { node }.resolve(&view, &mut rng).map(|action| action.victims);
+    let mut hit = |view: ClusterView, node| {
+        Kill { node }.resolve(&view, &mut rng).map(|action| action.victims)
+    };
     let n2 = NodeId(2);
     assert_eq!(hit(view(3, None).with_stand_in(n2), Selector::Leader).unwrap(), [n2]);
     let mut faulted = view(3, Some(1));

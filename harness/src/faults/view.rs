@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_workloads::operation::NodeId;
 
-use super::Resolved;
+use super::ResolvedFault;
 use super::selector::minority;
 use crate::faults::schedule::Keep;
+use crate::store::NodeStatus;
 
 /// The cluster at the moment of injection, as the harness last saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct View {
+pub struct ClusterView {
     /// Every node, in order.
     pub nodes: Vec<NodeId>,
     /// Who leads, where that is known.
@@ -28,7 +29,7 @@ pub struct View {
 
 impl Keep {
     /// Whether a fault, beside the faults that are in force, leaves what is to be kept.
-    pub(crate) fn leaves(self, view: &View, fault: &Resolved) -> bool {
+    pub(crate) fn leaves(self, view: &ClusterView, fault: &ResolvedFault) -> bool {
         match self {
             Keep::Majority => {
                 let hit: BTreeSet<&NodeId> = view.faulted.iter().chain(&fault.victims).collect();
@@ -38,11 +39,11 @@ impl Keep {
     }
 }
 
-impl View {
+impl ClusterView {
     /// A cluster on paper: all nodes up, the first one leads, nothing is under a fault.
-    pub fn whole(nodes: u16) -> View {
+    pub fn whole(nodes: u16) -> ClusterView {
         let nodes: Vec<NodeId> = NodeId::first(nodes).collect();
-        View {
+        ClusterView {
             leader: nodes.first().copied(),
             followers: nodes.iter().copied().skip(1).collect(),
             spares: nodes.last().map(|last| NodeId(last.0 + 1)).into_iter().collect(),
@@ -53,7 +54,7 @@ impl View {
     }
 
     /// The same with this node in every role that nobody plays, or whose player is under a fault.
-    pub fn with_stand_in(mut self, node: NodeId) -> View {
+    pub fn with_stand_in(mut self, node: NodeId) -> ClusterView {
         if self.leader.is_none_or(|leader| self.faulted.contains(&leader)) {
             self.leader = Some(node);
             self.followers.retain(|follower| *follower != node);

@@ -26,7 +26,7 @@ use tokio::time::Instant;
 use super::recorder::Recorder;
 use crate::store::{Client, Target, Topology};
 use crate::testbed::clock::{Clock, micros};
-use crate::testbed::network::Lane;
+use crate::testbed::network::ClientProxy;
 
 /// What all clients of a run share.
 pub struct Callers {
@@ -69,12 +69,12 @@ impl Callers {
 
     /// A new logical client over a lane.
     /// `others` are its lanes to other nodes, for a target that redirects.
-    pub fn caller(self: &Arc<Self>, lane: Lane, others: Vec<Lane>) -> Caller {
+    pub fn caller(self: &Arc<Self>, lane: ClientProxy, others: Vec<ClientProxy>) -> Caller {
         let client = self.connect(&lane, &others);
         Caller { callers: self.clone(), lane, others, id: self.next_id(), client }
     }
 
-    fn connect(&self, lane: &Lane, others: &[Lane]) -> Box<dyn Client> {
+    fn connect(&self, lane: &ClientProxy, others: &[ClientProxy]) -> Box<dyn Client> {
         let others = others.iter().map(|other| (other.node(), other.addr())).collect();
         self.target.client(&self.topology, lane.addr(), &others, self.timeout)
     }
@@ -88,10 +88,10 @@ impl Callers {
 /// One logical client at a time, pinned to one node.
 pub struct Caller {
     callers: Arc<Callers>,
-    lane: Lane,
+    lane: ClientProxy,
     /// Where redirects lead. A client that was redirected has been heard on its own lane, so only
     /// that one tells whether anything was sent.
-    others: Vec<Lane>,
+    others: Vec<ClientProxy>,
     id: ClientId,
     client: Box<dyn Client>,
 }

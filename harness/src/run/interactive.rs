@@ -58,7 +58,7 @@ impl Run<'_> {
             ready = self.ready() => ready?,
             _ = interrupt.wait_for(|stop| *stop) => return Ok(()),
         }
-        self.cluster.open_to_strangers();
+        self.cluster.allow_unknown_clients();
         let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
         let mut lanes = Vec::new();
         let mut endpoints = Vec::new();

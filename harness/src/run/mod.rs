@@ -484,14 +484,15 @@ impl Run<'_> {
 
     /// Sets the planned faults going.
     fn inject(&self) -> Injection {
+        let recorder = self.callers.recorder.clone();
         let injector = Injector {
             testbed: self.cluster.clone(),
             status: self.cluster.status(),
-            recorder: self.callers.recorder.clone(),
+            acknowledged: Box::new(move |node| recorder.acknowledged(node)),
             events: self.events.clone(),
             clock: self.clock,
         };
-        injector.start(self.plan)
+        injector.start(&self.plan.fault_plan())
     }
 
     /// A client of one node, with ways to the others if it may be redirected.

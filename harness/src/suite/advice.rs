@@ -10,10 +10,10 @@ use super::fault::FaultSpec;
 use super::{Suite, workload};
 use crate::config::Step;
 use crate::config::nearest;
-use crate::faults::schedule::Schedule;
 use crate::config::tree::{ITEM, Node, Value};
 use crate::config::units::Time;
 use crate::faults::KINDS;
+use crate::faults::schedule::Schedule;
 use crate::store::description::Description;
 
 /// The words for a mistake.

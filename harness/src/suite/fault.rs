@@ -12,8 +12,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, forward_to_deseria
 use serde_json::{Value as Json, json};
 
 use crate::config::from_json;
-use crate::faults::schedule::{Condition, Schedule};
 use crate::config::tagged::{self, text};
+use crate::faults::schedule::{Condition, Schedule};
 use crate::faults::{AnyFault, KINDS};
 
 /// A fault as a suite writes it.

@@ -20,7 +20,7 @@ use splitbrain_workloads::operation::NodeId;
 use crate::config::units::Time;
 use crate::faults::{BytesPerSecond, Problem};
 use crate::testbed::clock::micros;
-use crate::testbed::network::Shape;
+use crate::testbed::network::LinkProfile;
 
 /// The longest way there and back. No two places on Earth are half as far from each other.
 const ROUND_TRIP_MAX: Time = Time::from_secs(2);
@@ -56,14 +56,14 @@ impl Regions {
     }
 
     /// Every link between two regions, and how slow it is.
-    pub fn distances(&self) -> Vec<(Link, Shape)> {
+    pub fn distances(&self) -> Vec<(Link, LinkProfile)> {
         let mut distances = Vec::new();
         for (pair, round_trip) in self.round_trips() {
             let bandwidth = between(&self.bandwidth, pair);
-            let shape = Shape {
+            let shape = LinkProfile {
                 delay: round_trip.duration() / 2,
                 bytes_per_second: bandwidth.map(BytesPerSecond::get),
-                ..Shape::default()
+                ..LinkProfile::default()
             };
             let there = self.links(pair.0, pair.1);
             distances.extend(there.iter().flat_map(|it| [(*it, shape), (it.reverse(), shape)]));
@@ -193,7 +193,7 @@ mod tests {
             "{ nodes: { eu: [n1, n2], us: [n3] }, round-trip: { us-eu: 81ms }, clients: eu }",
         );
         assert_eq!(regions.problems(3, 3), []);
-        let distances: BTreeMap<Link, Shape> = regions.distances().into_iter().collect();
+        let distances: BTreeMap<Link, LinkProfile> = regions.distances().into_iter().collect();
         let late = |link: &str| Some(distances.get(&link.parse().unwrap())?.delay);
         let half = Some(Duration::from_micros(40_500));
         assert_eq!([late("n1->n3"), late("n3->n2"), late("n3->client")], [half; 3]);

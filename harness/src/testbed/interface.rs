@@ -20,7 +20,7 @@ use crate::store::disk::{DiskOrders, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::host::local::process_table::Entry;
-use crate::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
+use crate::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile};
 use crate::testbed::status::ClusterStatus;
 
 /// What the target failed to do, such as to answer after a restart, in words. It is a finding about
@@ -126,16 +126,16 @@ pub trait Testbed: Send + Sync {
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()>;
 
     /// Cuts links; returns when no byte is under way on them any more.
-    async fn cut(&self, links: &[Link], dials: Dials) -> anyhow::Result<()>;
+    async fn cut(&self, links: &[Link], dials: DialPolicy) -> anyhow::Result<()>;
 
     /// Lets links flow again that were cut with the same `dials`.
-    async fn heal(&self, links: &[Link], dials: Dials) -> anyhow::Result<()>;
+    async fn heal(&self, links: &[Link], dials: DialPolicy) -> anyhow::Result<()>;
 
     /// Makes links slow; what passes from now on is late.
-    async fn shape(&self, links: &[Link], shape: Shape) -> anyhow::Result<()>;
+    async fn shape(&self, links: &[Link], shape: LinkProfile) -> anyhow::Result<()>;
 
     /// Takes one such shape back. What is already queued keeps its time.
-    async fn unshape(&self, links: &[Link], shape: Shape) -> anyhow::Result<()>;
+    async fn unshape(&self, links: &[Link], shape: LinkProfile) -> anyhow::Result<()>;
 
     /// Resets every established connection that uses one of these links.
     async fn reset(&self, links: &[Link]) -> anyhow::Result<()>;

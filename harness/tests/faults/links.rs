@@ -85,7 +85,7 @@ const SLOW_CLOSE: &str =
 async fn hang_up(sleepers: &Arc<Sleepers>) -> [tokio::task::JoinHandle<()>; 2] {
     // The nodes and their links are those of somebody who goes on talking.
     let talking = talk(sleepers).await;
-    let lane = sleepers.network.client_lane(NodeId(1)).await.unwrap();
+    let lane = sleepers.network.client_proxy(NodeId(1)).await.unwrap();
     let hanging_up = tokio::spawn(async move {
         while let Ok(mut stream) = TcpStream::connect(lane.addr()).await {
             stream.write_all(b"a word").await.ok();
@@ -146,7 +146,7 @@ async fn talk(sleepers: &Arc<Sleepers>) -> tokio::task::JoinHandle<()> {
     for node in NodeId::first(3) {
         sleepers.network.add_node(node, peer, client);
     }
-    let lane = sleepers.network.client_lane(NodeId(1)).await.unwrap();
+    let lane = sleepers.network.client_proxy(NodeId(1)).await.unwrap();
     tokio::spawn(async move {
         let _kept = (address, acceptor);
         loop {

@@ -23,7 +23,7 @@ use splitbrain::testbed::host::local::ExitStatus;
 use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
 use splitbrain::testbed::host::local::process_table::{Entry, Root};
-use splitbrain::testbed::network::{Dials, HalfOpen, LinkEvidence, Network, Shape};
+use splitbrain::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile, Network};
 use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
 use splitbrain_reports::record::{Effect, FaultRecord, Link, Role};
@@ -249,28 +249,28 @@ impl Testbed for Sleepers {
         Ok(())
     }
 
-    async fn cut(&self, links: &[Link], dials: Dials) -> anyhow::Result<()> {
+    async fn cut(&self, links: &[Link], dials: DialPolicy) -> anyhow::Result<()> {
         if self.acts {
             self.network.cut(links, dials).await?;
         }
         Ok(())
     }
 
-    async fn heal(&self, links: &[Link], dials: Dials) -> anyhow::Result<()> {
+    async fn heal(&self, links: &[Link], dials: DialPolicy) -> anyhow::Result<()> {
         if self.acts {
             self.network.heal(links, dials)?;
         }
         Ok(())
     }
 
-    async fn shape(&self, links: &[Link], shape: Shape) -> anyhow::Result<()> {
+    async fn shape(&self, links: &[Link], shape: LinkProfile) -> anyhow::Result<()> {
         if self.acts {
             self.network.shape(links, shape)?;
         }
         Ok(())
     }
 
-    async fn unshape(&self, links: &[Link], shape: Shape) -> anyhow::Result<()> {
+    async fn unshape(&self, links: &[Link], shape: LinkProfile) -> anyhow::Result<()> {
         if self.acts {
             self.network.unshape(links, shape)?;
         }
@@ -423,10 +423,11 @@ pub(crate) async fn injected<F: Future<Output = ()> + Send + 'static>(
     let events = Arc::new(events);
     let text = || std::fs::read_to_string(&path).unwrap();
     let (roles, status) = watch::channel(status_led_by(NodeId(1), 1));
+    let acknowledged = Box::new(move |node| recorder.acknowledged(node));
     let injector =
-        Injector { testbed: sleepers.clone(), status, recorder, events: events.clone(), clock };
+        Injector { testbed: sleepers.clone(), status, acknowledged, events: events.clone(), clock };
     let last = plan.faults.iter().map(|fault| fault.start.earliest().duration()).max().unwrap();
-    let injection = injector.start(&plan);
+    let injection = injector.start(&plan.fault_plan());
     let meanwhile = tokio::spawn(meanwhile(roles.clone()));
     let ends = [" took effect: ", " had no effect: ", "\"skipped\""];
     let ended = |events: String| ends.map(|end| events.matches(end).count()).iter().sum::<usize>();
@@ -471,7 +472,7 @@ pub(crate) async fn everybody_talks(sleepers: &Arc<Sleepers>) -> Talking {
     }
     let mut ways = Vec::new();
     for from in NodeId::first(3) {
-        ways.push(sleepers.network.client_lane(from).await.unwrap().addr());
+        ways.push(sleepers.network.client_proxy(from).await.unwrap().addr());
         for to in NodeId::first(3).filter(|to| *to != from) {
             ways.push(sleepers.network.peer_port(from, to).await.unwrap());
         }

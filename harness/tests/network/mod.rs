@@ -15,7 +15,7 @@ use nix::sys::socket::{
     ControlMessage, MsgFlags, Shutdown, SockaddrIn, getsockname, sendmsg, shutdown,
 };
 use splitbrain::testbed::host::local::process_table::Root;
-use splitbrain::testbed::network::{Dials, Shape};
+use splitbrain::testbed::network::{DialPolicy, LinkProfile};
 use splitbrain_reports::record::Link;
 
 use rig::*;
@@ -36,9 +36,9 @@ async fn bytes_pass_unchanged_both_ways_in_whatever_chunks_and_cuts() {
         let faults = async {
             for round in 0..10 {
                 let links = &links[round % 2..];
-                rig.network.cut(links, Dials::Hold).await.unwrap();
+                rig.network.cut(links, DialPolicy::Hold).await.unwrap();
                 tokio::time::sleep(Duration::from_millis(seed % 4)).await;
-                rig.network.heal(links, Dials::Hold).unwrap();
+                rig.network.heal(links, DialPolicy::Hold).unwrap();
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
@@ -81,10 +81,10 @@ async fn a_flood_arrives_unchanged_through_cuts_and_delays() {
     });
     let network = rig.network.clone();
     let trouble = tokio::spawn(async move {
-        let slow = Shape { delay: Duration::from_millis(2), ..Shape::default() };
+        let slow = LinkProfile { delay: Duration::from_millis(2), ..LinkProfile::default() };
         loop {
-            network.cut(&[link], Dials::Hold).await.unwrap();
-            network.heal(&[link], Dials::Hold).unwrap();
+            network.cut(&[link], DialPolicy::Hold).await.unwrap();
+            network.heal(&[link], DialPolicy::Hold).unwrap();
             network.shape(&[link], slow).unwrap();
             tokio::time::sleep(Duration::from_millis(1)).await;
             network.unshape(&[link], slow).unwrap();
@@ -97,7 +97,7 @@ async fn a_flood_arrives_unchanged_through_cuts_and_delays() {
     // Only now, and on a whole link: who ends under a cut takes with it what the link holds.
     trouble.abort();
     assert!(within(trouble).await.unwrap_err().is_cancelled());
-    rig.network.heal(&[link], Dials::Hold).unwrap();
+    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
     let mut dialled = within(sender).await.unwrap();
     dialled.shutdown().await.unwrap();
     assert_eq!(within(accepted.read(&mut received)).await.unwrap(), 0, "more came");
@@ -125,7 +125,7 @@ async fn a_cut_holds_and_delivers_in_order_after_the_heal() {
     expect(&mut acceptor, b"before ").await;
     let link = Link::peers(N1, N2);
     let before = rig.evidence(link);
-    rig.network.cut(&[link], Dials::Hold).await.unwrap();
+    rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
     for part in [&b"one "[..], b"two ", b"three"] {
         dialler.write_all(part).await.unwrap();
         expect_nothing(&mut acceptor).await;
@@ -133,7 +133,7 @@ async fn a_cut_holds_and_delivers_in_order_after_the_heal() {
     rig.until(link, |seen| seen.offered_while_cut == 13).await;
     let during = rig.evidence(link).since(before);
     assert_eq!((during.passed, during.passed_while_cut), (0, 0));
-    rig.network.heal(&[link], Dials::Hold).unwrap();
+    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
     expect(&mut acceptor, b"one two three").await;
     dialler.write_all(b" after").await.unwrap();
     expect(&mut acceptor, b" after").await;
@@ -144,7 +144,7 @@ async fn more_than_can_be_held_makes_the_sender_wait_and_loses_nothing() {
     let rig = Rig::new().await;
     let (dialler, mut acceptor) = rig.connect(N1, N2).await;
     let link = Link::peers(N1, N2);
-    rig.network.cut(&[link], Dials::Hold).await.unwrap();
+    rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
     let flood = noise(5, 24 << 20);
     let (sent, copy) = (Arc::new(AtomicU64::new(0)), flood.clone());
     let progress = Arc::clone(&sent);
@@ -160,7 +160,7 @@ async fn more_than_can_be_held_makes_the_sender_wait_and_loses_nothing() {
     tokio::time::sleep(QUIET).await;
     assert!(rig.evidence(link).offered_while_cut < 2 << 20, "it holds without limit");
     assert!(sent.load(Ordering::SeqCst) < 24 << 20, "the sender was not made to wait");
-    rig.network.heal(&[link], Dials::Hold).unwrap();
+    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
     let mut seen = vec![0; flood.len()];
     within(acceptor.read_exact(&mut seen)).await.unwrap();
     assert!(seen == flood, "other bytes than were sent");
@@ -172,7 +172,7 @@ async fn a_one_way_cut_holds_that_way_on_connections_dialled_from_either_side() 
     let rig = Rig::new().await;
     let (mut one_dialled, mut two_accepted) = rig.connect(N1, N2).await;
     let (mut two_dialled, mut one_accepted) = rig.connect(N2, N1).await;
-    rig.network.cut(&[Link::peers(N1, N2)], Dials::Hold).await.unwrap();
+    rig.network.cut(&[Link::peers(N1, N2)], DialPolicy::Hold).await.unwrap();
     for from_two in [&mut two_accepted, &mut two_dialled] {
         from_two.write_all(b"from two").await.unwrap();
     }
@@ -187,7 +187,7 @@ async fn a_one_way_cut_holds_that_way_on_connections_dialled_from_either_side() 
     let (mut other, mut third) = rig.connect(N1, N3).await;
     other.write_all(b"hello").await.unwrap();
     expect(&mut third, b"hello").await;
-    rig.network.heal(&[Link::peers(N1, N2)], Dials::Hold).unwrap();
+    rig.network.heal(&[Link::peers(N1, N2)], DialPolicy::Hold).unwrap();
     expect(&mut two_accepted, b"from one").await;
     expect(&mut two_dialled, b"from one").await;
 }
@@ -198,20 +198,20 @@ async fn a_dial_while_either_way_is_cut_waits_for_the_heal() {
     let there = Link::peers(N1, N2);
     let at = rig.network.peer_port(N1, N2).await.unwrap();
     for cut in [there, there.reverse()] {
-        rig.network.cut(&[cut], Dials::Hold).await.unwrap();
+        rig.network.cut(&[cut], DialPolicy::Hold).await.unwrap();
         let held = rig.evidence(cut).dials_held;
         let mut dialler = rig.dial(at).await;
         dialler.write_all(b"hello").await.unwrap();
         rig.until(cut, |seen| seen.dials_held == held + 1).await;
         rig.nobody_connects(N2).await;
-        rig.network.heal(&[cut], Dials::Hold).unwrap();
+        rig.network.heal(&[cut], DialPolicy::Hold).unwrap();
         let mut acceptor = rig.accept(N2).await;
         expect(&mut acceptor, b"hello").await;
         acceptor.write_all(b"hello back").await.unwrap();
         expect(&mut dialler, b"hello back").await;
     }
     // Whoever gives up meanwhile was never there.
-    rig.network.cut(&[there], Dials::Hold).await.unwrap();
+    rig.network.cut(&[there], DialPolicy::Hold).await.unwrap();
     let held = rig.evidence(there).dials_held;
     let mut dialler = rig.dial(at).await;
     dialler.write_all(b"hello").await.unwrap();
@@ -219,7 +219,7 @@ async fn a_dial_while_either_way_is_cut_waits_for_the_heal() {
     // Not by dropping it alone: a process that another test is about to start may hold a copy.
     dialler.shutdown().await.unwrap();
     drop(dialler);
-    rig.network.heal(&[there], Dials::Hold).unwrap();
+    rig.network.heal(&[there], DialPolicy::Hold).unwrap();
     rig.nobody_connects(N2).await;
 }
 
@@ -227,7 +227,7 @@ async fn a_dial_while_either_way_is_cut_waits_for_the_heal() {
 async fn the_end_of_a_node_is_news_that_a_cut_holds_too() {
     let rig = Rig::new().await;
     let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
-    rig.network.cut(&[Link::peers(N2, N1)], Dials::Hold).await.unwrap();
+    rig.network.cut(&[Link::peers(N2, N1)], DialPolicy::Hold).await.unwrap();
     dialler.write_all(b"before").await.unwrap();
     expect(&mut acceptor, b"before").await;
     acceptor.write_all(b"never seen").await.unwrap();
@@ -239,7 +239,7 @@ async fn the_end_of_a_node_is_news_that_a_cut_holds_too() {
         dialler.write_all(b"to the dead").await.unwrap();
         expect_nothing(&mut dialler).await;
     }
-    rig.network.heal(&[Link::peers(N2, N1)], Dials::Hold).unwrap();
+    rig.network.heal(&[Link::peers(N2, N1)], DialPolicy::Hold).unwrap();
     assert_eq!(rest(&mut dialler).await, b"");
 }
 
@@ -286,8 +286,8 @@ async fn a_receiver_that_does_not_read_does_not_delay_a_cut() {
         }
     })
     .await;
-    within(rig.network.cut(&[link], Dials::Hold)).await.unwrap();
-    rig.network.heal(&[link], Dials::Hold).unwrap();
+    within(rig.network.cut(&[link], DialPolicy::Hold)).await.unwrap();
+    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
     let mut seen = vec![0; flood.len()];
     within(acceptor.read_exact(&mut seen)).await.unwrap();
     assert!(seen == flood, "other bytes than were sent");
@@ -319,7 +319,7 @@ async fn once_a_cut_is_in_force_no_byte_passes() {
     for _ in 0..30 {
         let before = rig.evidence(link);
         rig.until(link, |seen| seen.since(before).passed > 10_000).await;
-        rig.network.cut(&[link], Dials::Hold).await.unwrap();
+        rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
         let in_force = rig.evidence(link);
         rig.until(link, |seen| seen.since(before).offered_while_cut > 0).await;
         // All that the proxy says it handed on arrives, and not one byte more.
@@ -332,7 +332,7 @@ async fn once_a_cut_is_in_force_no_byte_passes() {
         tokio::time::sleep(Duration::from_millis(5)).await;
         assert_eq!(received.load(Ordering::SeqCst), in_force.passed);
         assert_eq!(rig.evidence(link).passed, in_force.passed);
-        rig.network.heal(&[link], Dials::Hold).unwrap();
+        rig.network.heal(&[link], DialPolicy::Hold).unwrap();
     }
     assert_eq!(rig.evidence(link).passed_while_cut, 0);
     tasks.shutdown().await;
@@ -354,7 +354,7 @@ async fn a_fault_that_was_never_injected_shows_bytes_passed_and_none_offered() {
 #[tokio::test]
 async fn a_refused_request_is_known_not_to_have_been_sent() {
     let mut rig = Rig::new().await;
-    let lane = rig.network.client_lane(N1).await.unwrap();
+    let lane = rig.network.client_proxy(N1).await.unwrap();
     let before = lane.forwarded();
     let mut client = rig.dial(lane.addr()).await;
     client.write_all(b"request").await.unwrap();
@@ -380,12 +380,12 @@ async fn a_refused_request_is_known_not_to_have_been_sent() {
 async fn after_a_lane_is_abandoned_nothing_more_of_it_reaches_the_node() {
     let rig = Rig::new().await;
     let link = Link::to_node(N1);
-    let lane = rig.network.client_lane(N1).await.unwrap();
+    let lane = rig.network.client_proxy(N1).await.unwrap();
     let mut client = rig.dial(lane.addr()).await;
     client.write_all(b"first ").await.unwrap();
     let mut node = rig.accept(N1).await;
     expect(&mut node, b"first ").await;
-    rig.network.cut(&[link], Dials::Hold).await.unwrap();
+    rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
     let before = lane.forwarded();
     client.write_all(b"held").await.unwrap();
     rig.until(link, |seen| seen.offered_while_cut == 4).await;
@@ -394,7 +394,7 @@ async fn after_a_lane_is_abandoned_nothing_more_of_it_reaches_the_node() {
     second.write_all(b"held as well").await.unwrap();
     let sent = lane.settle(before).await.unwrap();
     assert_eq!(sent, 0);
-    rig.network.heal(&[link], Dials::Hold).unwrap();
+    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
     assert_eq!(rest(&mut node).await, b"");
     assert_eq!(rest(&mut client).await, b"");
     assert_eq!(rest(&mut second).await, b"");
@@ -409,7 +409,7 @@ async fn after_a_lane_is_abandoned_nothing_more_of_it_reaches_the_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lane_that_was_settled_forwards_nothing_however_busy_it_was() {
     let rig = Rig::new().await;
-    let lane = rig.network.client_lane(N1).await.unwrap();
+    let lane = rig.network.client_proxy(N1).await.unwrap();
     for seed in 0..100 {
         let mut client = rig.dial(lane.addr()).await;
         let flood = tokio::spawn(async move {
@@ -432,7 +432,7 @@ async fn a_connection_in_the_accept_queue_is_abandoned_too() {
     // One thread that does not yield between connect and abandon: the proxy had no chance to
     // accept.
     let rig = Rig::new().await;
-    let lane = rig.network.client_lane(N1).await.unwrap();
+    let lane = rig.network.client_proxy(N1).await.unwrap();
     let clients: Vec<_> = (0..10)
         .map(|_| {
             let mut client = std::net::TcpStream::connect(lane.addr()).unwrap();
@@ -453,7 +453,7 @@ async fn a_connection_in_the_accept_queue_is_abandoned_too() {
 #[tokio::test]
 async fn a_lane_can_be_used_again_while_somebody_holds_its_listener() {
     let rig = Rig::new().await;
-    let lane = rig.network.client_lane(N1).await.unwrap();
+    let lane = rig.network.client_proxy(N1).await.unwrap();
     let SocketAddr::V4(address) = lane.addr() else { panic!("{}", lane.addr()) };
     let at = |fd: &RawFd| {
         getsockname::<SockaddrIn>(*fd).is_ok_and(|bound| SocketAddrV4::from(bound) == address)
@@ -510,7 +510,7 @@ async fn the_end_of_a_connection_is_late_and_its_bytes_are_not() {
     let rig = Rig::new().await;
     let link = Link::peers(N1, N2);
     let late = Duration::from_secs(1);
-    let slow = Shape { close: late, ..Shape::default() };
+    let slow = LinkProfile { close: late, ..LinkProfile::default() };
     for resets in [false, true] {
         let (mut dialled, mut accepted) = rig.connect(N1, N2).await;
         rig.network.shape(&[link], slow).unwrap();
@@ -535,7 +535,7 @@ async fn the_end_of_a_connection_is_late_and_its_bytes_are_not() {
 async fn after_a_shutdown_nobody_listens() {
     let rig = Rig::new().await;
     let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
-    let lane = rig.network.client_lane(N1).await.unwrap();
+    let lane = rig.network.client_proxy(N1).await.unwrap();
     let at = rig.network.peer_port(N1, N2).await.unwrap();
     rig.network.shutdown().await;
     assert_eq!(rest(&mut dialler).await, b"");
@@ -551,7 +551,7 @@ async fn two_networks_at_once_do_not_meet() {
     let (mut dialler, mut acceptor) = one.connect(N1, N2).await;
     let _also = two.connect(N1, N2).await;
     let links = [Link::peers(N1, N2), Link::peers(N2, N1)];
-    two.network.cut(&links, Dials::Hold).await.unwrap();
+    two.network.cut(&links, DialPolicy::Hold).await.unwrap();
     dialler.write_all(b"still there").await.unwrap();
     expect(&mut acceptor, b"still there").await;
 }
@@ -560,7 +560,8 @@ async fn two_networks_at_once_do_not_meet() {
 async fn a_link_that_is_not_there_cannot_be_cut() {
     let rig = Rig::new().await;
     let nowhere = Link::peers(N1, NodeId(9));
-    let error = rig.network.cut(&[Link::peers(N1, N2), nowhere], Dials::Hold).await.unwrap_err();
+    let error =
+        rig.network.cut(&[Link::peers(N1, N2), nowhere], DialPolicy::Hold).await.unwrap_err();
     assert_eq!(error.to_string(), "n1->n9: no such link between known nodes");
     let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
     dialler.write_all(b"not cut").await.unwrap();
@@ -622,12 +623,12 @@ async fn held_bytes_die_with_their_dialler() {
         caller.go();
         let mut acceptor = rig.accept(N2).await;
         expect(&mut acceptor, b"first").await;
-        rig.network.cut(&[link], Dials::Hold).await.unwrap();
+        rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
         caller.go();
         rig.until(link, |seen| seen.offered_while_cut == 6 * round).await;
         // Dead and healed in one go: the proxy had no chance to hear of the death by itself.
         caller.kill();
-        rig.network.heal(&[link], Dials::Hold).unwrap();
+        rig.network.heal(&[link], DialPolicy::Hold).unwrap();
         assert_eq!(rest(&mut acceptor).await, b"", "round {round}");
     }
 }
@@ -650,14 +651,14 @@ async fn the_kernel_tells_who_of_several_dialled_one_address() {
         assert_eq!(rig.evidence(link).dials_passed, 1);
         assert_eq!(rig.evidence(other), before);
         // The cut of the other's link leaves this one, the cut of its own does not.
-        rig.network.cut(&[other], Dials::Hold).await.unwrap();
+        rig.network.cut(&[other], DialPolicy::Hold).await.unwrap();
         acceptor.write_all(b"x").await.unwrap();
         rig.until(link.reverse(), |seen| seen.passed == 1).await;
-        rig.network.heal(&[other], Dials::Hold).unwrap();
-        rig.network.cut(&[link], Dials::Hold).await.unwrap();
+        rig.network.heal(&[other], DialPolicy::Hold).unwrap();
+        rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
         caller.go();
         rig.until(link, |seen| seen.offered_while_cut == 6).await;
-        rig.network.heal(&[link], Dials::Hold).unwrap();
+        rig.network.heal(&[link], DialPolicy::Hold).unwrap();
         expect(&mut acceptor, b"second").await;
     }
 }
@@ -667,7 +668,7 @@ async fn a_stranger_is_dropped_and_reported_at_every_kind_of_listener() {
     let mut rig = Rig::new().await;
     // The callers are children of this process, which must not be a node's here.
     NodeId::first(3).for_each(|node| rig.network.set_processes(node, &[]));
-    let lane = rig.network.client_lane(N3).await.unwrap();
+    let lane = rig.network.client_proxy(N3).await.unwrap();
     let listeners = [
         ("n1->n3", rig.network.peer_port(N1, N3).await.unwrap()),
         ("*->n3", rig.network.advertised_port(N3).await.unwrap()),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use splitbrain::testbed::host::local::RunAddress;
 use splitbrain::testbed::host::local::process_table::Root;
-use splitbrain::testbed::network::{LinkEvidence, Network, Stranger};
+use splitbrain::testbed::network::{LinkEvidence, Network, UnknownPeer};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -27,7 +27,7 @@ pub(crate) const N3: NodeId = NodeId(3);
 /// Three nodes, whose listeners and diallers are this test's process.
 pub(crate) struct Rig {
     pub(crate) network: Network,
-    pub(crate) strangers: mpsc::Receiver<Stranger>,
+    pub(crate) strangers: mpsc::Receiver<UnknownPeer>,
     pub(crate) listeners: Vec<TcpListener>,
     pub(crate) address: Arc<RunAddress>,
 }

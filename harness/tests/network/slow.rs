@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use splitbrain::testbed::network::{Dials, Shape};
+use splitbrain::testbed::network::{DialPolicy, LinkProfile};
 use splitbrain_reports::record::Link;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -17,7 +17,7 @@ const ROUND: usize = 101;
 /// what the machine adds when it is busy with other tests does not count.
 async fn lateness(rig: &Rig, delay: Duration) -> Duration {
     let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
-    let shape = Shape { delay, ..Shape::default() };
+    let shape = LinkProfile { delay, ..LinkProfile::default() };
     rig.network.shape(&[Link::peers(N1, N2)], shape).unwrap();
     let mut late = Vec::new();
     for _ in 0..ROUND {
@@ -63,7 +63,7 @@ async fn a_delay_does_not_add_up_over_chunks_and_bytes_stay_in_order() {
     let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
     let link = [Link::peers(N1, N2)];
     let (delay, jitter) = (Duration::from_millis(40), Duration::from_millis(30));
-    let shape = Shape { delay, jitter, seed: 3, ..Shape::default() };
+    let shape = LinkProfile { delay, jitter, seed: 3, ..LinkProfile::default() };
     rig.network.shape(&link, shape).unwrap();
     let bytes = noise(5, 3_000_000);
     let (sent, began) = (bytes.clone(), Instant::now());
@@ -85,7 +85,7 @@ async fn a_bandwidth_is_kept_by_all_connections_of_a_link_together() {
     let rig = Rig::new().await;
     let link = [Link::peers(N1, N2)];
     let mut ends = [rig.connect(N1, N2).await, rig.connect(N1, N2).await];
-    let shape = Shape { bytes_per_second: Some(400_000), ..Shape::default() };
+    let shape = LinkProfile { bytes_per_second: Some(400_000), ..LinkProfile::default() };
     rig.network.shape(&link, shape).unwrap();
     let began = Instant::now();
     let all = ends.iter_mut().enumerate().map(async |(seed, (dialler, acceptor))| {
@@ -109,14 +109,14 @@ async fn a_cut_holds_what_a_delay_had_queued() {
     let link = [Link::peers(N1, N2)];
     // Longer than this test may be kept from running between the first word and the cut.
     let delay = Duration::from_secs(1);
-    let shape = Shape { delay, ..Shape::default() };
+    let shape = LinkProfile { delay, ..LinkProfile::default() };
     rig.network.shape(&link, shape).unwrap();
     dialler.write_all(b"one ").await.unwrap();
-    rig.network.cut(&link, Dials::Hold).await.unwrap();
+    rig.network.cut(&link, DialPolicy::Hold).await.unwrap();
     dialler.write_all(b"two").await.unwrap();
     let read = timeout(delay + QUIET, acceptor.read_u8()).await;
     assert!(read.is_err(), "{read:?} came through a cut");
-    rig.network.heal(&link, Dials::Hold).unwrap();
+    rig.network.heal(&link, DialPolicy::Hold).unwrap();
     expect(&mut acceptor, b"one two").await;
     assert_eq!(rig.evidence(link[0]).passed_while_cut, 0);
 }
@@ -150,7 +150,7 @@ async fn a_cut_that_refuses_turns_new_connections_away_and_holds_old_ones() {
     let rig = Rig::new().await;
     let (mut old, mut old_far) = rig.connect(N1, N2).await;
     let link = [Link::peers(N1, N2)];
-    rig.network.cut(&link, Dials::Refuse).await.unwrap();
+    rig.network.cut(&link, DialPolicy::Refuse).await.unwrap();
     old.write_all(b"held").await.unwrap();
     let port = rig.network.peer_port(N1, N2).await.unwrap();
     // The reset may come while the dialler still looks at its new connection.
@@ -161,7 +161,7 @@ async fn a_cut_that_refuses_turns_new_connections_away_and_holds_old_ones() {
     assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
     rig.until(link[0], |seen| seen.dials_turned_away == 1 && seen.offered_while_cut == 4).await;
     assert_eq!(rig.evidence(link[0]).passed_while_cut, 0);
-    rig.network.heal(&link, Dials::Refuse).unwrap();
+    rig.network.heal(&link, DialPolicy::Refuse).unwrap();
     expect(&mut old_far, b"held").await;
     let (mut next, mut next_far) = rig.connect(N1, N2).await;
     next.write_all(b"next").await.unwrap();
@@ -174,7 +174,7 @@ async fn a_link_between_regions_is_slow_without_a_fault_and_no_fault_takes_the_c
     let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
     let link = Link::peers(N1, N2);
     let (far, by) = (Duration::from_millis(30), Duration::from_millis(20));
-    rig.network.set_distance(link, Shape { delay: far, ..Shape::default() }).unwrap();
+    rig.network.set_distance(link, LinkProfile { delay: far, ..LinkProfile::default() }).unwrap();
     let mut send = async || {
         let began = Instant::now();
         dialler.write_all(b"x").await.unwrap();
@@ -184,7 +184,7 @@ async fn a_link_between_regions_is_slow_without_a_fault_and_no_fault_takes_the_c
     assert!(send().await >= far);
     rig.until(link, |seen| seen.far == 1).await;
     assert_eq!(rig.evidence(link).slowed.chunks, 0, "there was no fault");
-    let shape = Shape { delay: by, ..Shape::default() };
+    let shape = LinkProfile { delay: by, ..LinkProfile::default() };
     rig.network.shape(&[link], shape).unwrap();
     assert!(send().await >= far + by);
     rig.until(link, |seen| seen.slowed.chunks == 1 && seen.far == 2).await;

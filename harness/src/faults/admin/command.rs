@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::{Action, Evidence, Fault, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+};
 
 /// How long the proof may still succeed after the command `heal` has ended.
 const HEALED_WITHIN: Duration = Duration::from_secs(5);
@@ -38,7 +40,7 @@ pub struct Command {
 }
 
 impl Fault for Command {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         format!("{} by `{}`", self.node, self.inject)
     }
 
@@ -47,9 +49,9 @@ impl Fault for Command {
         [("inject", &*self.inject), ("proof", &*self.proof)].into_iter().chain(heal).collect()
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let commanded = Commanded { command: self.clone(), injected: Vec::new(), doubt: None };
-        Ok(Resolved::new(self.node.pick(view, rng)?, commanded))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, commanded))
     }
 }
 
@@ -61,7 +63,7 @@ struct Commanded {
     doubt: Option<String>,
 }
 
-async fn run(site: &Site<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Result<()> {
+async fn run(site: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Result<()> {
     let (status, text) = site.run(node, line).await?;
     ensure!(status == 0, "`{key}: {line}` failed for {node} with exit code {status}: {text}");
     Ok(())
@@ -69,7 +71,7 @@ async fn run(site: &Site<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Re
 
 impl Commanded {
     /// Requires the proof to succeed on every victim.
-    async fn prove(&mut self, site: &Site<'_>, when: &str) -> anyhow::Result<()> {
+    async fn prove(&mut self, site: &FaultContext<'_>, when: &str) -> anyhow::Result<()> {
         let proof = &self.command.proof;
         for node in site.victims {
             let status = site.probe(*node, proof).await?;
@@ -83,7 +85,7 @@ impl Commanded {
     }
 
     /// Heals one victim, and waits until the proof fails again.
-    async fn heal(&self, site: &Site<'_>, node: NodeId, heal: &str) -> anyhow::Result<()> {
+    async fn heal(&self, site: &FaultContext<'_>, node: NodeId, heal: &str) -> anyhow::Result<()> {
         run(site, node, "heal", heal).await?;
         let (proof, deadline) = (&self.command.proof, tokio::time::Instant::now() + HEALED_WITHIN);
         // A proof that did not show the fault cannot show its end either.
@@ -99,7 +101,7 @@ impl Commanded {
 
 #[async_trait]
 impl Action for Commanded {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let proof = &self.command.proof;
         for node in site.victims {
             if site.probe(*node, proof).await? == 0 {
@@ -115,7 +117,7 @@ impl Action for Commanded {
         self.prove(site, "during the fault").await
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let Some(heal) = self.command.heal.clone() else { return Ok(()) };
         // No error keeps a victim from being healed.
         let mut healed = self.prove(site, "before the heal").await;
@@ -128,7 +130,7 @@ impl Action for Commanded {
         healed
     }
 
-    fn effect(&self, _site: &Site<'_>) -> Evidence {
+    fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
         let proof = &self.command.proof;
         match (&self.doubt, &self.command.heal) {
             (Some(doubt), _) => Err(doubt.clone()),

@@ -13,7 +13,8 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::disk::wipe::remove_data;
 use crate::faults::{
-    Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
+    Selector, Skip,
 };
 use crate::store::{GroupId, MemberChange};
 use crate::testbed::TargetFailed;
@@ -63,7 +64,7 @@ impl fmt::Display for Change {
 }
 
 impl Fault for Membership {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         match &self.node {
             Some(node) => format!("{} {node}", self.change),
             None => self.change.to_string(),
@@ -107,7 +108,7 @@ impl Fault for Membership {
         Problem::found(&[(true, &["node"], &message, help)])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victim = self.node.as_ref().map(|node| node.pick_one(view, rng)).transpose()?;
         let spare = match self.change {
             Change::Add | Change::Replace => Some(view.free_spare()?),
@@ -119,7 +120,7 @@ impl Fault for Membership {
         let changing =
             Changing { change, victim, spare, before, seen: None, last: None, failed: None };
         let reserves = victim.into_iter().chain(spare).collect();
-        Ok(Resolved { reserves, ..Resolved::new(victims, changing) })
+        Ok(ResolvedFault { reserves, ..ResolvedFault::new(victims, changing) })
     }
 }
 
@@ -151,7 +152,7 @@ impl Changing {
     }
 
     /// Looks once at who votes, and asks for the next change that is needed. Whether none is.
-    async fn pursue(&mut self, site: &Site<'_>, wanted: &BTreeSet<NodeId>) -> bool {
+    async fn pursue(&mut self, site: &FaultContext<'_>, wanted: &BTreeSet<NodeId>) -> bool {
         let status = site.fresh_status().await;
         let Some((leader, replica)) = status.leading_replica(GroupId::DEFAULT) else {
             return false;
@@ -173,7 +174,7 @@ impl Changing {
         false
     }
 
-    fn evidence(&self, site: &Site<'_>) -> String {
+    fn evidence(&self, site: &FaultContext<'_>) -> String {
         let name = |nodes: &BTreeSet<NodeId>| {
             nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
         };
@@ -189,7 +190,7 @@ impl Changing {
 
 #[async_trait]
 impl Action for Changing {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let status = site.fresh_status().await;
         if let Some((_, replica)) = status.leading_replica(GroupId::DEFAULT) {
             self.before = replica.voters.iter().copied().collect();
@@ -205,7 +206,11 @@ impl Action for Changing {
         Ok(())
     }
 
-    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+    async fn sustain(
+        &mut self,
+        site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
         if self.before.is_empty() {
             // Nobody led, so it is not known what to go back to.
             return Ok(());
@@ -236,7 +241,7 @@ impl Action for Changing {
         }
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let before = self.before.clone();
         let last = self.last.clone();
         let back = async {
@@ -266,7 +271,7 @@ impl Action for Changing {
         Ok(())
     }
 
-    fn effect(&self, _site: &Site<'_>) -> Evidence {
+    fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
         match (&self.seen, &self.last) {
             (Some(seen), _) => Ok(seen.clone()),
             (None, Some(last)) => {

@@ -9,7 +9,8 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::{
-    Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
+    Selector, Skip,
 };
 use crate::store::{GroupId, Replica};
 use crate::testbed::status::ClusterStatus;
@@ -35,8 +36,8 @@ impl Fault for Promote {
         ])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
-        Ok(Resolved::new(self.node.pick(view, rng)?, Promoting::default()))
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Promoting::default()))
     }
 }
 
@@ -54,7 +55,7 @@ struct Promoting {
 
 #[async_trait]
 impl Action for Promoting {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = site.fresh_status().await;
         self.led_already = old_leader(&self.before, &self.before);
         for node in site.victims {
@@ -64,7 +65,11 @@ impl Action for Promoting {
         Ok(())
     }
 
-    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+    async fn sustain(
+        &mut self,
+        site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
         loop {
             let now = site.fresh_status().await;
             self.leads = new_leader(&self.before, &now);
@@ -79,7 +84,7 @@ impl Action for Promoting {
         }
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let Some((leader, epoch)) = self.leads else {
             let mut why = match (self.before.latest_epoch(GroupId::DEFAULT), self.led_already) {
                 (None, _) => "no follower became the leader".to_string(),

@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::scalar::as_text;
-use crate::faults::{Action, Evidence, Fault, Problem, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Selector, Skip,
+};
 use crate::store::clock::ClockReading;
 use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
@@ -59,7 +61,7 @@ impl FromStr for ClockRate {
 as_text!(ClockRate);
 
 impl Fault for ClockDrift {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         format!("{} at {}", self.node, self.rate)
     }
 
@@ -78,9 +80,9 @@ impl Fault for ClockDrift {
         Problem::found(&[(self.rate.0.abs_diff(right) < least, &["rate"], &what, &help)])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let drifting = Drifting { rate: self.rate, began: Vec::new(), ended: Vec::new() };
-        Ok(Resolved::new(self.node.pick(view, rng)?, drifting))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, drifting))
     }
 }
 
@@ -92,11 +94,11 @@ struct Drifting {
 }
 
 impl Drifting {
-    async fn run_at(&self, site: &Site<'_>, rate: f64) -> anyhow::Result<()> {
+    async fn run_at(&self, site: &FaultContext<'_>, rate: f64) -> anyhow::Result<()> {
         at_all(site.victims, |node| site.clock_rate(node, rate)).await
     }
 
-    async fn read(&self, site: &Site<'_>) -> Vec<Option<ClockReading>> {
+    async fn read(&self, site: &FaultContext<'_>) -> Vec<Option<ClockReading>> {
         let mut readings = Vec::new();
         for node in site.victims {
             readings.push(site.clock(*node).await);
@@ -107,18 +109,18 @@ impl Drifting {
 
 #[async_trait]
 impl Action for Drifting {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.run_at(site, self.rate.factor()).await?;
         self.began = self.read(site).await;
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.ended = self.read(site).await;
         self.run_at(site, ClockRate::RIGHT.factor()).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let mut seen = Vec::new();
         let asked = self.rate.factor();
         for (node, (began, ended)) in site.victims.iter().zip(self.began.iter().zip(&self.ended)) {

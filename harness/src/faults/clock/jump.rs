@@ -6,7 +6,9 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
-use crate::faults::{Action, Evidence, Fault, Problem, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Selector, Skip,
+};
 use crate::store::clock::ClockReading;
 use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
@@ -24,16 +26,16 @@ pub struct ClockJump {
     pub by: Time,
     /// Which way.
     #[serde(default)]
-    pub to: Way,
+    pub to: JumpDirection,
     /// Which clock.
     #[serde(default)]
-    pub clock: Which,
+    pub clock: ClockKind,
 }
 
 /// Which way a clock steps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Way {
+pub enum JumpDirection {
     /// Into the future.
     #[default]
     Ahead,
@@ -44,7 +46,7 @@ pub enum Way {
 /// Which clock of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Which {
+pub enum ClockKind {
     /// The time of day, which somebody may set.
     #[default]
     Wall,
@@ -53,22 +55,22 @@ pub enum Which {
 }
 
 impl Fault for ClockJump {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         let way = match self.to {
-            Way::Ahead => "ahead",
-            Way::Back => "back",
+            JumpDirection::Ahead => "ahead",
+            JumpDirection::Back => "back",
         };
         match self.clock {
-            Which::Wall => format!("{}, {} {way}", self.node, self.by),
-            Which::Steady => format!("{}, steady clock {} {way}", self.node, self.by),
+            ClockKind::Wall => format!("{}, {} {way}", self.node, self.by),
+            ClockKind::Steady => format!("{}, steady clock {} {way}", self.node, self.by),
         }
     }
 
     fn form(&self) -> &'static str {
         match (self.clock, self.to) {
-            (Which::Wall, Way::Ahead) => "ahead",
-            (Which::Wall, Way::Back) => "back",
-            (Which::Steady, _) => "steady",
+            (ClockKind::Wall, JumpDirection::Ahead) => "ahead",
+            (ClockKind::Wall, JumpDirection::Back) => "back",
+            (ClockKind::Steady, _) => "steady",
         }
     }
 
@@ -79,16 +81,16 @@ impl Fault for ClockJump {
     fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
         let short = format!("a jump of {} is too short to be measured", self.by);
         let least = format!("jump by at least {STEP_MIN}");
-        let back = (self.clock, self.to) == (Which::Steady, Way::Back);
+        let back = (self.clock, self.to) == (ClockKind::Steady, JumpDirection::Back);
         Problem::found(&[
             (self.by < STEP_MIN, &["by"], &short, &least),
             (back, &["to"], "a steady clock cannot go back", "remove `to` or `clock`"),
         ])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let jumping = Jumping { fault: self.clone(), readings: Vec::new() };
-        Ok(Resolved::new(self.node.pick(view, rng)?, jumping))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, jumping))
     }
 }
 
@@ -103,22 +105,22 @@ impl Jumping {
     fn wall_offset_ms(&self) -> i64 {
         let by = i64::from(self.fault.by.as_millis());
         match self.fault.to {
-            Way::Ahead => by,
-            Way::Back => -by,
+            JumpDirection::Ahead => by,
+            JumpDirection::Back => -by,
         }
     }
 
-    async fn jump(&self, site: &Site<'_>, node: NodeId) -> anyhow::Result<()> {
+    async fn jump(&self, site: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
         match self.fault.clock {
-            Which::Wall => site.wall_clock(node, self.wall_offset_ms()).await,
-            Which::Steady => site.steady_clock(node, self.fault.by.duration()).await,
+            ClockKind::Wall => site.wall_clock(node, self.wall_offset_ms()).await,
+            ClockKind::Steady => site.steady_clock(node, self.fault.by.duration()).await,
         }
     }
 }
 
 #[async_trait]
 impl Action for Jumping {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         for &node in site.victims {
             let before = site.clock(node).await;
             self.jump(site, node).await?;
@@ -128,14 +130,14 @@ impl Action for Jumping {
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
-        if self.fault.clock == Which::Wall {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+        if self.fault.clock == ClockKind::Wall {
             at_all(site.victims, |node| site.wall_clock(node, 0)).await?;
         }
         Ok(())
     }
 
-    fn effect(&self, _site: &Site<'_>) -> Evidence {
+    fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
         let asked = self.wall_offset_ms() as f64 / 1000.0;
         let mut seen = Vec::new();
         for (node, before, after) in &self.readings {
@@ -143,8 +145,8 @@ impl Action for Jumping {
                 return Err(format!("{node} did not report its time"));
             };
             let ahead = match self.fault.clock {
-                Which::Wall => Some(after.wall_ahead_since(before)),
-                Which::Steady => after.steady_ahead_since(before),
+                ClockKind::Wall => Some(after.wall_ahead_since(before)),
+                ClockKind::Steady => after.steady_ahead_since(before),
             };
             let Some(ahead) = ahead.map(|ahead| ahead as f64 / 1e6) else {
                 return Err(format!("{node} was restarted during the fault"));

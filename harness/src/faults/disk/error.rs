@@ -6,7 +6,9 @@ use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::disk_counters::{DiskWatch, order_disks};
-use crate::faults::{Action, Evidence, Fault, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+};
 use crate::store::disk::{DiskOrders, DiskReport, Fails};
 use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
@@ -22,7 +24,7 @@ pub struct DiskError {
 }
 
 impl Fault for DiskError {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         format!("{}, {} fail", self.node, self.form())
     }
 
@@ -41,9 +43,9 @@ impl Fault for DiskError {
         false
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let failing = Failing { on: self.on, watch: DiskWatch::default() };
-        Ok(Resolved::new(self.node.pick(view, rng)?, failing))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, failing))
     }
 }
 
@@ -64,13 +66,13 @@ impl Failing {
 
 #[async_trait]
 impl Action for Failing {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.watch = DiskWatch::look(site);
         at_all(site.victims, |node| site.tolerate_end(node)).await?;
         order_disks(site, DiskOrders { fail: Some(self.on), ..DiskOrders::default() }).await
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         order_disks(site, DiskOrders::default()).await?;
         let told = self.watch.met(site, |now| self.failed(now));
         self.watch.await_ends(site, &told).await;
@@ -78,7 +80,7 @@ impl Action for Failing {
         at_all(site.victims, |node| site.revive(node)).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let what = match self.on {
             Fails::Writes => "write",
             Fails::Syncs => "sync",

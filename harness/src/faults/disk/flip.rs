@@ -7,7 +7,7 @@ use splitbrain_workloads::seed::Stream;
 use crate::config::is_default;
 use crate::faults::support::damage::{self, Damage, Damaging};
 use crate::faults::support::stored_byte::Bytes;
-use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
+use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
 use crate::store::files::{FileRole, Files};
 
 /// Parameters of a `disk-flip`.
@@ -28,7 +28,7 @@ pub struct DiskFlip {
 }
 
 impl Fault for DiskFlip {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         let of = match self.of {
             Bytes::Any => "",
             Bytes::Digits => ", a digit",
@@ -52,10 +52,10 @@ impl Fault for DiskFlip {
         self.seed.get_or_insert_with(|| rng.random_range(0..u32::MAX));
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let node = self.node.pick_one(view, rng)?;
         let seed = self.seed.unwrap_or_else(|| rng.random_range(0..u32::MAX));
         let damage = Damage::Flip(self.of, seed);
-        Ok(Resolved::new(vec![node], Damaging::new(node, damage, self.files.clone())))
+        Ok(ResolvedFault::new(vec![node], Damaging::new(node, damage, self.files.clone())))
     }
 }

@@ -7,7 +7,9 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::disk_counters::{DiskWatch, order_disks};
-use crate::faults::{Action, Evidence, Fault, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+};
 use crate::store::disk::{DiskOrders, Refuses};
 use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
@@ -24,7 +26,7 @@ pub struct DiskFull {
 }
 
 impl Fault for DiskFull {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         match self.refuses {
             Refuses::Growth => self.node.to_string(),
             Refuses::Writes => format!("{}, every write refused", self.node),
@@ -46,10 +48,10 @@ impl Fault for DiskFull {
         self.refuses == Refuses::Growth
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (refuses, watch) = (self.refuses, DiskWatch::default());
         let filling = Filling { refuses, watch, layered: false, limited: Vec::new() };
-        Ok(Resolved::new(self.node.pick(view, rng)?, filling))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, filling))
     }
 }
 
@@ -63,7 +65,7 @@ struct Filling {
 }
 
 impl Filling {
-    async fn order(&self, site: &Site<'_>, full: Option<Refuses>) -> anyhow::Result<()> {
+    async fn order(&self, site: &FaultContext<'_>, full: Option<Refuses>) -> anyhow::Result<()> {
         match self.layered {
             true => order_disks(site, DiskOrders { full, ..DiskOrders::default() }).await,
             false => at_all(site.victims, |node| site.limit_files(node, full.is_some())).await,
@@ -73,7 +75,7 @@ impl Filling {
 
 #[async_trait]
 impl Action for Filling {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.layered = site.victims.iter().all(|node| site.disk_report(*node).is_some());
         self.watch = DiskWatch::look(site);
         at_all(site.victims, |node| site.tolerate_end(node)).await?;
@@ -83,14 +85,14 @@ impl Action for Filling {
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.order(site, None).await?;
         self.watch.await_ends(site, &self.doomed(site)).await;
         self.watch.note_ends(site);
         at_all(site.victims, |node| site.revive(node)).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         if !self.layered {
             return self.effect_of_limits(site);
         }
@@ -108,7 +110,7 @@ impl Action for Filling {
 impl Filling {
     /// Those who may be about to end of what was refused to them. One whose disk merely cannot grow goes
     /// on while it has room.
-    fn doomed(&self, site: &Site<'_>) -> Vec<NodeId> {
+    fn doomed(&self, site: &FaultContext<'_>) -> Vec<NodeId> {
         match (self.layered, self.refuses) {
             (false, _) => self.limited.clone(),
             (true, Refuses::Growth) => Vec::new(),
@@ -116,7 +118,7 @@ impl Filling {
         }
     }
 
-    fn effect_of_limits(&self, site: &Site<'_>) -> Evidence {
+    fn effect_of_limits(&self, site: &FaultContext<'_>) -> Evidence {
         for node in site.victims {
             if !self.limited.contains(node) {
                 return Err(format!("{node} was always allowed to write files"));

@@ -5,7 +5,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::power_cut::{self, Cutting};
-use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
+use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
 use crate::testbed::Instrument;
 
 /// Parameters of a `disk-loss`.
@@ -20,7 +20,7 @@ pub struct DiskLoss {
 }
 
 impl Fault for DiskLoss {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         power_cut::shape(&self.node, self.down)
     }
 
@@ -32,7 +32,7 @@ impl Fault for DiskLoss {
         power_cut::problems(self.down)
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
-        Ok(Resolved::new(self.node.pick(view, rng)?, Cutting::new(self.down, None)))
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Cutting::new(self.down, None)))
     }
 }

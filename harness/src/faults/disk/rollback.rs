@@ -6,7 +6,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::damage::{self, Damage, Damaging};
-use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
+use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
 use crate::store::files::{FileRole, Files};
 
 /// The greatest age: the end of a run waits for it.
@@ -26,7 +26,7 @@ pub struct DiskRollback {
 }
 
 impl Fault for DiskRollback {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         format!("{}, {} old{}", self.node, self.age, damage::in_files(self.files.as_ref()))
     }
 
@@ -49,9 +49,9 @@ impl Fault for DiskRollback {
         damage::problems(&self.node).into_iter().chain(age).collect()
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let node = self.node.pick_one(view, rng)?;
         let damage = Damage::Rollback(self.age.duration());
-        Ok(Resolved::new(vec![node], Damaging::new(node, damage, self.files.clone())))
+        Ok(ResolvedFault::new(vec![node], Damaging::new(node, damage, self.files.clone())))
     }
 }

@@ -6,7 +6,9 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::disk_counters::{DiskWatch, order_disks};
-use crate::faults::{Action, Evidence, Fault, Problem, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Selector, Skip,
+};
 use crate::store::disk::DiskOrders;
 use crate::testbed::Instrument;
 
@@ -24,7 +26,7 @@ pub struct DiskSlow {
 }
 
 impl Fault for DiskSlow {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         format!("{}, syncs {} slower", self.node, self.by)
     }
 
@@ -39,9 +41,9 @@ impl Fault for DiskSlow {
         Problem::found(&[(is_wrong, &["by"], &what, help)])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let delaying = Delaying { by: self.by, watch: DiskWatch::default() };
-        Ok(Resolved::new(self.node.pick(view, rng)?, delaying))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, delaying))
     }
 }
 
@@ -52,17 +54,17 @@ struct Delaying {
 
 #[async_trait]
 impl Action for Delaying {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.watch = DiskWatch::look(site);
         let sync_delay_ms = self.by.as_millis().into();
         order_disks(site, DiskOrders { sync_delay_ms, ..DiskOrders::default() }).await
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         order_disks(site, DiskOrders::default()).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let late = self.watch.met_by_all(site, |now| now.late_syncs);
         let late = late.map_err(|node| format!("no sync of {node} was delayed"))?;
         let by = self.watch.total(site, |now| now.late_ms);

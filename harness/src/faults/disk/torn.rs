@@ -7,7 +7,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::power_cut::{self, Cutting};
-use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
+use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
 use crate::testbed::Instrument;
 
 /// Parameters of a `disk-torn`.
@@ -25,7 +25,7 @@ pub struct DiskTorn {
 }
 
 impl Fault for DiskTorn {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         power_cut::shape(&self.node, self.down)
     }
 
@@ -41,9 +41,9 @@ impl Fault for DiskTorn {
         self.seed.get_or_insert_with(|| rng.random_range(0..u32::MAX));
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victims = self.node.pick(view, rng)?;
         let seed = self.seed.unwrap_or_else(|| rng.random_range(0..u32::MAX));
-        Ok(Resolved::new(victims, Cutting::new(self.down, Some(seed.into()))))
+        Ok(ResolvedFault::new(victims, Cutting::new(self.down, Some(seed.into()))))
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::damage::{self, Damage, Damaging};
-use crate::faults::{Fault, Problem, Resolved, Selector, Skip, View};
+use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
 use crate::store::files::{FileRole, Files};
 
 /// Parameters of a `disk-truncate`.
@@ -23,7 +23,7 @@ pub struct DiskTruncate {
 }
 
 impl Fault for DiskTruncate {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         format!("{}{}", self.node, damage::in_files(self.files.as_ref()))
     }
 
@@ -43,10 +43,10 @@ impl Fault for DiskTruncate {
         self.seed.get_or_insert_with(|| rng.random_range(0..u32::MAX));
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let node = self.node.pick_one(view, rng)?;
         let seed = self.seed.unwrap_or_else(|| rng.random_range(0..u32::MAX));
         let damage = Damage::Truncate(seed);
-        Ok(Resolved::new(vec![node], Damaging::new(node, damage, self.files.clone())))
+        Ok(ResolvedFault::new(vec![node], Damaging::new(node, damage, self.files.clone())))
     }
 }

@@ -9,7 +9,9 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::replaced::Replaced;
-use crate::faults::{Action, Evidence, Fault, Problem, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Selector, Skip,
+};
 use crate::results::nofollow;
 use crate::testbed::DataDirectory;
 
@@ -38,7 +40,7 @@ impl Fault for Wipe {
         ])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         if let Some(other) = view.faulted.first() {
             return Err(Skip::wait(format!(
                 "a fault is active on {other}, so losing another disk could cost the majority"
@@ -48,7 +50,7 @@ impl Fault for Wipe {
         let before = Replaced::default();
         let wiping = Wiping { node, before, data: None, while_down: None, outside: None };
         // All nodes: another fault could take the majority that the wiped node is to learn from.
-        Ok(Resolved { reserves: view.nodes.clone(), ..Resolved::new(vec![node], wiping) })
+        Ok(ResolvedFault { reserves: view.nodes.clone(), ..ResolvedFault::new(vec![node], wiping) })
     }
 }
 
@@ -76,7 +78,7 @@ fn link_to_outside(data: &Path, folder: &Path) -> Option<(PathBuf, PathBuf)> {
 }
 
 /// Removes the data of a node that is down.
-pub(crate) async fn remove_data(site: &Site<'_>, node: NodeId) -> anyhow::Result<()> {
+pub(crate) async fn remove_data(site: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
     let remove = |data: &Path| {
         nofollow::remove(data).with_context(|| format!("cannot remove {}", data.display()))
     };
@@ -85,7 +87,7 @@ pub(crate) async fn remove_data(site: &Site<'_>, node: NodeId) -> anyhow::Result
 
 #[async_trait]
 impl Action for Wiping {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = Replaced::look(site, site.victims);
         self.data = DataDirectory::of(&site.data(self.node));
         site.kill(self.node).await?;
@@ -96,12 +98,12 @@ impl Action for Wiping {
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         site.replicated_without(self.node).await?;
         site.restart(self.node).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let (node, seen) = (self.node, self.before.seen(site)?);
         let (Some(old), None) = (self.data, self.while_down) else {
             return Err(match self.data {

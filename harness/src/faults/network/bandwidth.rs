@@ -10,8 +10,10 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::scalar::as_text;
 use crate::faults::support::links::Reach;
-use crate::faults::{Direction, Evidence, Fault, Problem, Resolved, Scope, Selector, Skip, View};
-use crate::testbed::network::{Shape, Slowed};
+use crate::faults::{
+    ClusterView, Direction, Evidence, Fault, Problem, ResolvedFault, Scope, Selector, Skip,
+};
+use crate::testbed::network::{DelayStats, LinkProfile};
 
 /// Parameters of a `bandwidth`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,8 +81,8 @@ impl Bandwidth {
 }
 
 impl Fault for Bandwidth {
-    fn shape(&self) -> String {
-        format!("{}, {}/s", self.reach().shape(), self.limit)
+    fn describe(&self) -> String {
+        format!("{}, {}/s", self.reach().describe(), self.limit)
     }
 
     fn on_links(&self) -> Option<OnLinks> {
@@ -91,14 +93,14 @@ impl Fault for Bandwidth {
         Problem::found(&[self.scope.check(nodes)])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
-        let shape = Shape { bytes_per_second: Some(self.limit.0), ..Shape::default() };
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        let shape = LinkProfile { bytes_per_second: Some(self.limit.0), ..LinkProfile::default() };
         self.reach().slowed(shape, effect, view, rng)
     }
 }
 
 /// Chunks waited for each other.
-fn effect(_shape: &Shape, seen: Slowed, lasted: Duration) -> Evidence {
+fn effect(_shape: &LinkProfile, seen: DelayStats, lasted: Duration) -> Evidence {
     if seen.early > 0 {
         return Err(format!("{} chunks of bytes did not wait for the limit", seen.early));
     }

@@ -6,8 +6,10 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::links::Reach;
-use crate::faults::{Direction, Evidence, Fault, Problem, Resolved, Scope, Selector, Skip, View};
-use crate::testbed::network::{Shape, Slowed};
+use crate::faults::{
+    ClusterView, Direction, Evidence, Fault, Problem, ResolvedFault, Scope, Selector, Skip,
+};
+use crate::testbed::network::{DelayStats, LinkProfile};
 
 /// The longest delay: beyond it every timeout of every client has passed.
 const DELAY_MAX: Time = Time::from_secs(60);
@@ -38,12 +40,12 @@ impl Delay {
 }
 
 impl Fault for Delay {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         let jitter = match self.spread.is_zero() {
             true => String::new(),
             false => format!(" +-{}", self.spread),
         };
-        format!("{}, {}{jitter}", self.reach().shape(), self.by)
+        format!("{}, {}{jitter}", self.reach().describe(), self.by)
     }
 
     fn on_links(&self) -> Option<OnLinks> {
@@ -61,15 +63,18 @@ impl Fault for Delay {
         ])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
-        let shape =
-            Shape { delay: self.by.duration(), jitter: self.spread.duration(), ..Shape::default() };
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        let shape = LinkProfile {
+            delay: self.by.duration(),
+            jitter: self.spread.duration(),
+            ..LinkProfile::default()
+        };
         self.reach().slowed(shape, effect, view, rng)
     }
 }
 
 /// Every chunk was late, and late enough.
-fn effect(shape: &Shape, seen: Slowed, _lasted: std::time::Duration) -> Evidence {
+fn effect(shape: &LinkProfile, seen: DelayStats, _lasted: std::time::Duration) -> Evidence {
     if seen.early > 0 {
         return Err(format!("{} chunks of bytes were delayed less than planned", seen.early));
     }

@@ -14,7 +14,8 @@ use splitbrain_workloads::seed::Stream;
 use crate::faults::support::links::Reach;
 use crate::faults::support::traffic::{Counters, connections, each_part};
 use crate::faults::{
-    Action, Evidence, Fault, Problem, Resolved, Scope, Selector, Site, Skip, View,
+    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Scope, Selector,
+    Skip,
 };
 use crate::testbed::network::HalfOpen as Silence;
 
@@ -36,8 +37,8 @@ impl HalfOpen {
 }
 
 impl Fault for HalfOpen {
-    fn shape(&self) -> String {
-        self.reach().shape()
+    fn describe(&self) -> String {
+        self.reach().describe()
     }
 
     fn on_links(&self) -> Option<OnLinks> {
@@ -48,9 +49,9 @@ impl Fault for HalfOpen {
         Problem::found(&[self.scope.check(nodes)])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (victims, links) = self.reach().resolve(view, rng)?;
-        Ok(Resolved { links, ..Resolved::new(victims, Forgetting::default()) })
+        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, Forgetting::default()) })
     }
 }
 
@@ -63,18 +64,18 @@ struct Forgetting {
 
 #[async_trait]
 impl Action for Forgetting {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = Counters::look(site, site.links);
         self.silence = site.half_open(site.links, site.victims).await?;
         Ok(())
     }
 
-    async fn undo(&mut self, _site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, _site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.silence = Silence::default();
         Ok(())
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let seen = self.before.since(site)?;
         let nothing = "no connection was left half open";
         let count = connections(&seen, |link| link.connections_half_open);

@@ -10,7 +10,8 @@ use crate::config::units::Time;
 use crate::faults::support::links::Reach;
 use crate::faults::support::traffic::{Counters, connections, each_part};
 use crate::faults::{
-    Action, Evidence, Fault, InForce, Problem, Resolved, Scope, Selector, Site, Skip, View,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
+    Scope, Selector, Skip,
 };
 
 /// The shortest time between two resets: a connection must be able to carry a request.
@@ -37,9 +38,9 @@ impl Reset {
 }
 
 impl Fault for Reset {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         let again = self.again.map(|again| format!(", every {again}"));
-        format!("{}{}", self.reach().shape(), again.unwrap_or_default())
+        format!("{}{}", self.reach().describe(), again.unwrap_or_default())
     }
 
     fn on_links(&self) -> Option<OnLinks> {
@@ -53,10 +54,10 @@ impl Fault for Reset {
         Problem::found(&[self.scope.check(nodes), (is_often, &["again"], &often, help)])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (victims, links) = self.reach().resolve(view, rng)?;
         let resetting = Resetting { again: self.again, before: Counters::default() };
-        Ok(Resolved { links, ..Resolved::new(victims, resetting) })
+        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, resetting) })
     }
 }
 
@@ -67,12 +68,16 @@ struct Resetting {
 
 #[async_trait]
 impl Action for Resetting {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = Counters::look(site, site.links);
         site.reset(site.links).await
     }
 
-    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+    async fn sustain(
+        &mut self,
+        site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
         let Some(again) = self.again else {
             force.end().await;
             return Ok(());
@@ -83,7 +88,7 @@ impl Action for Resetting {
         Ok(())
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let (seen, nothing) = (self.before.since(site)?, "no connection was reset");
         let count = connections(&seen, |link| link.connections_reset);
         if count == 0 {

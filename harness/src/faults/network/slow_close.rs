@@ -8,8 +8,10 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::links::Reach;
-use crate::faults::{Direction, Evidence, Fault, Problem, Resolved, Scope, Selector, Skip, View};
-use crate::testbed::network::{Shape, Slowed};
+use crate::faults::{
+    ClusterView, Direction, Evidence, Fault, Problem, ResolvedFault, Scope, Selector, Skip,
+};
+use crate::testbed::network::{DelayStats, LinkProfile};
 
 /// The longest that an end is kept back: beyond it every timeout of every client has passed.
 const CLOSE_MAX: Time = Time::from_secs(60);
@@ -37,8 +39,8 @@ impl SlowClose {
 }
 
 impl Fault for SlowClose {
-    fn shape(&self) -> String {
-        format!("{}, {}", self.reach().shape(), self.by)
+    fn describe(&self) -> String {
+        format!("{}, {}", self.reach().describe(), self.by)
     }
 
     fn on_links(&self) -> Option<OnLinks> {
@@ -51,14 +53,14 @@ impl Fault for SlowClose {
         Problem::found(&[self.scope.check(nodes), (is_out, &["by"], &out, "")])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
-        let shape = Shape { close: self.by.duration(), ..Shape::default() };
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        let shape = LinkProfile { close: self.by.duration(), ..LinkProfile::default() };
         self.reach().slowed(shape, effect, view, rng)
     }
 }
 
 /// Connections ended, and every end was late enough on average.
-fn effect(shape: &Shape, seen: Slowed, _lasted: Duration) -> Evidence {
+fn effect(shape: &LinkProfile, seen: DelayStats, _lasted: Duration) -> Evidence {
     if seen.ends == 0 {
         return Err("no connection over these links ended with a delay".to_string());
     }

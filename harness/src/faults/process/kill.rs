@@ -6,7 +6,9 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::replaced::Replaced;
-use crate::faults::{Action, Evidence, Fault, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+};
 use crate::testbed::interface::at_all;
 
 /// Parameters of a `kill`.
@@ -22,8 +24,8 @@ impl Fault for Kill {
         false
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
-        Ok(Resolved::new(self.node.pick(view, rng)?, Killing::default()))
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Killing::default()))
     }
 }
 
@@ -36,7 +38,7 @@ struct Killing {
 
 #[async_trait]
 impl Action for Killing {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = Replaced::look(site, site.victims);
         at_all(site.victims, |node| site.kill(node)).await?;
         let left = |node: &NodeId| {
@@ -47,12 +49,12 @@ impl Action for Killing {
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         // All at once: a majority that waits for its second node must not wait for its first.
         at_all(site.victims, |node| site.restart(node)).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let seen = self.before.seen(site)?;
         match self.left.first() {
             Some((node, pid)) => Err(format!("process {pid} of {node} outlived the kill")),

@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::{Action, Evidence, Fault, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+};
 use crate::testbed::interface::at_all;
 
 /// Parameters of a `pause`.
@@ -21,8 +23,8 @@ impl Fault for Pause {
         false
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
-        Ok(Resolved::new(self.node.pick(view, rng)?, Pausing::default()))
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Pausing::default()))
     }
 }
 
@@ -34,7 +36,7 @@ struct Pausing {
 }
 
 impl Pausing {
-    fn look(&mut self, site: &Site<'_>, when: &'static str) {
+    fn look(&mut self, site: &FaultContext<'_>, when: &'static str) {
         for node in site.victims {
             let processes = site.processes(*node);
             let running = processes.iter().filter(|process| !process.is_still()).count();
@@ -45,18 +47,18 @@ impl Pausing {
 
 #[async_trait]
 impl Action for Pausing {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         at_all(site.victims, |node| site.pause(node)).await?;
         self.look(site, "after the pause began");
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.look(site, "before the resume");
         at_all(site.victims, |node| site.resume(node)).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let moved = self.seen.iter().find(|(_, _, count, running)| *count == 0 || *running > 0);
         if let Some((node, when, count, running)) = moved {
             return Err(match count {

@@ -9,7 +9,8 @@ use super::stop::stopped;
 use crate::config::units::Time;
 use crate::faults::support::replaced::Replaced;
 use crate::faults::{
-    Action, Aimed, Evidence, Fault, InForce, Resolved, Selector, Site, Skip, View,
+    Action, ActivePeriod, Aimed, ClusterView, Evidence, Fault, FaultContext, ResolvedFault,
+    Selector, Skip,
 };
 use crate::testbed::host::local::ExitStatus;
 
@@ -27,7 +28,7 @@ pub struct RollingRestart {
 impl Aimed for RollingRestart {}
 
 impl Fault for RollingRestart {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         format!("every node, {} each", self.down)
     }
 
@@ -36,10 +37,10 @@ impl Fault for RollingRestart {
         (1..nodes).fold(Time::ZERO, |sum, _| sum.plus(self.down).plus(self.apart))
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victims = Selector::All.pick(view, rng)?;
         let (fault, order) = (self.clone(), view.leader_last(&victims));
-        Ok(Resolved::new(victims, Rolling { fault, order, is_down: None, rolled: Vec::new() }))
+        Ok(ResolvedFault::new(victims, Rolling { fault, order, is_down: None, rolled: Vec::new() }))
     }
 }
 
@@ -52,7 +53,7 @@ struct Rolling {
 }
 
 impl Rolling {
-    async fn stop(&mut self, site: &Site<'_>, node: NodeId) -> anyhow::Result<()> {
+    async fn stop(&mut self, site: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
         let before = Replaced::look(site, &[node]);
         site.terminate(node).await?;
         let end = site.exit(node);
@@ -61,7 +62,7 @@ impl Rolling {
         Ok(())
     }
 
-    async fn start(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn start(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         if let Some(node) = self.is_down.take() {
             site.restart(node).await?;
         }
@@ -71,11 +72,15 @@ impl Rolling {
 
 #[async_trait]
 impl Action for Rolling {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.stop(site, self.order[0]).await
     }
 
-    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+    async fn sustain(
+        &mut self,
+        site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
         for next in self.order.clone().into_iter().skip(1) {
             if !force.lasts(self.fault.down.duration()).await {
                 return Ok(());
@@ -91,11 +96,11 @@ impl Action for Rolling {
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.start(site).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let mut seen = Vec::new();
         for (node, before, end) in &self.rolled {
             seen.extend(stopped(&[(*node, *end)], before, site)?);

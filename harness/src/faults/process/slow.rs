@@ -9,7 +9,8 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::{
-    Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
+    Selector, Skip,
 };
 use crate::testbed::host::local::process_table::Entry;
 use crate::testbed::interface::at_all;
@@ -34,7 +35,7 @@ pub struct Slow {
 }
 
 impl Fault for Slow {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         format!("{}, {} stopped of {}", self.node, self.stopped, self.stopped.plus(self.running))
     }
 
@@ -52,9 +53,9 @@ impl Fault for Slow {
         problems.concat()
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (fault, stops, runs) = (self.clone(), Turns::default(), Turns::default());
-        Ok(Resolved::new(self.node.pick(view, rng)?, Slowing { fault, stops, runs }))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Slowing { fault, stops, runs }))
     }
 }
 
@@ -77,7 +78,12 @@ struct Turns {
 
 impl Slowing {
     /// Lets a turn last; whether the fault is still in force then.
-    async fn turn(&mut self, site: &Site<'_>, force: &mut InForce, stopped: bool) -> bool {
+    async fn turn(
+        &mut self,
+        site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+        stopped: bool,
+    ) -> bool {
         let began = Instant::now();
         let time = if stopped { self.fault.stopped } else { self.fault.running };
         let goes_on = force.lasts(time.duration()).await;
@@ -96,11 +102,15 @@ impl Slowing {
 
 #[async_trait]
 impl Action for Slowing {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         at_all(site.victims, |node| site.pause(node)).await
     }
 
-    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+    async fn sustain(
+        &mut self,
+        site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
         while self.turn(site, force, true).await {
             at_all(site.victims, |node| site.resume(node)).await?;
             if !self.turn(site, force, false).await {
@@ -111,11 +121,11 @@ impl Action for Slowing {
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         at_all(site.victims, |node| site.resume(node)).await
     }
 
-    fn effect(&self, _site: &Site<'_>) -> Evidence {
+    fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
         let Slowing { stops, runs, .. } = self;
         for (turns, what) in [(stops, "stopped"), (runs, "running")] {
             if turns.as_asked < turns.count {

@@ -6,7 +6,9 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::replaced::Replaced;
-use crate::faults::{Action, Evidence, Fault, Resolved, Selector, Site, Skip, View};
+use crate::faults::{
+    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+};
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::interface::at_all;
 
@@ -23,8 +25,8 @@ impl Fault for Stop {
         false
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
-        Ok(Resolved::new(self.node.pick(view, rng)?, Stopping::default()))
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Stopping::default()))
     }
 }
 
@@ -36,20 +38,20 @@ struct Stopping {
 
 #[async_trait]
 impl Action for Stopping {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = Replaced::look(site, site.victims);
         at_all(site.victims, |node| site.terminate(node)).await?;
         self.ends = site.victims.iter().map(|node| (*node, site.exit(*node))).collect();
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         // One that would not end still runs, and two processes must not share its data.
         let ended = site.victims.iter().filter(|node| site.exit(**node).is_some());
         at_all(ended, |node| site.restart(node)).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         Ok(stopped(&self.ends, &self.before, site)?.join(", "))
     }
 }
@@ -58,7 +60,7 @@ impl Action for Stopping {
 pub(crate) fn stopped(
     ends: &[(NodeId, Option<ExitStatus>)],
     before: &Replaced,
-    site: &Site<'_>,
+    site: &FaultContext<'_>,
 ) -> Result<Vec<String>, String> {
     const SIGKILL: i32 = nix::sys::signal::Signal::SIGKILL as i32;
     let mut seen = before.each(site)?;

@@ -13,7 +13,8 @@ use super::stop::stopped;
 use crate::config::units::Time;
 use crate::faults::support::replaced::Replaced;
 use crate::faults::{
-    Action, Evidence, Fault, InForce, Problem, Resolved, Selector, Site, Skip, View,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
+    Selector, Skip,
 };
 use crate::store::program::program_of;
 use crate::testbed::host::local::ExitStatus;
@@ -50,7 +51,7 @@ fn yes() -> bool {
 }
 
 impl Fault for Upgrade {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         let back = if self.back { " and back" } else { "" };
         format!("{} to {}{back}", self.node, self.to)
     }
@@ -82,11 +83,11 @@ impl Fault for Upgrade {
         ])
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victims = self.node.pick(view, rng)?;
         let order = view.leader_last(&victims);
         let upgrading = Upgrading { fault: self.clone(), order, swaps: Vec::new() };
-        Ok(Resolved::new(victims, upgrading))
+        Ok(ResolvedFault::new(victims, upgrading))
     }
 }
 
@@ -113,9 +114,9 @@ impl Upgrading {
     /// Stops a node and starts it as the other program.
     async fn forth(
         &mut self,
-        site: &Site<'_>,
+        site: &FaultContext<'_>,
         node: NodeId,
-        force: &mut InForce,
+        force: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         let before = site.program(node).await;
         let process = Replaced::look(site, &[node]);
@@ -137,12 +138,16 @@ impl Upgrading {
 
 #[async_trait]
 impl Action for Upgrading {
-    async fn inject(&mut self, _site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, _site: &FaultContext<'_>) -> anyhow::Result<()> {
         // In force from the first node on; all of it is done while it lasts.
         Ok(())
     }
 
-    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+    async fn sustain(
+        &mut self,
+        site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
         for node in self.order.clone() {
             if !self.swaps.is_empty() && !force.lasts(self.fault.apart.duration()).await {
                 return Ok(());
@@ -153,7 +158,7 @@ impl Action for Upgrading {
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         if !self.fault.back {
             return Ok(());
         }
@@ -173,7 +178,7 @@ impl Action for Upgrading {
         back
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         if self.swaps.len() < self.order.len() {
             let (seen, of) = (self.swaps.len(), self.order.len());
             return Err(format!(
@@ -187,7 +192,7 @@ impl Action for Upgrading {
 
 impl Swap {
     /// What one node ran, as the kernel saw it.
-    fn seen(&self, back: bool, site: &Site<'_>) -> Evidence {
+    fn seen(&self, back: bool, site: &FaultContext<'_>) -> Evidence {
         let node = self.node;
         let [process] = &stopped(&[(node, self.end)], &self.process, site)?[..] else {
             return Err(format!("no process of {node} was found"));

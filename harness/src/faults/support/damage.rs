@@ -19,7 +19,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::disk_counters::DiskWatch;
 use super::replaced::Replaced;
 use super::stored_byte::{Bytes, LEAST, StoredByte};
-use crate::faults::{Action, Evidence, Problem, Selector, Site};
+use crate::faults::{Action, Evidence, FaultContext, Problem, Selector};
 use crate::results::nofollow::{self, Dir};
 use crate::results::sparse::{self, Links};
 use crate::store::files::{FilePattern, FileRole, Files, files_of};
@@ -82,7 +82,7 @@ impl Damaging {
     }
 
     /// Damages the data, and keeps a copy of what it was.
-    async fn damage(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn damage(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let data = site.data(self.node);
         let (files, kept, older) = (self.pattern.clone(), undamaged(&data), older(&data));
         let (of, seed) = match self.damage {
@@ -127,7 +127,7 @@ impl Damaging {
 
     /// Waits, bounded, until the node answers or has ended: only then is it known what it made of its
     /// data. Whether it serves.
-    async fn starts(&self, site: &Site<'_>) -> bool {
+    async fn starts(&self, site: &FaultContext<'_>) -> bool {
         let deadline = tokio::time::Instant::now() + STARTS_WITHIN;
         while site.exit(self.node).is_none() && tokio::time::Instant::now() < deadline {
             if site.is_ready(self.node).await {
@@ -141,7 +141,7 @@ impl Damaging {
 
 #[async_trait]
 impl Action for Damaging {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let node = self.node;
         self.before = Replaced::look(site, site.victims);
         self.watch = DiskWatch::look(site);
@@ -164,7 +164,7 @@ impl Action for Damaging {
         site.launch(node).await
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let node = self.node;
         let serves = self.starts(site).await;
         self.watch.note_ends(site);
@@ -192,7 +192,7 @@ impl Action for Damaging {
         site.revive(node).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         self.before.seen(site)?;
         let (node, answer) = (self.node, &self.answer);
         if self.changes.is_empty() {

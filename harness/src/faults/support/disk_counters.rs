@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use splitbrain_workloads::operation::NodeId;
 
-use crate::faults::Site;
+use crate::faults::FaultContext;
 use crate::store::disk::{DiskOrders, DiskReport};
 use crate::testbed::interface::at_all;
 
@@ -13,7 +13,7 @@ use crate::testbed::interface::at_all;
 const END_WITHIN: Duration = Duration::from_secs(1);
 
 /// Gives the file layers of all victims the same orders, in place of those before.
-pub(crate) async fn order_disks(site: &Site<'_>, orders: DiskOrders) -> anyhow::Result<()> {
+pub(crate) async fn order_disks(site: &FaultContext<'_>, orders: DiskOrders) -> anyhow::Result<()> {
     at_all(site.victims, |node| site.order_disk(node, orders.clone())).await
 }
 
@@ -27,14 +27,14 @@ pub(crate) struct DiskWatch {
 
 impl DiskWatch {
     /// Looks at the counters before anything is done.
-    pub(crate) fn look(site: &Site<'_>) -> DiskWatch {
+    pub(crate) fn look(site: &FaultContext<'_>) -> DiskWatch {
         let report = |node: &NodeId| (*node, site.disk_report(*node).unwrap_or_default());
         DiskWatch { before: site.victims.iter().map(report).collect(), ended: Vec::new() }
     }
 
     /// Waits, bounded, for the end of some of the nodes: they ran into something that should end them,
     /// and it is on its way.
-    pub(crate) async fn await_ends(&self, site: &Site<'_>, nodes: &[NodeId]) {
+    pub(crate) async fn await_ends(&self, site: &FaultContext<'_>, nodes: &[NodeId]) {
         let deadline = tokio::time::Instant::now() + END_WITHIN;
         while nodes.iter().any(|node| site.exit(*node).is_none())
             && tokio::time::Instant::now() < deadline
@@ -44,7 +44,7 @@ impl DiskWatch {
     }
 
     /// Remembers which of the nodes have no process any more, and how it ended.
-    pub(crate) fn note_ends(&mut self, site: &Site<'_>) {
+    pub(crate) fn note_ends(&mut self, site: &FaultContext<'_>) {
         let nodes = self.before.iter().map(|(node, _)| *node);
         let ends = nodes.filter_map(|node| Some((node, site.exit(node)?.to_string())));
         self.ended = ends.collect();
@@ -53,7 +53,7 @@ impl DiskWatch {
     /// By how much a counter has grown since, for each node.
     pub(crate) fn grown<'a>(
         &'a self,
-        site: &'a Site<'a>,
+        site: &'a FaultContext<'a>,
         counter: impl Fn(&DiskReport) -> u64 + 'a,
     ) -> impl Iterator<Item = (NodeId, u64)> + 'a {
         self.before.iter().map(move |(node, before)| {
@@ -63,14 +63,14 @@ impl DiskWatch {
     }
 
     /// By how much a counter has grown since, at all nodes together.
-    pub(crate) fn total(&self, site: &Site<'_>, counter: fn(&DiskReport) -> u64) -> u64 {
+    pub(crate) fn total(&self, site: &FaultContext<'_>, counter: fn(&DiskReport) -> u64) -> u64 {
         self.grown(site, counter).map(|(_, growth)| growth).sum()
     }
 
     /// By how much a counter has grown since, for each node; or a node that did not run into the fault.
     pub(crate) fn met_by_all(
         &self,
-        site: &Site<'_>,
+        site: &FaultContext<'_>,
         counter: impl Fn(&DiskReport) -> u64,
     ) -> Result<Vec<(NodeId, u64)>, NodeId> {
         let grown = self.grown(site, counter);
@@ -78,7 +78,11 @@ impl DiskWatch {
     }
 
     /// The nodes of which a counter has grown since: they ran into the fault.
-    pub(crate) fn met(&self, site: &Site<'_>, counter: impl Fn(&DiskReport) -> u64) -> Vec<NodeId> {
+    pub(crate) fn met(
+        &self,
+        site: &FaultContext<'_>,
+        counter: impl Fn(&DiskReport) -> u64,
+    ) -> Vec<NodeId> {
         self.grown(site, counter).filter(|(_, calls)| *calls > 0).map(|(node, _)| node).collect()
     }
 

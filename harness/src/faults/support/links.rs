@@ -11,8 +11,10 @@ use splitbrain_workloads::seed::Stream;
 
 use super::traffic::{Counters, each_part};
 use crate::faults::network::partition::links_of;
-use crate::faults::{Action, Direction, Evidence, Resolved, Scope, Selector, Site, Skip, View};
-use crate::testbed::network::{Shape, Slowed};
+use crate::faults::{
+    Action, ClusterView, Direction, Evidence, FaultContext, ResolvedFault, Scope, Selector, Skip,
+};
+use crate::testbed::network::{DelayStats, LinkProfile};
 
 /// Links of nodes, by direction and scope. Not written itself: its parts are keys of a fault.
 #[derive(Clone, Debug)]
@@ -26,7 +28,7 @@ pub(crate) struct Reach {
 }
 
 impl Reach {
-    pub(crate) fn shape(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let direction = self.direction.map(|direction| format!(" {direction}"));
         format!("{}{}{}", self.node, direction.unwrap_or_default(), self.scope.words())
     }
@@ -34,7 +36,7 @@ impl Reach {
     /// The victims and their links, both sorted.
     pub(crate) fn resolve(
         &self,
-        view: &View,
+        view: &ClusterView,
         rng: &mut Stream,
     ) -> Result<(Vec<NodeId>, Vec<Link>), Skip> {
         let victims = self.node.pick(view, rng)?;
@@ -45,14 +47,14 @@ impl Reach {
     /// The fault that makes these links slow, and judges what was seen of it.
     pub(crate) fn slowed(
         &self,
-        shape: Shape,
+        shape: LinkProfile,
         judge: Judge,
-        view: &View,
+        view: &ClusterView,
         rng: &mut Stream,
-    ) -> Result<Resolved, Skip> {
+    ) -> Result<ResolvedFault, Skip> {
         let (victims, links) = self.resolve(view, rng)?;
         let slowing = Slowing {
-            shape: Shape { seed: rng.next_u64(), ..shape },
+            shape: LinkProfile { seed: rng.next_u64(), ..shape },
             judge,
             before: Counters::default(),
             began: Instant::now(),
@@ -60,19 +62,19 @@ impl Reach {
             hit: Vec::new(),
             lasted: Duration::ZERO,
         };
-        Ok(Resolved { links, ..Resolved::new(victims, slowing) })
+        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, slowing) })
     }
 }
 
 /// Makes links slow and says what was seen of it: `delay` and `bandwidth`.
 struct Slowing {
-    shape: Shape,
+    shape: LinkProfile,
     judge: Judge,
     before: Counters,
     began: Instant,
     /// What all links together showed, and how many bytes passed them in all; or why that proves
     /// nothing.
-    seen: Result<(Slowed, u64), String>,
+    seen: Result<(DelayStats, u64), String>,
     /// The links on which something was slowed.
     hit: Vec<Link>,
     lasted: Duration,
@@ -83,11 +85,11 @@ struct Slowing {
 const UNDER_WAY: f64 = 256.0 * 1024.0;
 
 /// What is to be said of chunks and ends that were slowed for so long; there was at least one.
-pub(crate) type Judge = fn(&Shape, Slowed, Duration) -> Evidence;
+pub(crate) type Judge = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
 
 impl Slowing {
-    fn look(&mut self, site: &Site<'_>) -> Result<(Slowed, u64), String> {
-        let mut all = Slowed::default();
+    fn look(&mut self, site: &FaultContext<'_>) -> Result<(DelayStats, u64), String> {
+        let mut all = DelayStats::default();
         let mut passed = 0;
         for (link, since) in self.before.since(site)? {
             if let Some(limit) = self.shape.bytes_per_second
@@ -112,25 +114,25 @@ impl Slowing {
 
 #[async_trait]
 impl Action for Slowing {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         site.shape(site.links, self.shape).await?;
         self.before = Counters::look(site, site.links);
         self.began = Instant::now();
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.lasted = self.began.elapsed();
         self.seen = self.look(site);
         site.unshape(site.links, self.shape).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         match self.seen.clone()? {
-            (Slowed { chunks: 0, ends: 0, .. }, 0) => {
+            (DelayStats { chunks: 0, ends: 0, .. }, 0) => {
                 Err("no bytes were sent on the links".to_string())
             }
-            (Slowed { chunks: 0, ends: 0, .. }, passed) => {
+            (DelayStats { chunks: 0, ends: 0, .. }, passed) => {
                 Err(format!("{passed} bytes passed, and none were delayed"))
             }
             (slowed, _) => {

@@ -17,7 +17,7 @@ use splitbrain_reports::units;
 use super::disk_counters::{DiskWatch, order_disks};
 use super::replaced::Replaced;
 use crate::config::units::Time;
-use crate::faults::{Action, Evidence, InForce, Problem, Selector, Site};
+use crate::faults::{Action, ActivePeriod, Evidence, FaultContext, Problem, Selector};
 use crate::store::disk::{DiskOrders, PowerCut};
 use crate::testbed::interface::at_all;
 
@@ -65,13 +65,17 @@ impl Cutting {
 
 #[async_trait]
 impl Action for Cutting {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = Replaced::look(site, site.victims);
         self.watch = DiskWatch::look(site);
         order_disks(site, DiskOrders { stall_syncs: true, ..DiskOrders::default() }).await
     }
 
-    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+    async fn sustain(
+        &mut self,
+        site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
         force.end().await;
         at_all(site.victims, |node| site.kill(node)).await?;
         for node in site.victims {
@@ -88,12 +92,12 @@ impl Action for Cutting {
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         // All at once: a majority that waits for its second node must not wait for its first.
         at_all(site.victims, |node| site.restart(node)).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let replaced = self.before.each(site);
         self.watch.met_by_all(site, |now| now.power_cuts).map_err(|node| match &replaced {
             Err(why) => why.clone(),

@@ -2,7 +2,7 @@
 
 use splitbrain_workloads::operation::NodeId;
 
-use crate::faults::{Evidence, Site};
+use crate::faults::{Evidence, FaultContext};
 use crate::testbed::host::local::process_table::Entry;
 
 /// The processes of some nodes at a moment, to hold against those of later.
@@ -13,13 +13,13 @@ pub(crate) struct Replaced {
 
 impl Replaced {
     /// Looks at the processes before anything is done to them.
-    pub(crate) fn look(site: &Site<'_>, nodes: &[NodeId]) -> Replaced {
+    pub(crate) fn look(site: &FaultContext<'_>, nodes: &[NodeId]) -> Replaced {
         Replaced { old: nodes.iter().map(|node| (*node, site.process(*node))).collect() }
     }
 
     /// Another process stands where each of the old ones stood: `process 4 of n1 is gone,
     /// process 7 runs` for each, or why not.
-    pub(crate) fn each(&self, site: &Site<'_>) -> Result<Vec<String>, String> {
+    pub(crate) fn each(&self, site: &FaultContext<'_>) -> Result<Vec<String>, String> {
         let seen = self.old.iter().map(|(node, old)| match (old, site.process(*node)) {
             (Some(old), Some(new)) if (old.pid, old.started) == (new.pid, new.started) => {
                 Err(format!("{node} is still process {}", old.pid))
@@ -34,7 +34,7 @@ impl Replaced {
     }
 
     /// The same of all of them together.
-    pub(crate) fn seen(&self, site: &Site<'_>) -> Evidence {
+    pub(crate) fn seen(&self, site: &FaultContext<'_>) -> Evidence {
         Ok(self.each(site)?.join(", "))
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use splitbrain_reports::record::{Link, Party};
 use splitbrain_workloads::operation::NodeId;
 
-use crate::faults::Site;
+use crate::faults::FaultContext;
 use crate::testbed::network::LinkEvidence;
 
 /// What had been counted on some links at a moment.
@@ -15,12 +15,15 @@ pub(crate) struct Counters(BTreeMap<Link, Option<LinkEvidence>>);
 
 impl Counters {
     /// Looks at the counters before anything is done.
-    pub(crate) fn look(site: &Site<'_>, links: &[Link]) -> Counters {
+    pub(crate) fn look(site: &FaultContext<'_>, links: &[Link]) -> Counters {
         Counters(links.iter().map(|link| (*link, site.traffic(*link))).collect())
     }
 
     /// What was counted on each link since, or why that cannot be told.
-    pub(crate) fn since(&self, site: &Site<'_>) -> Result<BTreeMap<Link, LinkEvidence>, String> {
+    pub(crate) fn since(
+        &self,
+        site: &FaultContext<'_>,
+    ) -> Result<BTreeMap<Link, LinkEvidence>, String> {
         let since = self.0.iter().map(|(link, before)| {
             let (now, before) = site.traffic(*link).zip(*before).ok_or(link)?;
             Ok((*link, now.since(before)))
@@ -34,7 +37,7 @@ impl Counters {
 /// links to nodes and on its links to clients. `was_hit` says whether it met traffic on a link, and
 /// `nothing` begins the error, such as "no connection was reset".
 pub(crate) fn each_part(
-    site: &Site<'_>,
+    site: &FaultContext<'_>,
     links: &[Link],
     was_hit: impl Fn(Link) -> bool,
     nothing: &str,
@@ -62,7 +65,7 @@ pub(crate) fn each_part(
 
 /// Whether a node uses the proxies to reach a node that the fault leaves it. A follower that is cut
 /// off together with its leader has no reason to send anything to the other side.
-fn talks_on_its_side(site: &Site<'_>, links: &[Link], node: NodeId) -> bool {
+fn talks_on_its_side(site: &FaultContext<'_>, links: &[Link], node: NodeId) -> bool {
     let own = (1..).map(|other| Link::peers(node, NodeId(other)));
     let mut own = own.map_while(|link| Some((link, site.traffic(link)?)));
     own.any(|(link, seen)| {
@@ -72,7 +75,7 @@ fn talks_on_its_side(site: &Site<'_>, links: &[Link], node: NodeId) -> bool {
 }
 
 /// Whether a link has ever carried a byte.
-pub(crate) fn has_carried(site: &Site<'_>, link: Link) -> bool {
+pub(crate) fn has_carried(site: &FaultContext<'_>, link: Link) -> bool {
     site.traffic(link).is_some_and(|seen| seen.passed > 0)
 }
 

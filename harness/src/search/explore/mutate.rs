@@ -7,9 +7,9 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::AnyFault;
+use crate::faults::schedule::Condition;
 use crate::suite::limits;
 use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
-use crate::faults::schedule::Condition;
 
 /// Faults of a fresh plan, at most. More are only ever reached by adding to a plan that has shown
 /// something: what many faults reach at once, nobody can tell apart.

@@ -30,7 +30,7 @@ pub fn by_name(plan: &PlannedRun, lived: &BTreeMap<FaultId, Lived>) -> Again {
                 "fault {} ({}, {}) still follows the plan: it cannot name single nodes",
                 fault.id.0,
                 fault.fault.kind(),
-                fault.fault.shape()
+                fault.fault.describe()
             ));
             fault.fault.clone()
         });

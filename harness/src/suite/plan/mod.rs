@@ -11,7 +11,6 @@ mod text;
 
 use rand::RngExt;
 use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Part, Requirement};
-use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::{Seed, Stream};
 use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WorkloadSpec;
@@ -20,15 +19,16 @@ use thiserror::Error;
 use super::fault::FaultSpec;
 use super::gates::Gates;
 use super::regions::Regions;
-use crate::faults::schedule::{Condition, Follow, Keep, Schedule};
 use super::stop::Stop;
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
 use crate::config::nearest;
 use crate::config::units::{Rate, Time};
 use crate::faults::AnyFault;
+use crate::faults::schedule::{FaultPlan, Schedule};
 use crate::store::spec::{TargetKind, TargetSpec};
 use crate::testbed::cluster::ClusterSpec;
 
+pub use crate::faults::schedule::{End, PlannedFault, Start};
 pub use text::render;
 
 /// A run with nothing left to decide.
@@ -90,60 +90,6 @@ impl PlannedRun {
             distances: self.regions.iter().flat_map(Regions::distances).collect(),
         }
     }
-}
-
-/// A fault with its time or condition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlannedFault {
-    /// Its number in the plan, from one.
-    pub id: FaultId,
-    /// What is broken, everything drawn.
-    pub fault: AnyFault,
-    /// When it begins.
-    pub start: Start,
-    /// When it is healed.
-    pub end: End,
-    /// Time from the start of the load at which its heal begins at the latest, and after which it
-    /// does not begin.
-    pub before: Option<Time>,
-    /// What it must leave untouched, or it is skipped.
-    pub keep: Option<Keep>,
-    /// Whom it goes after while it is in force.
-    pub follow: Option<Follow>,
-    /// Whom it hits at its time when nobody who plays its role can be hit.
-    pub otherwise: Option<NodeId>,
-    /// Whether chance drew it from a mix.
-    pub drawn: bool,
-}
-
-/// When a fault begins, in time from the start of the load.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Start {
-    /// At this time.
-    At(Time),
-    /// As soon as the condition holds.
-    When {
-        /// What must hold.
-        condition: Condition,
-        /// Not before this time.
-        from: Time,
-        /// How long it is waited for from then on, before the fault is skipped.
-        at_most: Time,
-    },
-}
-
-/// When a fault is healed, in time since it is in force.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum End {
-    /// After so long.
-    After(Time),
-    /// As soon as the condition holds.
-    Until {
-        /// What must hold.
-        condition: Condition,
-        /// After so long even if it does not.
-        at_most: Time,
-    },
 }
 
 /// No run of a suite matches what was asked for.
@@ -416,10 +362,14 @@ impl PlannedRun {
         }
     }
 
-    /// The randomness of a fault's resolution at injection: apart from the plan's, so that replay
-    /// from a written plan draws the same.
-    pub fn injection(&self, fault: FaultId) -> Stream {
-        self.seed.stream(&format!("fault-{}", fault.0))
+    /// Returns the part of the plan that the injector executes.
+    pub fn fault_plan(&self) -> FaultPlan {
+        FaultPlan {
+            faults: self.faults.clone(),
+            in_order: self.in_order,
+            regions: self.regions.as_ref().map(|regions| regions.nodes.clone()).unwrap_or_default(),
+            seed: self.seed,
+        }
     }
 }
 
@@ -453,33 +403,5 @@ impl PlannedFault {
             }
         }
         FaultSpec { fault: self.fault.clone(), schedule }
-    }
-
-    /// The fault and its end in words for the report, such as "leader, for 1s".
-    pub fn shape(&self) -> String {
-        let mut text = format!("{}, {}", self.fault.shape(), self.end);
-        if let Some(before) = self.before {
-            text.push_str(&format!(", healed by {before}"));
-        }
-        if let Some(Keep::Majority) = self.keep {
-            text.push_str(", if a majority is left");
-        }
-        if let Some(Follow::Leader) = self.follow {
-            text.push_str(", following the leader");
-        }
-        if let Some(node) = self.otherwise {
-            text.push_str(&format!(", otherwise {node}"));
-        }
-        text
-    }
-}
-
-impl Start {
-    /// The time from which it may begin.
-    pub fn earliest(&self) -> Time {
-        match self {
-            Start::At(at) => *at,
-            Start::When { from, .. } => *from,
-        }
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use splitbrain_reports::record::{Expectation, Part};
 use splitbrain_reports::text;
 
-use super::{End, PlannedRun, Start};
+use super::PlannedRun;
 use crate::config::units::{Rate, Time};
 use crate::suite::gates::format_rule;
 use crate::suite::stop::Wanted;
@@ -83,7 +83,7 @@ impl fmt::Display for PlannedRun {
         // Times stand in a column; the words of a condition may stick out.
         let width = starts.iter().map(String::len).filter(|len| *len <= 12).max().unwrap_or(0);
         for (fault, start) in self.faults.iter().zip(starts) {
-            let (id, kind, shape) = (fault.id.0, fault.fault.kind(), fault.shape());
+            let (id, kind, shape) = (fault.id.0, fault.fault.kind(), fault.describe());
             let (first, text) = match start.len() <= width {
                 true => (format!("    {id:>3}  {start:<width$}  "), format!("{kind} {shape}")),
                 false => (format!("    {id:>3}  "), format!("{start}: {kind} {shape}")),
@@ -93,27 +93,5 @@ impl fmt::Display for PlannedRun {
             }
         }
         Ok(())
-    }
-}
-
-impl fmt::Display for Start {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Start::At(at) => write!(f, "at {at}"),
-            Start::When { condition, from, at_most } => {
-                write!(f, "from {from}, when {condition}, waiting at most {at_most}")
-            }
-        }
-    }
-}
-
-impl fmt::Display for End {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            End::After(time) => write!(f, "for {time}"),
-            End::Until { condition, at_most } => {
-                write!(f, "until {condition}, at most {at_most}")
-            }
-        }
     }
 }

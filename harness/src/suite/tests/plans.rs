@@ -84,10 +84,10 @@ fn chance_is_decided_and_roles_stay_roles() {
     for seed in 0..SEEDS {
         let run = &plan(&everything(), seed)[0];
         for fault in &run.faults {
-            let words = fault.fault.shape();
+            let words = fault.fault.describe();
             assert!(!words.contains("random"), "{words}");
         }
-        let leaders = run.faults.iter().filter(|fault| fault.fault.shape().contains("leader"));
+        let leaders = run.faults.iter().filter(|fault| fault.fault.describe().contains("leader"));
         assert!(leaders.count() >= 5);
         let numbers: Vec<u32> = run.faults.iter().map(|fault| fault.id.0).collect();
         assert_eq!(numbers, (1..=run.faults.len() as u32).collect::<Vec<_>>());

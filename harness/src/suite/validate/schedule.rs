@@ -6,11 +6,11 @@ use splitbrain_workloads::seed::Seed;
 
 use crate::config::units::Time;
 use crate::config::{Path, Problems};
-use crate::faults::{Selector, View};
+use crate::faults::schedule::{Condition, Keep};
+use crate::faults::{ClusterView, Selector};
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
 use crate::suite::fault::FaultSpec;
-use crate::faults::schedule::{Condition, Keep};
 use crate::suite::{Run, limits, plan};
 
 /// Faults that need nothing of a node but that it is a process.
@@ -116,7 +116,7 @@ const TRIALS: u64 = 16;
 
 /// Whether the fault by itself could ever leave a majority.
 fn check_keep(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
-    let whole = View::whole(nodes);
+    let whole = ClusterView::whole(nodes);
     let leaves_one = |trial| {
         let mut rng = Seed(trial).stream("validate");
         let action = spec.fault.drawn(nodes, &mut rng).resolve(&whole, &mut rng);

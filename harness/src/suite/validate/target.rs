@@ -268,7 +268,7 @@ pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec
         placed(path, run).filter(|(_, it)| it.fault.needs_spare())
     {
         problems
-            .add(path, format!("`{}: {}` needs a spare node", fault.kind(), fault.shape()))
+            .add(path, format!("`{}: {}` needs a spare node", fault.kind(), fault.describe()))
             .label("expected a target with a spare")
             .help(format!(
                 "add one, for example `{}: {{ nodes: {}, spares: 1 }}`",

@@ -70,8 +70,8 @@ pub(super) async fn wire(
         endpoints.folder = root.join(directory.node(*node).strip_prefix(directory.path())?);
         let is_apart = network.namespace(owner).is_some();
         endpoints.advertised = Some(if is_apart {
-            network.open_door(owner, endpoints.client).await?;
-            network.open_door(owner, endpoints.peer).await?;
+            network.open_bypass(owner, endpoints.client).await?;
+            network.open_bypass(owner, endpoints.peer).await?;
             endpoints.peer
         } else {
             network.advertised_port_to(owner, endpoints.peer).await?

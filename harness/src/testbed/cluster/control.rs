@@ -24,7 +24,7 @@ use crate::testbed::host::local::limits;
 use crate::testbed::host::local::process::{ClusterError, Owner};
 use crate::testbed::host::local::process_table::{self, Entry, ProcessTable};
 use crate::testbed::log_tail::tail_of_node;
-use crate::testbed::network::{Dials, HalfOpen, LinkEvidence, Shape};
+use crate::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile};
 use crate::testbed::status::ClusterStatus;
 use crate::testbed::{DataChange, Instrument, Program, Replacement, TargetFailed, Testbed};
 
@@ -274,19 +274,19 @@ impl Testbed for Cluster {
         })
     }
 
-    async fn cut(&self, links: &[Link], dials: Dials) -> anyhow::Result<()> {
+    async fn cut(&self, links: &[Link], dials: DialPolicy) -> anyhow::Result<()> {
         Ok(self.network.cut(links, dials).await?)
     }
 
-    async fn heal(&self, links: &[Link], dials: Dials) -> anyhow::Result<()> {
+    async fn heal(&self, links: &[Link], dials: DialPolicy) -> anyhow::Result<()> {
         Ok(self.network.heal(links, dials)?)
     }
 
-    async fn shape(&self, links: &[Link], shape: Shape) -> anyhow::Result<()> {
+    async fn shape(&self, links: &[Link], shape: LinkProfile) -> anyhow::Result<()> {
         Ok(self.network.shape(links, shape)?)
     }
 
-    async fn unshape(&self, links: &[Link], shape: Shape) -> anyhow::Result<()> {
+    async fn unshape(&self, links: &[Link], shape: LinkProfile) -> anyhow::Result<()> {
         Ok(self.network.unshape(links, shape)?)
     }
 

@@ -38,7 +38,7 @@ use crate::store::{Target, Topology};
 use crate::testbed::host::local::address::RunAddress;
 use crate::testbed::host::local::command::Commands;
 use crate::testbed::host::local::process::{ClusterError, Exit, Process, Processes};
-use crate::testbed::network::{self, Lane, Network, Shape, Stranger};
+use crate::testbed::network::{self, ClientProxy, LinkProfile, Network, UnknownPeer};
 use crate::testbed::{Instrument, Testbed};
 
 /// How long one question to a node may take.
@@ -54,7 +54,7 @@ pub struct ClusterSpec {
     /// The instrumentation that the planned faults need.
     pub instruments: BTreeSet<Instrument>,
     /// The permanent latency and bandwidth of the links between regions.
-    pub distances: Vec<(Link, Shape)>,
+    pub distances: Vec<(Link, LinkProfile)>,
 }
 
 /// A running cluster.
@@ -98,7 +98,7 @@ impl Cluster {
         token: String,
         mut interrupt: watch::Receiver<bool>,
     ) -> anyhow::Result<Cluster> {
-        network::check_callers()?;
+        network::check_peer_identification()?;
         let address = Arc::new(RunAddress::take()?);
         let (network, strangers) = Network::new(address.clone());
         tokio::spawn(report_strangers(strangers, events.clone()));
@@ -176,8 +176,8 @@ impl Cluster {
     /// # Errors
     ///
     /// When no port can be had.
-    pub async fn lane(&self, node: NodeId) -> anyhow::Result<Lane> {
-        Ok(self.network.client_lane(node).await?)
+    pub async fn lane(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
+        Ok(self.network.client_proxy(node).await?)
     }
 
     /// Returns the mean delay that the proxies measured for the distance on these links, or `None`
@@ -190,8 +190,8 @@ impl Cluster {
     }
 
     /// Lets processes of others call nodes, over lanes.
-    pub fn open_to_strangers(&self) {
-        self.network.open_to_strangers();
+    pub fn allow_unknown_clients(&self) {
+        self.network.allow_unknown_clients();
     }
 
     /// Ends every connection of every client; nothing of them reaches a node any more.
@@ -289,8 +289,8 @@ impl Cluster {
     }
 }
 
-async fn report_strangers(mut strangers: mpsc::Receiver<Stranger>, events: Arc<EventLog>) {
-    while let Some(Stranger { link, caller }) = strangers.recv().await {
+async fn report_strangers(mut strangers: mpsc::Receiver<UnknownPeer>, events: Arc<EventLog>) {
+    while let Some(UnknownPeer { link, caller }) = strangers.recv().await {
         events.emit(Event::Stranger { link, caller });
     }
 }

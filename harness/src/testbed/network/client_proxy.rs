@@ -16,14 +16,14 @@ use super::proxy::Proxy;
 
 /// The way of one client to one node. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Lane {
+pub struct ClientProxy {
     pub(crate) node: NodeId,
     pub(crate) proxy: Proxy,
     /// Bytes handed on to the node.
     pub(crate) forwarded: Arc<AtomicU64>,
 }
 
-impl Lane {
+impl ClientProxy {
     /// Where the client connects to.
     pub fn addr(&self) -> SocketAddr {
         self.proxy.address

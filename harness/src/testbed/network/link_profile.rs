@@ -12,7 +12,7 @@ use splitbrain_workloads::seed::Stream;
 
 /// How a link is slow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Shape {
+pub struct LinkProfile {
     /// How much later every byte arrives.
     pub delay: Duration,
     /// By how much that varies, up or down, by an even chance; not more than the delay. Order is
@@ -40,10 +40,10 @@ pub(super) struct Due {
 
 /// All shapes of a link at work together: delays add up, of bandwidths the least counts.
 #[derive(Debug)]
-pub(super) struct Shaping {
+pub(super) struct Shaper {
     /// How slow the link is without any fault.
-    distance: Shape,
-    shapes: Vec<(Shape, Stream)>,
+    distance: LinkProfile,
+    shapes: Vec<(LinkProfile, Stream)>,
     /// When the link is through with all it was given.
     free: Instant,
 }
@@ -52,15 +52,15 @@ pub(super) struct Shaping {
 /// that bytes trickle instead of arriving in lumps, and enough to be worth a call.
 const CHUNK: std::ops::RangeInclusive<u64> = 512..=64 << 10;
 
-impl Default for Shaping {
-    fn default() -> Shaping {
-        Shaping { distance: Shape::default(), shapes: Vec::new(), free: Instant::now() }
+impl Default for Shaper {
+    fn default() -> Shaper {
+        Shaper { distance: LinkProfile::default(), shapes: Vec::new(), free: Instant::now() }
     }
 }
 
-impl Shaping {
+impl Shaper {
     /// States how slow the link is without any fault, from now on.
-    pub(super) fn set_distance(&mut self, distance: Shape) {
+    pub(super) fn set_distance(&mut self, distance: LinkProfile) {
         self.distance = distance;
     }
 
@@ -69,16 +69,16 @@ impl Shaping {
         self.distance.delay
     }
 
-    pub(super) fn add(&mut self, shape: Shape) {
+    pub(super) fn add(&mut self, shape: LinkProfile) {
         self.shapes.push((shape, Stream::seed_from_u64(shape.seed)));
     }
 
     /// Takes one such shape back; whether the link is still slow.
-    pub(super) fn remove(&mut self, shape: Shape) -> bool {
+    pub(super) fn remove(&mut self, shape: LinkProfile) -> bool {
         if let Some(place) = self.shapes.iter().position(|(known, _)| *known == shape) {
             self.shapes.remove(place);
         }
-        !self.shapes.is_empty() || self.distance != Shape::default()
+        !self.shapes.is_empty() || self.distance != LinkProfile::default()
     }
 
     /// How many bytes are to be read at once.
@@ -129,8 +129,13 @@ mod tests {
 
     #[test]
     fn a_delay_with_jitter_stays_within_its_bounds_and_reaches_both() {
-        let mut shaping = Shaping::default();
-        shaping.add(Shape { delay: 10 * MS, jitter: 4 * MS, seed: 7, ..Shape::default() });
+        let mut shaping = Shaper::default();
+        shaping.add(LinkProfile {
+            delay: 10 * MS,
+            jitter: 4 * MS,
+            seed: 7,
+            ..LinkProfile::default()
+        });
         let now = Instant::now();
         let late: Vec<Duration> = (0..1000).map(|_| shaping.due(100, now).at - now).collect();
         assert!(late.iter().all(|late| (6 * MS..=14 * MS).contains(late)));
@@ -139,8 +144,8 @@ mod tests {
 
     #[test]
     fn a_bandwidth_lets_chunks_wait_for_each_other() {
-        let mut shaping = Shaping::default();
-        shaping.add(Shape { bytes_per_second: Some(1000), ..Shape::default() });
+        let mut shaping = Shaper::default();
+        shaping.add(LinkProfile { bytes_per_second: Some(1000), ..LinkProfile::default() });
         let now = Instant::now();
         let dues: Vec<Due> = (0..3).map(|_| shaping.due(100, now)).collect();
         assert_eq!(dues[0].at - now, 100 * MS);
@@ -153,10 +158,18 @@ mod tests {
 
     #[test]
     fn delays_of_two_faults_add_up_and_the_lesser_bandwidth_counts() {
-        let mut shaping = Shaping::default();
-        let slow = Shape { delay: 5 * MS, bytes_per_second: Some(1_000_000), ..Shape::default() };
+        let mut shaping = Shaper::default();
+        let slow = LinkProfile {
+            delay: 5 * MS,
+            bytes_per_second: Some(1_000_000),
+            ..LinkProfile::default()
+        };
         shaping.add(slow);
-        shaping.add(Shape { delay: 7 * MS, bytes_per_second: Some(10_000), ..Shape::default() });
+        shaping.add(LinkProfile {
+            delay: 7 * MS,
+            bytes_per_second: Some(10_000),
+            ..LinkProfile::default()
+        });
         let now = Instant::now();
         assert_eq!(shaping.due(100, now).at - now, 22 * MS);
         assert!(shaping.remove(slow));
@@ -165,9 +178,9 @@ mod tests {
 
     #[test]
     fn a_fault_adds_to_the_distance_and_its_end_leaves_the_distance() {
-        let mut shaping = Shaping::default();
-        shaping.set_distance(Shape { delay: 40 * MS, ..Shape::default() });
-        let fault = Shape { delay: 5 * MS, ..Shape::default() };
+        let mut shaping = Shaper::default();
+        shaping.set_distance(LinkProfile { delay: 40 * MS, ..LinkProfile::default() });
+        let fault = LinkProfile { delay: 5 * MS, ..LinkProfile::default() };
         shaping.add(fault);
         let now = Instant::now();
         let due = shaping.due(100, now);

@@ -1,8 +1,8 @@
 //! One directed link: whether bytes may pass, and what was seen of them.
 //!
-//! Every chunk passes [`Gate::pass`], which costs two atomic additions and takes no lock. A cut
+//! Every chunk passes [`LinkState::pass`], which costs two atomic additions and takes no lock. A cut
 //! first closes the gate, then waits until whoever was inside has left; from then on no byte
-//! passes. A [`Shape`] makes it slow instead. The counters are of the target's own traffic: a cut that was never really made shows
+//! passes. A [`LinkProfile`] makes it slow instead. The counters are of the target's own traffic: a cut that was never really made shows
 //! bytes passed and none offered. Used by [`pump`](super::pump); cut and healed by
 //! [`Network`](super::Network).
 
@@ -16,12 +16,12 @@ use splitbrain_reports::record::{Link, Party};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::link_profile::{Due, Shape, Shaping};
+use super::link_profile::{Due, LinkProfile, Shaper};
 
 /// What becomes of a new connection over a cut link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Dials {
+pub enum DialPolicy {
     /// It is accepted and waits, silent, for the heal.
     #[default]
     Hold,
@@ -53,7 +53,7 @@ pub struct LinkEvidence {
     pub dials_passed: u64,
     /// Connections that the acceptor refused.
     pub dials_refused: u64,
-    /// Connections that were reset because this link was cut with [`Dials::Refuse`].
+    /// Connections that were reset because this link was cut with [`DialPolicy::Refuse`].
     pub dials_turned_away: u64,
     /// Connections over this link, dialled by either end, that a fault has reset.
     pub connections_reset: u64,
@@ -62,7 +62,7 @@ pub struct LinkEvidence {
     /// Bytes that the sender sent into the silence of such a connection.
     pub into_silence: u64,
     /// What passed while a fault made the link slow.
-    pub slowed: Slowed,
+    pub slowed: DelayStats,
     /// Chunks that passed a link between regions.
     pub far: u64,
     /// How long all of them together took, in microseconds, without what faults added.
@@ -73,7 +73,7 @@ pub struct LinkEvidence {
 /// each was read to the moment the receiver's kernel had it. The time that the link takes without a
 /// fault does not count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Slowed {
+pub struct DelayStats {
     /// How many there were.
     pub chunks: u64,
     /// Their bytes.
@@ -92,9 +92,9 @@ pub struct Slowed {
     pub ends_late: u64,
 }
 
-impl Slowed {
-    fn since(self, earlier: Slowed) -> Slowed {
-        Slowed {
+impl DelayStats {
+    fn since(self, earlier: DelayStats) -> DelayStats {
+        DelayStats {
             chunks: self.chunks.saturating_sub(earlier.chunks),
             bytes: self.bytes.saturating_sub(earlier.bytes),
             late: self.late.saturating_sub(earlier.late),
@@ -107,7 +107,7 @@ impl Slowed {
     }
 
     /// Adds what was seen of another link.
-    pub fn add(&mut self, other: Slowed) {
+    pub fn add(&mut self, other: DelayStats) {
         self.chunks += other.chunks;
         self.bytes += other.bytes;
         self.late += other.late;
@@ -144,7 +144,7 @@ impl LinkEvidence {
 
 /// The state of one directed link.
 #[derive(Debug)]
-pub(crate) struct Gate {
+pub(crate) struct LinkState {
     link: Link,
     state: AtomicU64,
     /// Bytes handed on. Everything else that is seen is rare enough for a lock.
@@ -158,7 +158,7 @@ pub(crate) struct Gate {
     endings: Mutex<watch::Sender<Option<Ending>>>,
     /// Whether `shaping` holds anything: the only look at it while the link is not slow.
     is_slow: AtomicBool,
-    shaping: Mutex<Shaping>,
+    shaping: Mutex<Shaper>,
 }
 
 /// The faults that hold a link cut.
@@ -169,10 +169,10 @@ struct Cuts {
 }
 
 impl Cuts {
-    fn of(&mut self, dials: Dials) -> &mut u32 {
+    fn of(&mut self, dials: DialPolicy) -> &mut u32 {
         match dials {
-            Dials::Hold => &mut self.holding,
-            Dials::Refuse => &mut self.refusing,
+            DialPolicy::Hold => &mut self.holding,
+            DialPolicy::Refuse => &mut self.refusing,
         }
     }
 
@@ -181,9 +181,9 @@ impl Cuts {
     }
 }
 
-impl Gate {
-    pub(crate) fn new(link: Link) -> Gate {
-        Gate {
+impl LinkState {
+    pub(crate) fn new(link: Link) -> LinkState {
+        LinkState {
             link,
             state: AtomicU64::new(0),
             passed: AtomicU64::new(0),
@@ -229,7 +229,7 @@ impl Gate {
     }
 
     /// Closes the gate. Those inside may still be there: see [`in_force`](Gate::in_force).
-    pub(crate) fn cut(&self, dials: Dials) {
+    pub(crate) fn cut(&self, dials: DialPolicy) {
         let mut cuts = self.cuts.lock().unwrap_or_else(PoisonError::into_inner);
         *cuts.of(dials) += 1;
         if cuts.all() == 1 {
@@ -266,7 +266,7 @@ impl Gate {
     }
 
     /// Takes one cut back, and opens the gate if it was the last.
-    pub(crate) fn heal(&self, dials: Dials) {
+    pub(crate) fn heal(&self, dials: DialPolicy) {
         let mut cuts = self.cuts.lock().unwrap_or_else(PoisonError::into_inner);
         *cuts.of(dials) = cuts.of(dials).saturating_sub(1);
         if cuts.all() == 0 {
@@ -281,7 +281,7 @@ impl Gate {
     }
 
     /// States how slow the link is without any fault.
-    pub(crate) fn set_distance(&self, distance: Shape) {
+    pub(crate) fn set_distance(&self, distance: LinkProfile) {
         self.shaping().set_distance(distance);
         self.is_slow.store(true, Ordering::SeqCst);
     }
@@ -292,13 +292,13 @@ impl Gate {
     }
 
     /// Makes the link slow; applies to every chunk read from now on.
-    pub(crate) fn shape(&self, shape: Shape) {
+    pub(crate) fn shape(&self, shape: LinkProfile) {
         self.shaping().add(shape);
         self.is_slow.store(true, Ordering::SeqCst);
     }
 
     /// Takes one such shape back. What is on its way keeps its time.
-    pub(crate) fn unshape(&self, shape: Shape) {
+    pub(crate) fn unshape(&self, shape: LinkProfile) {
         let mut shaping = self.shaping();
         let left = shaping.remove(shape);
         self.is_slow.store(left, Ordering::SeqCst);
@@ -339,14 +339,14 @@ impl Gate {
         let now = StdInstant::now();
         let near = read + due.distance;
         let micros = |to: StdInstant| to.saturating_duration_since(near).as_micros() as u64;
-        let slowed = Slowed {
+        let slowed = DelayStats {
             chunks: 1,
             bytes: bytes as u64,
             late: micros(now),
             asked: micros(due.at),
             waited: u64::from(due.waited),
             early: u64::from(now < due.at),
-            ..Slowed::default()
+            ..DelayStats::default()
         };
         self.count(|seen| {
             if due.is_faulty {
@@ -360,7 +360,7 @@ impl Gate {
         });
     }
 
-    fn shaping(&self) -> MutexGuard<'_, Shaping> {
+    fn shaping(&self) -> MutexGuard<'_, Shaper> {
         self.shaping.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -411,15 +411,15 @@ mod tests {
 
     use super::*;
 
-    fn gate() -> Gate {
-        Gate::new(Link::peers(NodeId(1), NodeId(2)))
+    fn gate() -> LinkState {
+        LinkState::new(Link::peers(NodeId(1), NodeId(2)))
     }
 
     #[tokio::test]
     async fn a_cut_is_in_force_only_when_the_last_one_inside_has_left() {
         let gate = gate();
         let inside = gate.pass(|| {
-            gate.cut(Dials::Hold);
+            gate.cut(DialPolicy::Hold);
             // Nobody can leave while this runs, so it must not be in force.
             assert_eq!(gate.state.load(Ordering::SeqCst) & INSIDE, 1);
             Ok(3)
@@ -435,19 +435,19 @@ mod tests {
     async fn a_cut_with_somebody_inside_is_not_reported_in_force() {
         let gate = gate();
         gate.state.fetch_add(1, Ordering::SeqCst);
-        gate.cut(Dials::Hold);
+        gate.cut(DialPolicy::Hold);
         assert!(!gate.in_force(Duration::from_millis(5)).await);
     }
 
     #[test]
     fn the_heal_of_one_fault_leaves_the_cut_of_another() {
         let gate = gate();
-        gate.cut(Dials::Hold);
-        gate.cut(Dials::Refuse);
+        gate.cut(DialPolicy::Hold);
+        gate.cut(DialPolicy::Refuse);
         assert!(gate.refuses());
-        gate.heal(Dials::Refuse);
+        gate.heal(DialPolicy::Refuse);
         assert!(gate.is_cut() && !gate.refuses());
-        gate.heal(Dials::Hold);
+        gate.heal(DialPolicy::Hold);
         assert!(!gate.is_cut());
         assert!(gate.pass(|| Ok(1)).is_some());
     }

@@ -5,7 +5,7 @@
 //! list of peers per node, each directed pair has a port of its own; where nodes advertise one
 //! address to all, the kernel is asked who dialled (`dialler`); where each node has a network of its
 //! own, the listener stands in that; each client has a
-//! [`Lane`]. `monitor` looks for traffic that goes past the proxies. Nothing here knows faults, plans or
+//! [`ClientProxy`]. `monitor` looks for traffic that goes past the proxies. Nothing here knows faults, plans or
 //! targets: it is told to cut, to slow, to reset and to heal, and tells what it saw.
 
 mod client_proxy;
@@ -33,19 +33,19 @@ use splitbrain_workloads::operation::NodeId;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
-pub use client_proxy::Lane;
-pub use link_profile::Shape;
-pub use link_state::{Dials, LinkEvidence, Slowed};
+pub use client_proxy::ClientProxy;
+pub use link_profile::LinkProfile;
+pub use link_state::{DelayStats, DialPolicy, LinkEvidence};
 pub use monitor::Monitor;
-pub(crate) use peer_identity::check as check_callers;
+pub(crate) use peer_identity::check as check_peer_identification;
 
 use crate::testbed::host::local::RunAddress;
 use crate::testbed::host::local::address::AddressError;
 use crate::testbed::host::local::namespace::Namespace;
 use crate::testbed::host::local::process_table::Root;
-use link_state::{Ending, Gate};
-use peer_identity::Diallers;
-use proxy::{Entrance, Place, Proxy};
+use link_state::{Ending, LinkState};
+use peer_identity::PeerIdentifier;
+use proxy::{ListenerConfig, ListenerKind, Proxy};
 
 /// How long a cut may take to be in force. It takes microseconds unless no processor is free.
 const IN_FORCE: Duration = Duration::from_secs(5);
@@ -91,7 +91,7 @@ pub enum NetworkError {
 
 /// A connection that was dropped because its caller is none of the parties that may use it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stranger {
+pub struct UnknownPeer {
     /// The link whose listener it reached, such as `n1->n2`, or `*->n2` where any node may dial.
     pub link: String,
     /// What is known of the caller.
@@ -115,8 +115,8 @@ pub struct Network {
 /// What listeners and connections share.
 pub(crate) struct Shared {
     address: Arc<RunAddress>,
-    pub(crate) diallers: Diallers,
-    strangers: mpsc::Sender<Stranger>,
+    pub(crate) diallers: PeerIdentifier,
+    strangers: mpsc::Sender<UnknownPeer>,
     /// The first connection that the machine had no means for.
     exhausted: OnceLock<String>,
     /// The connections that proxies have made to nodes. Ports are reused, which bounds it.
@@ -129,7 +129,7 @@ struct Table {
     nodes: BTreeMap<NodeId, Ports>,
     /// The networks of the nodes that have one of their own.
     namespaces: BTreeMap<NodeId, Namespace>,
-    gates: BTreeMap<Link, Arc<Gate>>,
+    gates: BTreeMap<Link, Arc<LinkState>>,
     /// Listeners between nodes, by dialler (`None` for any) and acceptor.
     entrances: BTreeMap<(Option<NodeId>, SocketAddr), Proxy>,
     lanes: Vec<Proxy>,
@@ -145,7 +145,7 @@ struct Ports {
 }
 
 impl Shared {
-    pub(crate) fn gate(&self, link: Link) -> Option<Arc<Gate>> {
+    pub(crate) fn gate(&self, link: Link) -> Option<Arc<LinkState>> {
         self.table().gates.get(&link).cloned()
     }
 
@@ -177,7 +177,7 @@ impl Shared {
         apart.map(|(node, ports)| (ports.peer, *node)).collect()
     }
 
-    pub(crate) fn report(&self, stranger: Stranger) {
+    pub(crate) fn report(&self, stranger: UnknownPeer) {
         tracing::warn!(
             link = stranger.link,
             caller = stranger.caller,
@@ -208,11 +208,11 @@ impl Shared {
 
 impl Network {
     /// A network without nodes on a run's own address, and where strangers are heard of.
-    pub fn new(address: Arc<RunAddress>) -> (Network, mpsc::Receiver<Stranger>) {
+    pub fn new(address: Arc<RunAddress>) -> (Network, mpsc::Receiver<UnknownPeer>) {
         let (strangers, heard) = mpsc::channel(STRANGERS);
         let shared = Shared {
             address,
-            diallers: Diallers::default(),
+            diallers: PeerIdentifier::default(),
             strangers,
             exhausted: OnceLock::new(),
             dialled: Mutex::default(),
@@ -233,7 +233,7 @@ impl Network {
             links.extend([Link::peers(node, other), Link::peers(other, node)]);
         }
         for link in links {
-            table.gates.entry(link).or_insert_with(|| Arc::new(Gate::new(link)));
+            table.gates.entry(link).or_insert_with(|| Arc::new(LinkState::new(link)));
         }
         table.nodes.insert(node, Ports { peer, client });
     }
@@ -259,7 +259,9 @@ impl Network {
         address: SocketAddr,
     ) -> Result<(), NetworkError> {
         let namespace = self.namespace(dialler).ok_or(NetworkError::NoNode(dialler))?;
-        self.entrance(Some(dialler), acceptor, address, Place::Inside(namespace)).await.map(|_| ())
+        self.entrance(Some(dialler), acceptor, address, ListenerKind::Inside(namespace))
+            .await
+            .map(|_| ())
     }
 
     /// Lets everybody who has no network of his own call a node that has one, at its own address and
@@ -267,12 +269,12 @@ impl Network {
     ///
     /// # Errors
     /// The address is in use.
-    pub async fn open_door(
+    pub async fn open_bypass(
         &self,
         acceptor: NodeId,
         address: SocketAddr,
     ) -> Result<(), NetworkError> {
-        self.entrance(None, acceptor, address, Place::Door).await.map(|_| ())
+        self.entrance(None, acceptor, address, ListenerKind::Door).await.map(|_| ())
     }
 
     /// States the processes of a node. To be called whenever the node was prepared, before it
@@ -310,7 +312,7 @@ impl Network {
     ) -> Result<SocketAddr, NetworkError> {
         let link = Link::peers(dialler, acceptor);
         self.shared.gate(link).ok_or(NetworkError::NoLink(link))?;
-        self.entrance(Some(dialler), acceptor, upstream, Place::Shared).await
+        self.entrance(Some(dialler), acceptor, upstream, ListenerKind::Shared).await
     }
 
     /// Where any other node dials `node`; the kernel is asked which one does. For targets whose
@@ -331,26 +333,26 @@ impl Network {
         node: NodeId,
         upstream: SocketAddr,
     ) -> Result<SocketAddr, NetworkError> {
-        self.entrance(None, node, upstream, Place::Shared).await
+        self.entrance(None, node, upstream, ListenerKind::Shared).await
     }
 
     /// A new way for one client to a node, over the links `client->node` and back.
     ///
     /// # Errors
     /// [`NetworkError::NoNode`], or no port to listen at.
-    pub async fn client_lane(&self, node: NodeId) -> Result<Lane, NetworkError> {
+    pub async fn client_proxy(&self, node: NodeId) -> Result<ClientProxy, NetworkError> {
         let upstream = self.ports(node)?.client;
-        let (dialler, place) = (Some(Party::Clients), Place::Shared);
-        let entrance = Entrance { dialler, acceptor: node, upstream, place };
+        let (dialler, place) = (Some(Party::Clients), ListenerKind::Shared);
+        let entrance = ListenerConfig { dialler, acceptor: node, upstream, place };
         let forwarded = Arc::new(AtomicU64::new(0));
         let proxy = self.listen(entrance, forwarded.clone()).await?;
         self.shared.table().lanes.push(proxy.clone());
-        Ok(Lane { node, proxy, forwarded })
+        Ok(ClientProxy { node, proxy, forwarded })
     }
 
     /// From now on lanes of clients carry any process of this host, not the harness alone. Ports
     /// between nodes stay closed to strangers.
-    pub fn open_to_strangers(&self) {
+    pub fn allow_unknown_clients(&self) {
         self.shared.diallers.open();
     }
 
@@ -381,7 +383,7 @@ impl Network {
     /// # Errors
     /// [`NetworkError::NoLink`], with nothing cut, or [`NetworkError::NotInForce`], with the cut
     /// taken back.
-    pub async fn cut(&self, links: &[Link], dials: Dials) -> Result<(), NetworkError> {
+    pub async fn cut(&self, links: &[Link], dials: DialPolicy) -> Result<(), NetworkError> {
         let gates = self.gates(links)?;
         for gate in &gates {
             gate.cut(dials);
@@ -400,7 +402,7 @@ impl Network {
     ///
     /// # Errors
     /// [`NetworkError::NoLink`], with nothing healed.
-    pub fn heal(&self, links: &[Link], dials: Dials) -> Result<(), NetworkError> {
+    pub fn heal(&self, links: &[Link], dials: DialPolicy) -> Result<(), NetworkError> {
         self.gates(links)?.iter().for_each(|gate| gate.heal(dials));
         Ok(())
     }
@@ -409,7 +411,7 @@ impl Network {
     ///
     /// # Errors
     /// [`NetworkError::NoLink`].
-    pub fn set_distance(&self, link: Link, distance: Shape) -> Result<(), NetworkError> {
+    pub fn set_distance(&self, link: Link, distance: LinkProfile) -> Result<(), NetworkError> {
         self.shared.gate(link).ok_or(NetworkError::NoLink(link))?.set_distance(distance);
         Ok(())
     }
@@ -419,7 +421,7 @@ impl Network {
     ///
     /// # Errors
     /// [`NetworkError::NoLink`], with nothing changed.
-    pub fn shape(&self, links: &[Link], shape: Shape) -> Result<(), NetworkError> {
+    pub fn shape(&self, links: &[Link], shape: LinkProfile) -> Result<(), NetworkError> {
         self.gates(links)?.iter().for_each(|gate| gate.shape(shape));
         Ok(())
     }
@@ -428,7 +430,7 @@ impl Network {
     ///
     /// # Errors
     /// [`NetworkError::NoLink`], with nothing changed.
-    pub fn unshape(&self, links: &[Link], shape: Shape) -> Result<(), NetworkError> {
+    pub fn unshape(&self, links: &[Link], shape: LinkProfile) -> Result<(), NetworkError> {
         self.gates(links)?.iter().for_each(|gate| gate.unshape(shape));
         Ok(())
     }
@@ -527,13 +529,13 @@ impl Network {
         dialler: Option<NodeId>,
         acceptor: NodeId,
         upstream: SocketAddr,
-        place: Place,
+        place: ListenerKind,
     ) -> Result<SocketAddr, NetworkError> {
         let key = (dialler, upstream);
         if let Some(proxy) = self.shared.table().entrances.get(&key) {
             return Ok(proxy.address);
         }
-        let entrance = Entrance {
+        let entrance = ListenerConfig {
             dialler: dialler.map(Party::Node),
             acceptor,
             upstream,
@@ -550,14 +552,14 @@ impl Network {
 
     async fn listen(
         &self,
-        entrance: Entrance,
+        entrance: ListenerConfig,
         forwarded: Arc<AtomicU64>,
     ) -> Result<Proxy, NetworkError> {
         let what = entrance.name();
         let address = match entrance.place {
-            Place::Shared => self.shared.address.port(what.clone())?,
+            ListenerKind::Shared => self.shared.address.port(what.clone())?,
             // There the proxy is taken for the node.
-            Place::Inside(_) | Place::Door => entrance.upstream,
+            ListenerKind::Inside(_) | ListenerKind::Door => entrance.upstream,
         };
         Proxy::open(Arc::clone(&self.shared), entrance, forwarded, address)
             .await
@@ -568,7 +570,7 @@ impl Network {
         self.shared.table().nodes.get(&node).copied().ok_or(NetworkError::NoNode(node))
     }
 
-    fn gates(&self, links: &[Link]) -> Result<Vec<Arc<Gate>>, NetworkError> {
+    fn gates(&self, links: &[Link]) -> Result<Vec<Arc<LinkState>>, NetworkError> {
         links
             .iter()
             .map(|link| self.shared.gate(*link).ok_or(NetworkError::NoLink(*link)))

@@ -25,24 +25,24 @@ use crate::testbed::host::local::process_table::{ProcessTable, Root, holds};
 
 /// The answer to who dialled.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Caller {
+pub(crate) enum PeerIdentity {
     /// A process of this party.
     Known(Party),
     /// Nobody any more: the caller closed its socket or died.
     Gone,
     /// A process that is none of ours, in words.
-    Stranger(String),
+    UnknownPeer(String),
 }
 
 /// The processes of each node, and the way from a connection to one of them.
 #[derive(Debug, Default)]
-pub(crate) struct Diallers {
+pub(crate) struct PeerIdentifier {
     roots: Mutex<BTreeMap<Party, Vec<Root>>>,
     /// Whether processes of others count as clients.
     open: AtomicBool,
 }
 
-impl Diallers {
+impl PeerIdentifier {
     /// States the first processes of a party; what they started is found when needed.
     pub(crate) fn set(&self, party: Party, roots: &[Root]) {
         let mut table = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
@@ -62,13 +62,13 @@ impl Diallers {
         local: SocketAddrV4,
         remote: SocketAddrV4,
         likely: Option<Party>,
-    ) -> io::Result<Caller> {
-        let Some(found) = look_up(local, remote)? else { return Ok(Caller::Gone) };
+    ) -> io::Result<PeerIdentity> {
+        let Some(found) = look_up(local, remote)? else { return Ok(PeerIdentity::Gone) };
         let mut known = self.known();
         known.sort_by_key(|(party, _)| Some(*party) != likely);
         for (party, root) in &known {
             if holds(root.pid, found.inode) {
-                return Ok(Caller::Known(*party));
+                return Ok(PeerIdentity::Known(*party));
             }
         }
         // Not a first process of a node: perhaps one that it started.
@@ -77,26 +77,26 @@ impl Diallers {
         for (party, root) in known.iter().filter(|(_, root)| root.pid != std::process::id()) {
             for member in census.node(root, &started) {
                 if member.pid != root.pid && holds(member.pid, found.inode) {
-                    return Ok(Caller::Known(*party));
+                    return Ok(PeerIdentity::Known(*party));
                 }
             }
         }
         // It may have died while we looked, and then nobody holds it.
         if look_up(local, remote)? != Some(found) {
-            return Ok(Caller::Gone);
+            return Ok(PeerIdentity::Gone);
         }
         if self.open.load(Ordering::Relaxed) {
-            return Ok(Caller::Known(Party::Clients));
+            return Ok(PeerIdentity::Known(Party::Clients));
         }
         let holder = holder(found);
         if holder.is_none() {
             // A process that ends first hides its descriptors, and then closes them.
             std::thread::sleep(CLOSING);
             if look_up(local, remote)? != Some(found) {
-                return Ok(Caller::Gone);
+                return Ok(PeerIdentity::Gone);
             }
         }
-        Ok(Caller::Stranger(describe(found, holder)))
+        Ok(PeerIdentity::UnknownPeer(describe(found, holder)))
     }
 
     /// All known first processes; the harness itself is the clients.
@@ -217,14 +217,14 @@ mod tests {
         let (_accepted, _) = listener.accept().unwrap();
         let (local, remote) = (v4(ours.local_addr().unwrap()), v4(ours.peer_addr().unwrap()));
         check().unwrap();
-        let diallers = Diallers::default();
+        let diallers = PeerIdentifier::default();
         let caller = diallers.identify(local, remote, None).unwrap();
-        assert_eq!(caller, Caller::Known(Party::Clients));
+        assert_eq!(caller, PeerIdentity::Known(Party::Clients));
         assert!(we_hold(local, remote));
         assert!(!we_hold(remote, remote), "both ends count");
         drop(ours);
         assert!(!we_hold(local, remote));
         // A process that another test starts holds a copy until it runs its program.
-        while diallers.identify(local, remote, None).unwrap() != Caller::Gone {}
+        while diallers.identify(local, remote, None).unwrap() != PeerIdentity::Gone {}
     }
 }

@@ -18,10 +18,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use super::link_state::Gate;
-use super::peer_identity::{Caller, we_hold};
-use super::pump::{self, Upstream, Way};
-use super::{Shared, Stranger};
+use super::link_state::LinkState;
+use super::peer_identity::{PeerIdentity, we_hold};
+use super::pump::{self, LinkPair, Upstream};
+use super::{Shared, UnknownPeer};
 use crate::testbed::host::local::namespace::{Namespace, SocketKind};
 
 /// Open connections per listener. A node dials another a few times; a hundred times that is a leak
@@ -30,7 +30,7 @@ const CONNECTIONS: usize = 1024;
 
 /// What a listener stands in front of, and for whom.
 #[derive(Clone, Debug)]
-pub(crate) struct Entrance {
+pub(crate) struct ListenerConfig {
     /// Who must be calling; `None` when any node may, and the kernel says which.
     pub(crate) dialler: Option<Party>,
     /// Whose port is behind it.
@@ -38,12 +38,12 @@ pub(crate) struct Entrance {
     /// That port.
     pub(crate) upstream: SocketAddr,
     /// Where the listener stands.
-    pub(crate) place: Place,
+    pub(crate) place: ListenerKind,
 }
 
 /// Where a listener stands, which tells who can call there.
 #[derive(Clone, Debug)]
-pub(crate) enum Place {
+pub(crate) enum ListenerKind {
     /// Among all processes of this machine, so the kernel is asked who calls.
     Shared,
     /// In the network of the dialler, where nobody else is.
@@ -53,13 +53,13 @@ pub(crate) enum Place {
     Door,
 }
 
-impl Place {
+impl ListenerKind {
     /// A non-blocking UDP socket at the address of a listener that nodes dial.
     pub(crate) fn udp_sink(&self, address: SocketAddr) -> Option<std::net::UdpSocket> {
         let socket = match self {
-            Place::Shared => SocketKind::Udp.open(),
-            Place::Inside(namespace) => namespace.socket(SocketKind::Udp),
-            Place::Door => return None,
+            ListenerKind::Shared => SocketKind::Udp.open(),
+            ListenerKind::Inside(namespace) => namespace.socket(SocketKind::Udp),
+            ListenerKind::Door => return None,
         };
         let socket = std::net::UdpSocket::from(socket.ok()?);
         rustix::net::bind(&socket, &address).ok()?;
@@ -68,14 +68,14 @@ impl Place {
     }
 
     async fn listen(&self, address: SocketAddr) -> io::Result<TcpListener> {
-        let Place::Inside(namespace) = self else { return TcpListener::bind(address).await };
+        let ListenerKind::Inside(namespace) = self else { return TcpListener::bind(address).await };
         let listener = namespace.listen(address)?;
         listener.set_nonblocking(true)?;
         TcpListener::from_std(listener)
     }
 }
 
-impl Entrance {
+impl ListenerConfig {
     /// The name of the entrance, as far as it can be known before somebody calls.
     pub(crate) fn name(&self) -> String {
         match self.dialler {
@@ -104,13 +104,13 @@ impl Proxy {
     /// Listens at an address.
     pub(crate) async fn open(
         shared: Arc<Shared>,
-        entrance: Entrance,
+        entrance: ListenerConfig,
         forwarded: Arc<AtomicU64>,
         address: SocketAddr,
     ) -> io::Result<Proxy> {
         let listener = entrance.place.listen(address).await?;
         let (commands, inbox) = mpsc::channel(4);
-        let doorman = Doorman { shared, entrance: Arc::new(entrance), forwarded };
+        let doorman = Listener { shared, entrance: Arc::new(entrance), forwarded };
         tokio::spawn(doorman.serve(listener, inbox));
         Ok(Proxy { address, commands })
     }
@@ -166,14 +166,14 @@ fn listen_again(listener: std::net::TcpListener) -> io::Result<TcpListener> {
 
 /// What the task of a listener knows.
 #[derive(Clone)]
-struct Doorman {
+struct Listener {
     shared: Arc<Shared>,
-    entrance: Arc<Entrance>,
+    entrance: Arc<ListenerConfig>,
     /// Bytes handed on from diallers to the acceptor.
     forwarded: Arc<AtomicU64>,
 }
 
-impl Doorman {
+impl Listener {
     async fn serve(self, listener: TcpListener, mut inbox: mpsc::Receiver<Command>) {
         let mut listener = Some(listener);
         let mut connections = JoinSet::new();
@@ -238,10 +238,10 @@ impl Doorman {
             return;
         }
         let acceptor = self.entrance.acceptor;
-        let way = if let Place::Door = self.entrance.place {
-            let gates = [Link::to_node(acceptor), Link::to_clients(acceptor)].map(Gate::new);
+        let way = if let ListenerKind::Door = self.entrance.place {
+            let gates = [Link::to_node(acceptor), Link::to_clients(acceptor)].map(LinkState::new);
             let [there, back] = gates.map(Arc::new);
-            Way { there, back }
+            LinkPair { there, back }
         } else {
             let Some(dialler) = self.admit(&stream).await else {
                 let _ = stream.set_zero_linger();
@@ -253,15 +253,15 @@ impl Doorman {
                 self.report(format!("{dialler}, which has no such link"));
                 return;
             };
-            Way { there, back }
+            LinkPair { there, back }
         };
         let upstream = Upstream {
             shared: self.shared.clone(),
             address: self.entrance.upstream,
             namespace: self.shared.namespace(acceptor),
             caller: match &self.entrance.place {
-                Place::Inside(namespace) => Some(namespace.address().ip()),
-                Place::Shared | Place::Door => None,
+                ListenerKind::Inside(namespace) => Some(namespace.address().ip()),
+                ListenerKind::Shared | ListenerKind::Door => None,
             },
         };
         let carried = pump::carry(stream, &upstream, way, &self.forwarded).await;
@@ -272,7 +272,7 @@ impl Doorman {
 
     /// Whose connection it is, if it is one that may be carried.
     async fn admit(&self, stream: &TcpStream) -> Option<Party> {
-        if let Place::Inside(_) = self.entrance.place {
+        if let ListenerKind::Inside(_) = self.entrance.place {
             return self.entrance.dialler;
         }
         let (Ok(SocketAddr::V4(caller)), Ok(SocketAddr::V4(here))) =
@@ -281,8 +281,8 @@ impl Doorman {
             return None;
         };
         match self.identify(caller, here).await {
-            Ok(Caller::Gone) => None,
-            Ok(Caller::Known(party)) => match self.entrance.dialler {
+            Ok(PeerIdentity::Gone) => None,
+            Ok(PeerIdentity::Known(party)) => match self.entrance.dialler {
                 Some(expected) if expected != party => {
                     self.report(format!("{party}, which has an address of its own to dial"));
                     None
@@ -293,7 +293,7 @@ impl Doorman {
                 }
                 _ => Some(party),
             },
-            Ok(Caller::Stranger(who)) => {
+            Ok(PeerIdentity::UnknownPeer(who)) => {
                 self.report(who);
                 None
             }
@@ -305,10 +305,10 @@ impl Doorman {
         }
     }
 
-    async fn identify(&self, caller: SocketAddrV4, here: SocketAddrV4) -> io::Result<Caller> {
+    async fn identify(&self, caller: SocketAddrV4, here: SocketAddrV4) -> io::Result<PeerIdentity> {
         let likely = self.entrance.dialler;
         if likely == Some(Party::Clients) && we_hold(caller, here) {
-            return Ok(Caller::Known(Party::Clients));
+            return Ok(PeerIdentity::Known(Party::Clients));
         }
         let shared = Arc::clone(&self.shared);
         tokio::task::spawn_blocking(move || shared.diallers.identify(caller, here, likely))
@@ -317,6 +317,6 @@ impl Doorman {
     }
 
     fn report(&self, caller: String) {
-        self.shared.report(Stranger { link: self.entrance.name(), caller });
+        self.shared.report(UnknownPeer { link: self.entrance.name(), caller });
     }
 }

@@ -27,8 +27,8 @@ use tokio::time::timeout;
 
 use super::Shared;
 use super::link_profile::Due;
-use super::link_state::{Ending, Gate};
-use super::splice::Flood;
+use super::link_state::{Ending, LinkState};
+use super::splice::SplicePipe;
 use super::timer;
 use crate::testbed::host::local::namespace::Namespace;
 
@@ -55,11 +55,11 @@ enum Gone {
 }
 
 /// The links of a connection, as seen from its dialler.
-pub(crate) struct Way {
+pub(crate) struct LinkPair {
     /// From the dialler to the acceptor.
-    pub(crate) there: Arc<Gate>,
+    pub(crate) there: Arc<LinkState>,
     /// From the acceptor to the dialler.
-    pub(crate) back: Arc<Gate>,
+    pub(crate) back: Arc<LinkState>,
 }
 
 /// Where an acceptor listens.
@@ -99,7 +99,7 @@ impl Upstream {
 pub(crate) async fn carry(
     dialler: TcpStream,
     upstream: &Upstream,
-    way: Way,
+    way: LinkPair,
     forwarded: &AtomicU64,
 ) -> io::Result<()> {
     let (mut there, mut back) = (way.there.endings(), way.back.endings());
@@ -139,7 +139,7 @@ pub(crate) async fn carry(
 
 /// Keeps one end of a connection whose other end is gone, without a word, until the heal or until
 /// whoever holds it gives up. What it sends leads nowhere.
-async fn stay_silent(stream: &TcpStream, sends: &Gate, mut healed: watch::Receiver<()>) {
+async fn stay_silent(stream: &TcpStream, sends: &LinkState, mut healed: watch::Receiver<()>) {
     let mut chunk = vec![0; CHUNK];
     loop {
         tokio::select! {
@@ -159,7 +159,7 @@ async fn carry_to_its_end(
     dialler: &TcpStream,
     acceptor: &OnceLock<TcpStream>,
     upstream: &Upstream,
-    way: &Way,
+    way: &LinkPair,
     forwarded: &AtomicU64,
 ) -> io::Result<()> {
     let mut held = Vec::new();
@@ -256,7 +256,7 @@ impl Drop for Ends<'_> {
 }
 
 /// Waits until both links are open, taking what the dialler sends meanwhile.
-async fn hold_dial(dialler: &TcpStream, way: &Way) -> Result<Vec<u8>, Gone> {
+async fn hold_dial(dialler: &TcpStream, way: &LinkPair) -> Result<Vec<u8>, Gone> {
     let mut hold = Hold { source: dialler, gate: &way.there, bytes: Vec::new() };
     let (mut there, mut back) = (way.there.watch(), way.back.watch());
     loop {
@@ -275,7 +275,7 @@ async fn hold_dial(dialler: &TcpStream, way: &Way) -> Result<Vec<u8>, Gone> {
 /// Bytes that wait for a heal.
 struct Hold<'a> {
     source: &'a TcpStream,
-    gate: &'a Gate,
+    gate: &'a LinkState,
     bytes: Vec<u8>,
 }
 
@@ -322,19 +322,19 @@ impl Hold<'_> {
 struct Pump<'a> {
     source: &'a TcpStream,
     sink: &'a TcpStream,
-    gate: &'a Gate,
+    gate: &'a LinkState,
     open: watch::Receiver<bool>,
     /// Where a client lane counts what was handed on.
     forwarded: Option<&'a AtomicU64>,
     /// Once it was needed.
-    flood: Option<Flood>,
+    flood: Option<SplicePipe>,
 }
 
 impl<'a> Pump<'a> {
     fn new(
         source: &'a TcpStream,
         sink: &'a TcpStream,
-        gate: &'a Gate,
+        gate: &'a LinkState,
         forwarded: Option<&'a AtomicU64>,
     ) -> Pump<'a> {
         Pump { source, sink, gate, open: gate.watch(), forwarded, flood: None }
@@ -438,7 +438,7 @@ impl<'a> Pump<'a> {
     async fn flood(&mut self) -> Result<(), Gone> {
         let mut flood = match self.flood.take() {
             Some(flood) => flood,
-            None => match Flood::new() {
+            None => match SplicePipe::new() {
                 Ok(flood) => flood,
                 // Without a descriptor to spare the bytes are copied.
                 Err(_) => return Ok(()),
@@ -450,7 +450,7 @@ impl<'a> Pump<'a> {
         done
     }
 
-    async fn pour(&mut self, flood: &mut Flood) -> Result<(), Gone> {
+    async fn pour(&mut self, flood: &mut SplicePipe) -> Result<(), Gone> {
         loop {
             // At its end the source stays readable, and is read once more by the caller.
             match flood.fill(self.source) {
@@ -595,7 +595,7 @@ struct Queue {
 
 impl Queue {
     /// Adds what was read now. It is due no earlier than what was read before.
-    fn push(&mut self, gate: &Gate, item: Item) {
+    fn push(&mut self, gate: &LinkState, item: Item) {
         let now = Instant::now();
         let (bytes, mut due) = match &item {
             Item::Bytes(bytes) => (bytes.len(), gate.due(bytes.len(), now)),
@@ -625,7 +625,7 @@ impl Queue {
     }
 
     /// Counts the end of the source, which is first in the queue and handed on now.
-    fn count_end(&self, gate: &Gate) {
+    fn count_end(&self, gate: &LinkState) {
         if let Some((seen, due, _)) = self.items.front() {
             gate.count_end(*seen, *due);
         }
@@ -635,7 +635,7 @@ impl Queue {
         self.items.front().map(|(_, _, item)| item)
     }
 
-    fn passed(&mut self, gate: &Gate, written: usize) {
+    fn passed(&mut self, gate: &LinkState, written: usize) {
         self.from += written;
         let Some((read, due, Item::Bytes(bytes))) = self.items.front() else { return };
         if self.from == bytes.len() {

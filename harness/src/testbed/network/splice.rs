@@ -18,20 +18,20 @@ const ROOM: usize = 128 << 10;
 
 /// A pipe between two sockets.
 #[derive(Debug)]
-pub(super) struct Flood {
+pub(super) struct SplicePipe {
     out: OwnedFd,
     into: OwnedFd,
     /// Bytes in the pipe.
     inside: usize,
 }
 
-impl Flood {
+impl SplicePipe {
     /// An empty pipe.
-    pub(super) fn new() -> io::Result<Flood> {
+    pub(super) fn new() -> io::Result<SplicePipe> {
         let (out, into) = pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)?;
         // Refused to a user who has many; a smaller one works too.
         let _ = fcntl(&into, FcntlArg::F_SETPIPE_SZ(ROOM as i32));
-        Ok(Flood { out, into, inside: 0 })
+        Ok(SplicePipe { out, into, inside: 0 })
     }
 
     /// Takes what the source has, once, without waiting. Zero is the end of the source.

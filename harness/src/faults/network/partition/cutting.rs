@@ -8,8 +8,8 @@ use splitbrain_reports::units;
 
 use super::Flap;
 use crate::faults::support::traffic::{Counters, each_part, has_carried};
-use crate::faults::{Action, Evidence, InForce, Site};
-use crate::testbed::network::{Dials, LinkEvidence};
+use crate::faults::{Action, ActivePeriod, Evidence, FaultContext};
+use crate::testbed::network::{DialPolicy, LinkEvidence};
 
 /// Draws the links of the next cut anew.
 pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send>;
@@ -18,7 +18,7 @@ pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send>;
 pub(super) struct Cutting {
     /// Those of the cut that is or was in force last.
     cut: Vec<Link>,
-    dials: Dials,
+    dials: DialPolicy,
     flap: Option<Flap>,
     redraw: Option<Redraw>,
     /// The counters once the cut was in force; `None` while the links are whole.
@@ -46,14 +46,14 @@ impl Cutting {
     /// Cuts these links: once, or by turns, drawn anew for each cut where that is asked.
     pub(super) fn new(
         cut: Vec<Link>,
-        dials: Dials,
+        dials: DialPolicy,
         flap: Option<Flap>,
         redraw: Option<Redraw>,
     ) -> Cutting {
         Cutting { cut, dials, flap, redraw, begun: None, seen: Seen::default() }
     }
 
-    async fn cut(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn cut(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         if let Some(redraw) = &mut self.redraw {
             self.cut = redraw();
         }
@@ -63,7 +63,7 @@ impl Cutting {
     }
 
     /// Heals the links if they are cut, after a look at what the cut came to.
-    async fn heal(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let Some(begun) = self.begun.take() else { return Ok(()) };
         self.seen.cuts += 1;
         match begun.since(site) {
@@ -90,7 +90,7 @@ impl Seen {
     }
 
     /// Every part of the cut was offered bytes, and none passed on any link.
-    fn effect(&self, site: &Site<'_>, flap: Option<Flap>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>, flap: Option<Flap>) -> Evidence {
         if let Some(why) = &self.unknown {
             return Err(why.clone());
         }
@@ -132,11 +132,15 @@ impl Seen {
 
 #[async_trait]
 impl Action for Cutting {
-    async fn inject(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.cut(site).await
     }
 
-    async fn sustain(&mut self, site: &Site<'_>, force: &mut InForce) -> anyhow::Result<()> {
+    async fn sustain(
+        &mut self,
+        site: &FaultContext<'_>,
+        force: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
         let Some(flap) = self.flap else {
             force.end().await;
             return Ok(());
@@ -151,11 +155,11 @@ impl Action for Cutting {
         Ok(())
     }
 
-    async fn undo(&mut self, site: &Site<'_>) -> anyhow::Result<()> {
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.heal(site).await
     }
 
-    fn effect(&self, site: &Site<'_>) -> Evidence {
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         self.seen.effect(site, self.flap)
     }
 }

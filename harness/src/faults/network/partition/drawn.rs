@@ -10,7 +10,7 @@ use splitbrain_workloads::operation::NodeId;
 
 /// Nodes in an order, groups of nodes or links, written `random`, `redrawn` or as a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Drawn<T = NodeId> {
+pub enum Members<T = NodeId> {
     /// By chance, when the plan is made.
     Random,
     /// By chance, anew for each cut of a partition that flaps.
@@ -19,19 +19,19 @@ pub enum Drawn<T = NodeId> {
     Listed(Vec<T>),
 }
 
-impl<T: Clone> Drawn<T> {
-    /// Lists by chance what is [`Drawn::Random`].
+impl<T: Clone> Members<T> {
+    /// Lists by chance what is [`Members::Random`].
     pub(super) fn draw(&mut self, draw: impl FnOnce() -> Vec<T>) {
-        if matches!(self, Drawn::Random) {
-            *self = Drawn::Listed(draw());
+        if matches!(self, Members::Random) {
+            *self = Members::Listed(draw());
         }
     }
 
     /// What is listed, or drawn now.
     pub(super) fn listed_or(&self, draw: impl FnOnce() -> Vec<T>) -> Vec<T> {
         match self {
-            Drawn::Listed(members) => members.clone(),
-            Drawn::Random | Drawn::Redrawn => draw(),
+            Members::Listed(members) => members.clone(),
+            Members::Random | Members::Redrawn => draw(),
         }
     }
 }
@@ -97,12 +97,12 @@ impl Member for Link {
     }
 }
 
-impl<T: Member> fmt::Display for Drawn<T> {
+impl<T: Member> fmt::Display for Members<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Drawn::Random => f.write_str("random"),
-            Drawn::Redrawn => f.write_str("redrawn"),
-            Drawn::Listed(members) => {
+            Members::Random => f.write_str("random"),
+            Members::Redrawn => f.write_str("redrawn"),
+            Members::Listed(members) => {
                 let words: Vec<String> = members.iter().map(Member::words).collect();
                 f.write_str(&words.join(T::BETWEEN))
             }
@@ -110,16 +110,16 @@ impl<T: Member> fmt::Display for Drawn<T> {
     }
 }
 
-impl<T: Member> Serialize for Drawn<T> {
+impl<T: Member> Serialize for Members<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            Drawn::Random | Drawn::Redrawn => serializer.collect_str(self),
-            Drawn::Listed(members) => members.serialize(serializer),
+            Members::Random | Members::Redrawn => serializer.collect_str(self),
+            Members::Listed(members) => members.serialize(serializer),
         }
     }
 }
 
-impl<'de, T: Member> Deserialize<'de> for Drawn<T> {
+impl<'de, T: Member> Deserialize<'de> for Members<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(DrawnVisitor(PhantomData))
     }
@@ -128,26 +128,26 @@ impl<'de, T: Member> Deserialize<'de> for Drawn<T> {
 struct DrawnVisitor<T>(PhantomData<T>);
 
 impl<'de, T: Member> Visitor<'de> for DrawnVisitor<T> {
-    type Value = Drawn<T>;
+    type Value = Members<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(T::EXPECTED)
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<Drawn<T>, E> {
+    fn visit_str<E: Error>(self, text: &str) -> Result<Members<T>, E> {
         match text {
-            "random" => Ok(Drawn::Random),
-            "redrawn" => Ok(Drawn::Redrawn),
+            "random" => Ok(Members::Random),
+            "redrawn" => Ok(Members::Redrawn),
             _ => Err(E::custom(format!("expected {}, got `{text}`", T::EXPECTED))),
         }
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Drawn<T>, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Members<T>, A::Error> {
         let mut members = Vec::new();
         while let Some(One(member)) = seq.next_element()? {
             members.push(member);
         }
-        Ok(Drawn::Listed(members))
+        Ok(Members::Listed(members))
     }
 }
 

@@ -4,25 +4,25 @@ use serde::Deserialize;
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 
-use super::{Direction, Drawn, Flap, OneWay, Partition, PartitionForm, Scope, Side};
+use super::{Direction, Flap, Members, OneWay, Partition, PartitionForm, Scope, Side};
 use crate::faults::Selector;
-use crate::testbed::network::Dials;
+use crate::testbed::network::DialPolicy;
 
 /// The parameters as they are written.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub(super) struct Keys {
     isolate: Option<Selector>,
-    halves: Option<Drawn>,
-    groups: Option<Drawn<Vec<NodeId>>>,
-    links: Option<Drawn<Link>>,
+    halves: Option<Members>,
+    groups: Option<Members<Vec<NodeId>>>,
+    links: Option<Members<Link>>,
     leader_side: Option<Side>,
-    majorities_ring: Option<Drawn>,
+    majorities_ring: Option<Members>,
     bridge: Option<Selector>,
     one_way: Option<OneWay>,
     direction: Option<Direction>,
     scope: Scope,
-    dials: Dials,
+    dials: DialPolicy,
     flap: Option<Flap>,
 }
 

@@ -22,14 +22,14 @@ use self::cutting::{Cutting, Redraw};
 use self::keys::Keys;
 use self::listed::{group_problems, link_problems, ring_problems, side_problems};
 use self::random::{all_but_the_largest, ends_of, half_of, random_groups, random_links, shuffled};
-use self::topology::Shape;
+use self::topology::Layout;
 use crate::config::is_default;
 use crate::config::units::Time;
 use crate::faults::selector::{minority, some_free};
-use crate::faults::{Aimed, Check, Fault, Problem, Resolved, Selector, Skip, View};
-use crate::testbed::network::Dials;
+use crate::faults::{Aimed, Check, ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
+use crate::testbed::network::DialPolicy;
 
-pub use self::drawn::Drawn;
+pub use self::drawn::Members;
 pub(crate) use self::topology::links_of;
 
 /// Parameters of a `partition`.
@@ -46,7 +46,7 @@ pub struct Partition {
     pub scope: Scope,
     /// What becomes of new connections over a cut link.
     #[serde(skip_serializing_if = "is_default")]
-    pub dials: Dials,
+    pub dials: DialPolicy,
     /// Whether it is cut and healed by turns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flap: Option<Flap>,
@@ -59,15 +59,15 @@ pub enum PartitionForm {
     /// Each of these nodes from every other node.
     Isolate(Selector),
     /// Some nodes from all the others.
-    Halves(Drawn),
+    Halves(Members),
     /// Groups of nodes from each other.
-    Groups(Drawn<Vec<NodeId>>),
+    Groups(Members<Vec<NodeId>>),
     /// These links and no others.
-    Links(Drawn<Link>),
+    Links(Members<Link>),
     /// A minority of the nodes from the majority, with the leader on this side.
     LeaderSide(Side),
     /// Every node hears a majority, and no two hear the same one; the nodes in a ring.
-    MajoritiesRing(Drawn),
+    MajoritiesRing(Members),
     /// The other nodes are split in two, and this one reaches both sides.
     Bridge(Selector),
     /// What a node sends, or what it is sent.
@@ -169,14 +169,14 @@ impl Aimed for Partition {
 }
 
 impl Fault for Partition {
-    fn shape(&self) -> String {
+    fn describe(&self) -> String {
         let mut text = match &self.form {
             PartitionForm::Isolate(node) => format!("{node} alone"),
-            PartitionForm::Halves(side @ Drawn::Listed(_)) => format!("{side} from the rest"),
+            PartitionForm::Halves(side @ Members::Listed(_)) => format!("{side} from the rest"),
             PartitionForm::Halves(drawn) => format!("{drawn} halves"),
-            PartitionForm::Groups(groups @ Drawn::Listed(_)) => format!("groups {groups}"),
+            PartitionForm::Groups(groups @ Members::Listed(_)) => format!("groups {groups}"),
             PartitionForm::Groups(drawn) => format!("{drawn} groups"),
-            PartitionForm::Links(links @ Drawn::Listed(_)) => format!("links {links}"),
+            PartitionForm::Links(links @ Members::Listed(_)) => format!("links {links}"),
             PartitionForm::Links(drawn) => format!("{drawn} links"),
             PartitionForm::LeaderSide(Side::Minority) => "leader in a minority".to_string(),
             PartitionForm::LeaderSide(Side::Majority) => "leader in the majority".to_string(),
@@ -188,7 +188,7 @@ impl Fault for Partition {
             text.push_str(&format!(", {direction}"));
         }
         text.push_str(self.scope.words());
-        if self.dials == Dials::Refuse {
+        if self.dials == DialPolicy::Refuse {
             text.push_str(", dials refused");
         }
         if let Some(Flap { cut, healed }) = self.flap {
@@ -255,7 +255,7 @@ impl Fault for Partition {
         }
     }
 
-    fn resolve(&self, view: &View, rng: &mut Stream) -> Result<Resolved, Skip> {
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (victims, links, redraw) = if self.form.redrawn() && self.flap.is_some() {
             // Whatever is drawn, nobody knows beforehand whom it hits: all are victims.
             let victims = Selector::All.pick(view, rng)?;
@@ -266,13 +266,13 @@ impl Fault for Partition {
             (victims, links, None)
         };
         let cutting = Cutting::new(links.clone(), self.dials, self.flap, redraw);
-        Ok(Resolved { links, ..Resolved::new(victims, cutting) })
+        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, cutting) })
     }
 }
 
 impl Partition {
     /// The victims and the links of one cut, both sorted.
-    fn once(&self, view: &View, rng: &mut Stream) -> Result<(Vec<NodeId>, Vec<Link>), Skip> {
+    fn once(&self, view: &ClusterView, rng: &mut Stream) -> Result<(Vec<NodeId>, Vec<Link>), Skip> {
         let direction = match self.form {
             PartitionForm::OneWay(OneWay { direction, .. }) => Some(direction),
             _ => self.direction,
@@ -284,7 +284,7 @@ impl Partition {
     }
 
     /// Draws the links of each cut anew, in a cluster of which every node may be hit.
-    fn redraw(&self, view: &View, rng: &mut Stream) -> Redraw {
+    fn redraw(&self, view: &ClusterView, rng: &mut Stream) -> Redraw {
         let mut rng = Stream::seed_from_u64(rng.next_u64());
         let (partition, view) = (self.clone(), view.clone());
         Box::new(move || partition.once(&view, &mut rng).map_or_else(|_| Vec::new(), |(_, it)| it))
@@ -327,10 +327,10 @@ impl PartitionForm {
     fn redrawn(&self) -> bool {
         matches!(
             self,
-            PartitionForm::Halves(Drawn::Redrawn)
-                | PartitionForm::Groups(Drawn::Redrawn)
-                | PartitionForm::Links(Drawn::Redrawn)
-                | PartitionForm::MajoritiesRing(Drawn::Redrawn)
+            PartitionForm::Halves(Members::Redrawn)
+                | PartitionForm::Groups(Members::Redrawn)
+                | PartitionForm::Links(Members::Redrawn)
+                | PartitionForm::MajoritiesRing(Members::Redrawn)
         )
     }
 
@@ -341,7 +341,7 @@ impl PartitionForm {
             | PartitionForm::MajoritiesRing(_)
             | PartitionForm::Bridge(_) => 3,
             // A cut between a node and its clients needs no other node.
-            PartitionForm::Links(Drawn::Listed(links)) if links.iter().all(of_clients) => 1,
+            PartitionForm::Links(Members::Listed(links)) if links.iter().all(of_clients) => 1,
             _ => 2,
         }
     }
@@ -356,16 +356,16 @@ impl PartitionForm {
                 Problem::found(&[(true, &["bridge"], &many, help)])
             }
             PartitionForm::Bridge(node) => node.problems(nodes, &["bridge"]),
-            PartitionForm::Halves(Drawn::Listed(side)) => side_problems(side, nodes),
-            PartitionForm::Groups(Drawn::Listed(groups)) => group_problems(groups, nodes),
-            PartitionForm::Links(Drawn::Listed(links)) => link_problems(links, nodes),
-            PartitionForm::MajoritiesRing(Drawn::Listed(ring)) => ring_problems(ring, nodes),
+            PartitionForm::Halves(Members::Listed(side)) => side_problems(side, nodes),
+            PartitionForm::Groups(Members::Listed(groups)) => group_problems(groups, nodes),
+            PartitionForm::Links(Members::Listed(links)) => link_problems(links, nodes),
+            PartitionForm::MajoritiesRing(Members::Listed(ring)) => ring_problems(ring, nodes),
             _ => Vec::new(),
         }
     }
 
     /// The victims, and who is cut off from whom.
-    fn shape(&self, view: &View, rng: &mut Stream) -> Result<(Vec<NodeId>, Shape), Skip> {
+    fn shape(&self, view: &ClusterView, rng: &mut Stream) -> Result<(Vec<NodeId>, Layout), Skip> {
         let nodes = view.nodes.len();
         let without = |one: NodeId| -> Vec<NodeId> {
             view.nodes.iter().copied().filter(|node| *node != one).collect()
@@ -373,24 +373,24 @@ impl PartitionForm {
         Ok(match self {
             // The nodes of a region still reach each other.
             PartitionForm::Isolate(node @ Selector::Region(_)) => {
-                (node.pick(view, rng)?, Shape::Split)
+                (node.pick(view, rng)?, Layout::Split)
             }
             PartitionForm::Isolate(node) | PartitionForm::OneWay(OneWay { node, .. }) => {
-                (node.pick(view, rng)?, Shape::Apart)
+                (node.pick(view, rng)?, Layout::Apart)
             }
-            PartitionForm::Halves(Drawn::Listed(side)) => {
-                (view.all_free(side.iter().copied())?, Shape::Split)
+            PartitionForm::Halves(Members::Listed(side)) => {
+                (view.all_free(side.iter().copied())?, Layout::Split)
             }
             PartitionForm::Halves(_) => {
-                (some_free(&view.nodes, nodes / 2, view, rng)?, Shape::Split)
+                (some_free(&view.nodes, nodes / 2, view, rng)?, Layout::Split)
             }
             PartitionForm::Groups(drawn) => {
                 let groups = drawn.listed_or(|| random_groups(view.nodes.clone(), rng));
-                (view.all_free(all_but_the_largest(&groups))?, Shape::Groups(groups))
+                (view.all_free(all_but_the_largest(&groups))?, Layout::Groups(groups))
             }
             PartitionForm::Links(drawn) => {
                 let links = drawn.listed_or(|| random_links(&view.nodes, rng));
-                (view.all_free(ends_of(&links))?, Shape::Links(links))
+                (view.all_free(ends_of(&links))?, Layout::Links(links))
             }
             PartitionForm::LeaderSide(side) => {
                 let leader = view.free_leader()?;
@@ -405,16 +405,16 @@ impl PartitionForm {
                         side
                     }
                 };
-                (victims, Shape::Split)
+                (victims, Layout::Split)
             }
             PartitionForm::MajoritiesRing(drawn) => {
                 let all = Selector::All.pick(view, rng)?;
                 let ring = drawn.listed_or(|| shuffled(all.clone(), rng));
-                (all, Shape::Ring(ring))
+                (all, Layout::Ring(ring))
             }
             PartitionForm::Bridge(node) => {
                 let bridge = node.pick_one(view, rng)?;
-                (some_free(&without(bridge), minority(nodes), view, rng)?, Shape::Bridge(bridge))
+                (some_free(&without(bridge), minority(nodes), view, rng)?, Layout::Bridge(bridge))
             }
         })
     }

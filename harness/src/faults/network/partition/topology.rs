@@ -9,7 +9,7 @@ use super::{Direction, Scope};
 
 /// Who does not hear whom.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(super) enum Layout {
     /// Each of the victims is cut off from every other node, and so from each other.
     Apart,
     /// The victims are cut off from the rest; each side stays whole.
@@ -26,20 +26,20 @@ pub(super) enum Shape {
     Ring(Vec<NodeId>),
 }
 
-impl Shape {
+impl Layout {
     /// Whether the bytes from one node to another are cut.
     fn cuts(&self, victims: &[NodeId], from: NodeId, to: NodeId) -> bool {
         let (near, far) = (victims.contains(&from), victims.contains(&to));
         match self {
-            Shape::Apart => near || far,
-            Shape::Split => near != far,
-            Shape::Bridge(bridge) => near != far && from != *bridge && to != *bridge,
-            Shape::Groups(groups) => {
+            Layout::Apart => near || far,
+            Layout::Split => near != far,
+            Layout::Bridge(bridge) => near != far && from != *bridge && to != *bridge,
+            Layout::Groups(groups) => {
                 let group = |node| groups.iter().position(|group| group.contains(&node));
                 group(from) != group(to)
             }
-            Shape::Links(links) => links.contains(&Link::peers(from, to)),
-            Shape::Ring(ring) => {
+            Layout::Links(links) => links.contains(&Link::peers(from, to)),
+            Layout::Ring(ring) => {
                 let place = |node| ring.iter().position(|other| *other == node);
                 let (Some(from), Some(to)) = (place(from), place(to)) else { return false };
                 let majority = ring.len() / 2 + 1;
@@ -68,7 +68,7 @@ impl Shape {
                     .map(|(from, to)| Link::peers(from, to)),
             );
         }
-        if let Shape::Links(listed) = self {
+        if let Layout::Links(listed) = self {
             links.extend(listed);
         }
         if scope.has_clients() {
@@ -85,7 +85,7 @@ pub(crate) fn links_of(
     direction: Option<Direction>,
     scope: Scope,
 ) -> Vec<Link> {
-    Shape::Apart.links(nodes, victims, direction, scope)
+    Layout::Apart.links(nodes, victims, direction, scope)
 }
 
 fn client_links(node: NodeId) -> [Link; 2] {
