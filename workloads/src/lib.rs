@@ -1,19 +1,23 @@
-//! What clients do to a store, what they saw, and whether it may be so.
+//! Operations, histories and their checkers, and the workloads that generate them.
 //!
-//! This crate is pure: no processes, no sockets, no clock, no async. It is written to be depended
-//! on by other tools that record histories and want a verdict.
+//! The crate has no processes, sockets, clock or async code, so other tools that record histories can depend on
+//! it. Each module imports only those below it:
 //!
-//! Read in this order: [`operation`] (the closed vocabulary), [`history`] (operations in one
-//! order, and their file format), [`verdict`] (what a checker may say), [`checker`] (how it finds
-//! out), [`workload`] (a generator and its checkers under one name).
-//!
-//! A history is read from bytes or made of [`history::Operation`]s, and judged without further ado:
+//! | module | contents |
+//! |---|---|
+//! | [`judge`] | the entry point from a history to its verdict |
+//! | [`workload`] | generators of operations |
+//! | [`import`] | readers for the history formats of other tools |
+//! | [`checker`] | the checking algorithms, and which of them apply to each kind of history |
+//! | [`model`] | sequential specifications |
+//! | [`verdict`] | verdicts and anomalies |
+//! | [`history`] | histories, their file format, and consistency levels |
+//! | [`operation`] | requests and replies |
+//! | [`seed`] | reproducible random streams |
 //!
 //! ```
-//! use splitbrain_workloads::checker::{consistency, linearizable};
-//! use splitbrain_workloads::verdict::level::Level;
-//! use splitbrain_workloads::history::{Reading, open};
-//! use splitbrain_workloads::recording::Recording;
+//! use splitbrain_workloads::history::jsonl;
+//! use splitbrain_workloads::judge::{Options, judge};
 //! use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 //!
 //! let file = r#"{"history":1,"workload":"register","nodes":3}
@@ -25,20 +29,21 @@
 //! {"seq":5,"us":9500,"client":2,"ok":{"read":1}}
 //! {"end":{"events":6}}
 //! "#;
-//! let (recording, _) = open(&mut file.as_bytes(), &Reading::default())?;
-//! let Recording::Operations(history) = recording else { panic!("a history of registers") };
+//! let mut history = jsonl::read(file.as_bytes())?;
 //!
-//! // The read saw a value that had been overwritten before it began.
-//! let judgement = linearizable::check_registers(&history);
-//! assert_eq!(judgement.verdict, Verdict::Fail);
-//! assert_eq!(judgement.anomalies[0].kind, AnomalyKind::StaleRead);
-//! assert!(judgement.anomalies[0].explanation[0].contains("c2 read x=1 at n2 from 0.009 s"));
+//! // The read returned a value that was overwritten before the read began.
+//! let assessment = judge(&history, Options::default());
+//! assert_eq!(assessment.verdict, Verdict::Fail);
+//! assert_eq!(assessment.judgements[0].anomalies[0].kind, AnomalyKind::StaleRead);
 //!
-//! // A store that promises reads of the last five milliseconds has kept its word.
-//! let promised: Level = "bounded-staleness=5ms".parse()?;
-//! assert_eq!(level::judge(&history, promised).verdict, Verdict::Pass);
+//! // That is allowed if the store only promises reads that are at most 5 ms old.
+//! history.header.consistency = Some("bounded-staleness=5ms".parse()?);
+//! assert_eq!(judge(&history, Options::default()).judgements[0].verdict, Verdict::Pass);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+
+#[macro_use]
+mod names;
 
 pub mod checker;
 pub mod history;
@@ -48,13 +53,6 @@ pub mod judge;
 mod long_tests;
 pub mod model;
 pub mod operation;
-pub mod recording;
 pub mod seed;
 pub mod verdict;
-pub mod witness;
 pub mod workload;
-
-/// A number of things by name: `1 key`, `3 keys`.
-fn counted(number: u64, noun: &str) -> String {
-    if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
-}

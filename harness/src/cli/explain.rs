@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use splitbrain_reports::judge::{ExitCode, wording};
 use splitbrain_reports::record::Metric;
 use splitbrain_reports::text;
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::AnomalyKind;
-use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WORKLOADS;
 
 use super::{Ended, ExplainArgs, Failure, list, print, terms};

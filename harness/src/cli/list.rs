@@ -5,8 +5,8 @@ use clap::ValueEnum as _;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::Metric;
 use splitbrain_reports::text;
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::AnomalyKind;
-use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WORKLOADS;
 
 use super::{Ended, Failure, ListArgs, Listed, print};

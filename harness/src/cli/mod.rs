@@ -41,8 +41,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use clap::{ArgAction, Args, ColorChoice, CommandFactory, Parser, Subcommand, ValueEnum};
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::text;
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::verdict::level::Level;
 
 use crate::config::units::{Percent, Time};
 use crate::suite::settings::Assignment;

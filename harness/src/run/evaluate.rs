@@ -19,8 +19,8 @@ use splitbrain_reports::record::{
 use splitbrain_workloads::checker::consistency;
 use splitbrain_workloads::checker::recheck::brute_force;
 use splitbrain_workloads::history::{History, Micros, jsonl};
+use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::verdict::Verdict;
-use splitbrain_workloads::workload;
 
 use super::Traces;
 use crate::results::compressed;
@@ -111,7 +111,7 @@ fn judged(
     mut traces: Traces,
     history: &History,
 ) -> RunRecord {
-    let judgements = plan.workload.judge(history);
+    let judgements = judge(history, Options::default()).judgements;
     let verdict = judgements.iter().map(|judgement| judgement.verdict).reduce(Verdict::and);
     let verdict = verdict.unwrap_or(Verdict::Unknown);
     let (began, ended) = traces.load.unwrap_or_default();
@@ -165,7 +165,7 @@ fn judged(
     // The levels are decided without the invalid answers, and would be reported as kept.
     let is_valid = history.operations.iter().all(|op| op.outcome.as_invalid().is_none());
     let levels = (result == RunResult::Fail && verdict == Verdict::Fail && is_valid)
-        .then(|| consistency::standing(history, &judgements))
+        .then(|| consistency::summarize_levels(history, &judgements))
         .flatten();
     let settled_after = match traces.settling() {
         Some(Settling::After(time)) => Some(*time),
@@ -249,15 +249,17 @@ pub fn second_opinion(history: &History, shown: Shown<'_>, file: Option<&Path>) 
 
 /// Has the text of a minimal history judged by the brute force, which reads it and nothing else.
 fn recheck(history: &History, shown: Shown<'_>, path: Option<&Path>) -> anyhow::Result<Recheck> {
-    let minimal = workload::minimal(history, shown.judgement, shown.anomaly);
+    let minimal = splitbrain_workloads::judge::minimal(history, shown.judgement, shown.anomaly);
     let minimal = minimal.map_err(anyhow::Error::msg)?;
     let bytes = jsonl::write(&minimal, Vec::new()).context("cannot write the minimal history")?;
     if let Some(path) = path {
         write(path, &bytes)?;
     }
     let file = path.and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned();
-    let (text, level) =
-        (String::from_utf8(bytes)?, workload::level_judged(history, shown.judgement));
+    let (text, level) = (
+        String::from_utf8(bytes)?,
+        splitbrain_workloads::judge::level_judged(history, shown.judgement),
+    );
     let judged = match level {
         Some(level) => brute_force::levels::judge_file(&text, level.name()),
         None => brute_force::judge_file(&text),

@@ -23,9 +23,9 @@ use anyhow::ensure;
 use rustix::process::setpriority_process;
 use splitbrain_reports::record::{EarlyViolation, Event, FaultStep, WatchRecord};
 use splitbrain_workloads::history::{History, Micros, OperationId, Stamp};
+use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::operation::ClientId;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
-use splitbrain_workloads::workload::WorkloadSpec;
 use tokio::sync::watch;
 
 use super::evaluate::read_history;
@@ -63,13 +63,12 @@ impl LiveCheck {
     /// Begins to check the file of the history of a run. `wanted` is what the run is to be stopped for.
     pub(super) fn start(
         history: PathBuf,
-        workload: WorkloadSpec,
         wanted: Option<Wanted>,
         events: Arc<EventLog>,
     ) -> LiveCheck {
         let state = Arc::new(Mutex::new(State::default()));
         let (tell, proven) = watch::channel(None);
-        let checker = Checker { history, workload, wanted, events, state: state.clone(), tell };
+        let checker = Checker { history, wanted, events, state: state.clone(), tell };
         let thread = thread::Builder::new().name("live-check".to_string());
         let thread = thread.spawn(move || checker.work());
         LiveCheck { state, proven, thread }
@@ -113,7 +112,6 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 
 struct Checker {
     history: PathBuf,
-    workload: WorkloadSpec,
     wanted: Option<Wanted>,
     events: Arc<EventLog>,
     state: Arc<Mutex<State>>,
@@ -166,7 +164,7 @@ impl Checker {
             FILE_MAX >> 20
         );
         let history = read_history(&self.history)?;
-        let judgements = self.workload.judge(&history);
+        let judgements = judge(&history, Options::default()).judgements;
         let Some((violation, client)) = first(&judgements, &history) else { return Ok(false) };
         {
             let mut state = lock(&self.state);
@@ -258,9 +256,8 @@ mod tests {
         }
 
         fn check(&self, wanted: Option<Wanted>) -> LiveCheck {
-            let workload = WorkloadSpec::Register(Default::default());
             let history = self.folder.path().join("history");
-            LiveCheck::start(history, workload, wanted, self.events.clone())
+            LiveCheck::start(history, wanted, self.events.clone())
         }
     }
 
@@ -303,7 +300,7 @@ mod tests {
 {"seq":3,"us":40000,"client":2,"ok":{"listed":[]}}"#;
         let run = Run::with_history(history);
         let history = read_history(&run.folder.path().join("history")).unwrap();
-        let judgements = WorkloadSpec::Set(Default::default()).judge(&history);
+        let judgements = judge(&history, Options::default()).judgements;
         assert_eq!(judgements[0].found.keys().next(), Some(&AnomalyKind::LostWrite));
         assert!(first(&judgements, &history).is_none());
         let any = Wanted { kind: None, after_effect: false };
@@ -314,7 +311,7 @@ mod tests {
     fn a_run_is_stopped_for_what_is_wanted_and_for_a_canary_only_after_a_fault() {
         let run = Run::with_history(STALE);
         let history = read_history(&run.folder.path().join("history")).unwrap();
-        let judgements = WorkloadSpec::Register(Default::default()).judge(&history);
+        let judgements = judge(&history, Options::default()).judgements;
         let found = |kind, after_effect, in_force: Option<u64>| {
             let wanted = Wanted { kind, after_effect };
             found(&judgements, &history, wanted, in_force.map(Micros))

@@ -316,8 +316,7 @@ impl Run<'_> {
         }
         let history = self.directory.history();
         let wanted = self.plan.stop.wanted(&self.plan.expect);
-        let workload = self.plan.workload.clone();
-        let live_check = LiveCheck::start(history, workload, wanted, self.events.clone());
+        let live_check = LiveCheck::start(history, wanted, self.events.clone());
         let mut stopped = None;
         let result = self.load_and_heal(&live_check, &mut stopped, injection, traces).await;
         traces.watch = live_check.finish();

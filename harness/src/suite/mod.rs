@@ -35,8 +35,8 @@ use crate::store::like;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use splitbrain_reports::record::{Expectation, KnownBug, Requirement};
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use crate::config::form::Mistake;

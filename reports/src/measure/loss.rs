@@ -69,7 +69,7 @@ pub fn lost_writes(history: &History, judgements: &[Judgement]) -> Option<Vec<Op
     let own =
         judgements.iter().find(|judgement| judgement.checker == AnomalyKind::LostWrite.name());
     let decided = own.map_or_else(|| judgements.iter().any(is_decided), is_decided);
-    let decided = decided && lost_write::applies_to(&history.header.workload);
+    let decided = decided && lost_write::applies_to(&history.header.kind);
     decided.then(|| lost_write::lost_writes(history).lost)
 }
 

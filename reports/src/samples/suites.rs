@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::checker::recheck::brute_force;
 use splitbrain_workloads::checker::{consistency, list, transactions};
 use splitbrain_workloads::history::{History, Micros, jsonl};
+use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::operation::{
     Consistency, Key, NodeId, Op, Outcome, Reply, Step, StepReply, Transaction, Value,
 };
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
-use splitbrain_workloads::workload;
 
 use super::{Events, Tape, fault};
 use crate::measure::coverage::Coverage;
@@ -205,7 +205,7 @@ fn run(
 ) -> (RunRecord, RunDetail) {
     let history = tape.history();
     let load = Window { from: Micros(BEGAN), to: Micros(ENDED) };
-    let judgements = workload::judge(&history);
+    let judgements = judge(&history, Options::default()).judgements;
     let waited = |from| Window { from: Micros(from), to: Micros(from + 200_000) };
     let shed = [waited(3_200_000), waited(3_300_000)];
     let shed = if faults.is_empty() { &shed[..0] } else { &shed[..] };
@@ -237,7 +237,7 @@ fn run(
     };
     let recheck = second_opinion(&history, &judgements);
     let levels = (told.result == RunResult::Fail)
-        .then(|| consistency::standing(&history, &judgements))
+        .then(|| consistency::summarize_levels(&history, &judgements))
         .flatten();
     let record = RunRecord {
         name: told.name.into(),
@@ -351,7 +351,7 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
 /// What the brute force says of the first anomaly, in the harness's words.
 fn second_opinion(history: &History, judgements: &[Judgement]) -> Option<Recheck> {
     let Shown { judgement, anomaly } = shown(judgements, None)?;
-    let minimal = workload::minimal(history, judgement, anomaly).unwrap();
+    let minimal = splitbrain_workloads::judge::minimal(history, judgement, anomaly).unwrap();
     let text = String::from_utf8(jsonl::write(&minimal, Vec::new()).unwrap()).unwrap();
     let judged = brute_force::judge_file(&text).unwrap();
     assert!(!judged.possible, "the second judge agrees");
@@ -495,8 +495,8 @@ pub(crate) fn stale_read_checked(style: &Style) -> String {
     tape.read(0, 1, "r4", None, 18_400_000, 18_401_000);
     tape.write_unknown(5, 3, "r4", 9, 18_500_000, 19_500_000, "timeout");
     let history = tape.history();
-    let judgements = workload::judge(&history);
-    let levels = consistency::standing(&history, &judgements);
+    let judgements = judge(&history, Options::default()).judgements;
+    let levels = consistency::summarize_levels(&history, &judgements);
     let recheck = second_opinion(&history, &judgements);
     let checked = Checked {
         file: "stale.jsonl",
@@ -532,7 +532,7 @@ pub(crate) fn read_skew_checked(style: &Style) -> String {
     transaction(0, 3, vec![read("l0", &[16, 17]), read("l1", &[18])], 1_402_000, 1_406_000);
     let history = tape.history();
     let judgements = [list::check(&history), transactions::check(&history)];
-    let levels = consistency::standing(&history, &judgements);
+    let levels = consistency::summarize_levels(&history, &judgements);
     let recheck = second_opinion(&history, &judgements);
     let checked = Checked {
         file: "skew.jsonl",

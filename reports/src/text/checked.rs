@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::checker::consistency::{self, Standing};
+use splitbrain_workloads::checker::consistency::{self, LevelSummary};
 use splitbrain_workloads::history::History;
 use splitbrain_workloads::operation::{ClientId, NodeId, Op};
 use splitbrain_workloads::verdict::{Judgement, Verdict};
@@ -26,7 +26,7 @@ pub struct Checked<'a> {
     /// What each checker says.
     pub judgements: &'a [Judgement],
     /// Which levels of consistency it keeps, if that was asked.
-    pub levels: Option<&'a Standing>,
+    pub levels: Option<&'a LevelSummary>,
     /// The independent second opinion on the first anomaly.
     pub recheck: Option<&'a Recheck>,
     /// What was written beside the report: a name of at most ten letters, and what it is.
@@ -112,7 +112,7 @@ fn head(checked: &Checked<'_>) -> Vec<String> {
     let has_initial = clients.remove(&ClientId::INITIAL);
     let nodes: BTreeSet<NodeId> = history.operations.iter().filter_map(|op| op.node).collect();
     let clients = units::counted(clients.len() as u64, "client");
-    let mut workload = format!("{}, {clients}", history.header.workload);
+    let mut workload = format!("{}, {clients}", history.header.kind);
     // Histories of other tools name no nodes.
     if !nodes.is_empty() {
         workload.push_str(&format!(" on {}", units::counted(nodes.len() as u64, "node")));

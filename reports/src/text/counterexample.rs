@@ -89,11 +89,11 @@ pub(super) fn section(anomalies: &[&Anomaly], total: u64, around: Surroundings<'
 /// How many operations a history has, with the final reads apart: `572 operations and 4 final reads`. If the
 /// proof needs all of them, they are one number.
 fn in_all(history: &History, needed: usize) -> String {
-    if needed == history.asked() {
+    if needed == history.client_operations() {
         return units::counted(needed as u64, "operation");
     }
     let finals = history.operations.iter().filter(|operation| operation.is_final).count();
-    let others = units::counted((history.asked() - finals) as u64, "operation");
+    let others = units::counted((history.client_operations() - finals) as u64, "operation");
     match finals {
         0 => others,
         _ => format!("{others} and {}", units::counted(finals as u64, "final read")),

@@ -1,7 +1,7 @@
 //! The text of `splitbrain check FILE` for a history that a model judges and no workload knows. Its
 //! calls have no lanes; the few that prove something are listed with their lines in the file.
 
-use splitbrain_workloads::recording::{ExplainedCall, Explanation};
+use splitbrain_workloads::judge::{ExplainedCall, Explanation};
 use splitbrain_workloads::verdict::Verdict;
 
 use super::{Style, next, table, theme};

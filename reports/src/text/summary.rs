@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::verdict::level::Level;
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 
 use super::{RunDetail, Unfinished, findings, page, table, words};

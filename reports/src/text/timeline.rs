@@ -186,9 +186,9 @@ fn anomalies(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<St
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_workloads::judge::{Options, judge};
     use splitbrain_workloads::operation::{Consistency, Key, Op, Outcome, Reply};
     use splitbrain_workloads::verdict::Judgement;
-    use splitbrain_workloads::workload;
 
     use super::*;
     use crate::samples::{self, Tape};
@@ -210,7 +210,7 @@ mod tests {
         let mut run = suite.runs[0].clone();
         run.faults.clear();
         (run.load_began, run.load) = (Micros(1_000_000), Micros(400 * step));
-        run.judgements = workload::judge(&history);
+        run.judgements = judge(&history, Options::default()).judgements;
         let listed = run.judgements.iter().map(|judgement| judgement.anomalies.len()).max();
         assert_eq!(listed, Some(Judgement::ANOMALIES_MAX));
         let lines = section(&run, &RunDetail { history, events: Vec::new() });

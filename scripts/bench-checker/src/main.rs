@@ -17,11 +17,12 @@ use clap::Parser;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::{TimeVal, TimeValLike};
 use serde::Deserialize;
-use splitbrain_workloads::checker::search::Budget;
+use splitbrain_workloads::judge::{Options, Subject, judge};
 use splitbrain_workloads::checker::linearizable::{self, Screen};
-use splitbrain_workloads::history::{self, Micros, Reading, jsonl};
+use splitbrain_workloads::history::{Micros, jsonl};
+use splitbrain_workloads::import::{self, ReadOptions};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Reason, Reply};
-use splitbrain_workloads::recording::Recording;
+use splitbrain_workloads::import::{ParsedHistory};
 use splitbrain_workloads::verdict::Verdict;
 
 use generate::Shape;
@@ -184,8 +185,8 @@ fn file(shape: Shape, path: &Path, rounds: u32) -> anyhow::Result<()> {
         parse = parse.min(began.elapsed());
         let began = Instant::now();
         let mut input = BufReader::with_capacity(1 << 16, File::open(path)?);
-        let (recording, _) = history::open(&mut input, &Reading::default())?;
-        let Recording::Operations(history) = &recording else { bail!("no history of registers") };
+        let recording = import::read(&mut input, &ReadOptions::default())?.history;
+        let ParsedHistory::Operations(history) = &recording else { bail!("no history of registers") };
         let verdict = linearizable::check_registers(history).verdict;
         judge = judge.min(began.elapsed());
         anyhow::ensure!(verdict == Verdict::Pass, "judged {verdict}");
@@ -224,8 +225,8 @@ fn measure(command: &[String]) -> anyhow::Result<()> {
 fn file_by_porcupine(path: &Path, limit: u64) -> anyhow::Result<()> {
     let began = Instant::now();
     let mut input = BufReader::new(File::open(path)?);
-    let (recording, _) = history::open(&mut input, &Reading::default())?;
-    let Recording::Operations(history) = &recording else { bail!("no history of registers") };
+    let recording = import::read(&mut input, &ReadOptions::default())?.history;
+    let ParsedHistory::Operations(history) = &recording else { bail!("no history of registers") };
     let verdict = porcupine::judge(history, Duration::from_secs(limit));
     println!("{:.2} {verdict}", began.elapsed().as_secs_f64());
     Ok(())
@@ -247,11 +248,11 @@ fn corpus(paths: &[PathBuf]) -> anyhow::Result<()> {
     let (mut all, mut longest) = (Duration::ZERO, (Duration::ZERO, String::new()));
     for path in &files {
         let mut input = BufReader::new(File::open(path)?);
-        let (recording, _) = history::open(&mut input, &Reading::default())
-            .with_context(|| format!("{}", path.display()))?;
+        let recording = import::read(&mut input, &ReadOptions::default())
+            .with_context(|| format!("{}", path.display()))?.history;
         let rounds = (0..3).map(|_| {
             let began = Instant::now();
-            black_box(recording.decide(Budget::default()));
+            black_box(judge(Subject::Imported(&recording, None), Options::default()));
             began.elapsed()
         });
         let took = rounds.min().unwrap_or_default();

@@ -11,13 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
 use super::unjudged;
-use crate::counted;
+use crate::history::Kind;
 use crate::history::{History, Operation, OperationId, SEQ_MAX};
+use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply};
-use crate::recording::SOLVENT_BANK;
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-const NAME: &str = "bank";
+pub(super) const NAME: &str = "bank";
 
 /// Adds up every read of all accounts, and holds each account against all transfers. `unknown` without one, or if nobody tried to open accounts.
 pub fn check(history: &History) -> Judgement {
@@ -32,9 +32,9 @@ pub fn check_solvent(history: &History) -> Judgement {
 
 /// The same of either bank; `None` of a history of something else.
 pub(super) fn check_either(history: &History) -> Option<Judgement> {
-    match history.header.workload.as_str() {
-        NAME => Some(check(history)),
-        SOLVENT_BANK => Some(check_solvent(history)),
+    match history.header.kind {
+        Kind::Bank => Some(check(history)),
+        Kind::SolventBank => Some(check_solvent(history)),
         _ => None,
     }
 }

@@ -1,4 +1,4 @@
-//! Holds a history against the levels of consistency of [`crate::verdict::level`]: one that somebody asks
+//! Holds a history against the levels of consistency of [`crate::history::level`]: one that somebody asks
 //! for, or all of them, to say which promise a store keeps that does not keep the strongest one.
 //!
 //! `splitbrain check --consistency` and suites ask for one with [`judge`]; reports say with [`standing`]
@@ -13,21 +13,21 @@ use super::transactions::{self, Kept, Read, STRICT, forbidden_by, forbids, misse
 use super::truncated;
 use super::{bank, counter, guarded, linearizable, list, queue, rw_register, sessions};
 use crate::history::History;
+use crate::history::Kind;
+use crate::history::level::{self, Bound, LEVELS, Level, LevelSpec, Rule, Scope};
 use crate::operation::{Key, Op};
-use crate::verdict::level::{Bound, Level, Of, ROWS, Row, Rule, implies};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
-use crate::workload;
 
 /// Judges a history by a level alone. An empty or cut-off history gives `unknown`, as does one that the
 /// level says nothing about.
 pub fn judge(history: &History, level: Level) -> Judgement {
     let beginning = truncated::as_whole(history);
     let name = level.name();
-    let judge = |history: &History| match (level.row.rule, level.bound) {
-        _ if history.header.lacks_real_time && level.row.needs_real_time() => {
+    let judge = |history: &History| match (level.spec.rule, level.bound) {
+        _ if history.header.lacks_real_time && level.spec.needs_real_time() => {
             by_dependencies(history, level)
         }
-        (Rule::Session(kind), _) => match sessions::check_one(history, kind) {
+        (Rule::Session(kind), _) => match sessions::check_one(history, kind.into()) {
             // It may follow from what else is known.
             unknown if unknown.verdict == Verdict::Unknown => by_dependencies(history, level),
             judgement => judgement,
@@ -43,10 +43,12 @@ pub fn judge(history: &History, level: Level) -> Judgement {
     guarded(name, history, beginning.as_ref(), |history| {
         let judgement = match of_bank(history, level) {
             Some(judgement) => judgement,
-            None if workload::is_set(history) && !level.is_of_sets() => of_set(history, level),
+            None if history.header.kind == Kind::Set && !level.applies_to_sets() => {
+                of_set(history, level)
+            }
             None => judge(history),
         };
-        if judgement.verdict == Verdict::Fail && misses_rows(history, level.row) {
+        if judgement.verdict == Verdict::Fail && misses_rows(history, level.spec) {
             let why =
                 "a transaction missed something, which this level allows if it read by a condition";
             return Judgement::unknown(name, why);
@@ -89,7 +91,7 @@ fn of_set(history: &History, level: Level) -> Judgement {
 /// Judges a bank by a level that forbids to miss a transfer after another one was seen, so that all totals are
 /// right. `None` of another history or level.
 fn of_bank(history: &History, level: Level) -> Option<Judgement> {
-    let Rule::Cycles(_) = level.row.rule else { return None };
+    let Rule::Cycles(_) = level.spec.rule else { return None };
     let judgement = bank::check_either(history)?;
     let name = level.name();
     Some(match judgement.verdict {
@@ -112,7 +114,7 @@ fn each_object(history: &History) -> Judgement {
     let is_of_lists = |op: &Op| matches!(op, Op::Append { .. } | Op::ReadList { .. });
     let is_of_queues =
         |op: &Op| matches!(op, Op::Enqueue { .. } | Op::Dequeue { .. } | Op::ReadQueue { .. });
-    if workload::is_set(history) {
+    if history.header.kind == Kind::Set {
         linearizable::check_set(history)
     } else if history.operations.iter().any(|it| is_of_queues(&it.op)) {
         queue::check(history)
@@ -129,6 +131,10 @@ fn has_transactions(history: &History) -> bool {
     history.operations.iter().any(|it| matches!(it.op, Op::Transaction(_)))
 }
 
+fn strongest_level(history: &History) -> &'static LevelSpec {
+    if has_transactions(history) { &level::STRICT_SERIALIZABLE } else { &level::LINEARIZABLE }
+}
+
 /// Judges by what transactions read and wrote.
 fn by_dependencies(history: &History, level: Level) -> Judgement {
     let mut read = match Read::of(history) {
@@ -136,7 +142,7 @@ fn by_dependencies(history: &History, level: Level) -> Judgement {
         Err(why) => return by_search(history, level, why),
     };
     let Some(why) = read.ambiguity().map(str::to_string) else {
-        return read.judge_level(level.row);
+        return read.judge_level(level.spec);
     };
     // For the strongest levels the search is exact, and its counterexamples are the clearer ones.
     let searched = level.is_strongest().then(|| by_search(history, level, why.clone()));
@@ -144,7 +150,7 @@ fn by_dependencies(history: &History, level: Level) -> Judgement {
     {
         return decided;
     }
-    match read.judge_level(level.row) {
+    match read.judge_level(level.spec) {
         undecided if undecided.verdict == Verdict::Unknown => {
             searched.unwrap_or_else(|| by_search(history, level, undecided.summary))
         }
@@ -159,17 +165,13 @@ fn by_search(history: &History, level: Level, why: String) -> Judgement {
     if history.header.lacks_real_time {
         return Judgement::unknown(name, why);
     }
-    let strongest = if has_transactions(history) { "strict-serializable" } else { "linearizable" };
-    let strongest = Level::named(strongest);
     let judgement = match has_transactions(history) {
         true => rw_register::check(history),
         false => each_object(history),
     };
     match judgement.verdict {
         // Of single operations, one order for each object in real time is one for all.
-        Verdict::Pass if implies(strongest.row, level.row) || !has_transactions(history) => {
-            Judgement { checker: name.to_string(), ..judgement }
-        }
+        Verdict::Pass => Judgement { checker: name.to_string(), ..judgement },
         _ if level.is_strongest() => Judgement { checker: name.to_string(), ..judgement },
         _ => Judgement::unknown(name, why),
     }
@@ -177,7 +179,7 @@ fn by_search(history: &History, level: Level, why: String) -> Judgement {
 
 /// Which levels a history keeps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct LevelSummary {
     /// The strongest levels that it keeps for certain.
     pub proven: Vec<&'static str>,
     /// The weakest levels that it does not keep.
@@ -199,29 +201,28 @@ pub fn judged(
 ) -> Option<&'static str> {
     let judgements = judgements.iter().filter(|it| it.verdict == verdict);
     let names = judgements.map(|it| it.checker.as_str()).collect::<Vec<_>>();
-    let asked = ROWS.iter().find(|row| names.contains(&row.name));
+    let asked = LEVELS.iter().copied().find(|row| names.contains(&row.name));
     let decide = |name: &&str| replaces(name) || [counter::NAME, queue::NAME].contains(name);
     match asked {
         Some(row) => Some(row.name),
         None if !names.iter().any(decide) => None,
-        None if has_transactions(history) => Some("strict-serializable"),
-        None => Some("linearizable"),
+        None => Some(strongest_level(history).name),
     }
 }
 
 /// Finds out which levels a history of registers or lists keeps; `None` of a history of something else.
 /// `judgements` are those of its checkers, which ask for linearizability, or of transactions for strict
 /// serializability.
-pub fn standing(history: &History, judgements: &[Judgement]) -> Option<Standing> {
-    standing_of(history, judgements, None)
+pub fn summarize_levels(history: &History, judgements: &[Judgement]) -> Option<LevelSummary> {
+    summarize_with(history, judgements, None)
 }
 
 /// The same of a history that may have been read already.
-pub(crate) fn standing_of(
+pub(crate) fn summarize_with(
     history: &History,
     judgements: &[Judgement],
     read: Option<Read<'_>>,
-) -> Option<Standing> {
+) -> Option<LevelSummary> {
     let is_of_them = |op: &Op| {
         matches!(
             op,
@@ -238,38 +239,40 @@ pub(crate) fn standing_of(
     if !history.complete || history.operations.is_empty() || !is_all_of_them {
         return None;
     }
-    let (of, first) = match has_transactions(history) {
-        true => (Of::Transactions, "strict-serializable"),
-        false => (Of::Operations, "linearizable"),
-    };
+    let LevelSpec { scope: of, name: first, .. } = *strongest_level(history);
     if !judgements.iter().any(|it| replaces(&it.checker)) {
         return None;
     }
     let strongest = judgements.iter().filter(|it| replaces(&it.checker)).map(|it| it.verdict);
     let strongest = strongest.reduce(Verdict::and).unwrap_or(Verdict::Unknown);
     if strongest == Verdict::Pass {
-        return Some(Standing { proven: vec![first], ..Standing::default() });
+        return Some(LevelSummary { proven: vec![first], ..LevelSummary::default() });
     }
-    let asked = ROWS.iter().filter(|row| row.of == of || row.of == Of::Both);
+    let asked = LEVELS.iter().copied().filter(|row| row.scope == of || row.scope == Scope::Both);
     let asked = asked.filter(|row| !matches!(row.rule, Rule::Atomicity | Rule::Stale));
     // What every level forbids leaves nothing to find out.
     let found = judgements.iter().flat_map(|it| it.found.keys());
     let mut by_all = found.filter(|kind| asked.clone().all(|row| forbids(row, **kind)));
     if let Some(kind) = by_all.next() {
-        let name = if of == Of::Transactions { forbidden_by(*kind) } else { "any of them" };
+        let name = if of == Scope::Transactions { forbidden_by(*kind).name } else { "any of them" };
         let why = kind.meaning().to_string();
-        return Some(Standing { broken: vec![name], why, ..Standing::default() });
+        return Some(LevelSummary { broken: vec![name], why, ..LevelSummary::default() });
     }
     let mut levels = match read.map_or_else(|| Read::of(history), Ok) {
         Ok(read) => read,
         Err(why) => {
             let is_broken = |name: &&'static str| strongest == Verdict::Fail && *name == first;
             let (broken, open) = asked.map(|row| row.name).partition(is_broken);
-            return Some(Standing { broken, open, why_open: Some(why), ..Standing::default() });
+            return Some(LevelSummary {
+                broken,
+                open,
+                why_open: Some(why),
+                ..LevelSummary::default()
+            });
         }
     };
     levels.hurry();
-    let proof = if of == Of::Operations { proof(history, judgements) } else { None };
+    let proof = if of == Scope::Operations { proof(history, judgements) } else { None };
     let kept = asked.map(|row| {
         let is_broken = strongest == Verdict::Fail && row.name == first;
         match proof {
@@ -283,18 +286,19 @@ pub(crate) fn standing_of(
             },
         }
     });
-    let kept: Vec<(&Row, Kept)> = kept.collect();
+    let kept: Vec<(&LevelSpec, Kept)> = kept.collect();
     let are = |is_it: fn(&Kept) -> bool| {
         kept.iter().filter(move |(_, kept)| is_it(kept)).map(|(row, _)| *row).collect::<Vec<_>>()
     };
     let (yes, no) = (are(|it| *it == Kept::Yes), are(|it| matches!(it, Kept::No(_))));
-    let is_alone = |row: &Row, others: &[&Row], is_above: fn(&Row, &Row) -> bool| {
-        !others.iter().any(|other| other.name != row.name && is_above(other, row))
-    };
-    let strongest = yes.iter().filter(|row| is_alone(row, &yes, implies));
-    let weakest: Vec<&Row> = no
+    let is_alone =
+        |row: &LevelSpec, others: &[&LevelSpec], is_above: fn(&LevelSpec, &LevelSpec) -> bool| {
+            !others.iter().any(|other| other.name != row.name && is_above(other, row))
+        };
+    let strongest = yes.iter().filter(|row| is_alone(row, &yes, LevelSpec::implies));
+    let weakest: Vec<&LevelSpec> = no
         .iter()
-        .filter(|row| is_alone(row, &no, |other, row| implies(row, other)))
+        .filter(|row| is_alone(row, &no, |other, row| row.implies(other)))
         .copied()
         .collect();
     let why = kept.iter().find_map(|(row, kept)| match kept {
@@ -305,7 +309,7 @@ pub(crate) fn standing_of(
         _ => None,
     });
     let open: Vec<&str> = are(|kept| *kept == Kept::Open).iter().map(|row| row.name).collect();
-    Some(Standing {
+    Some(LevelSummary {
         proven: strongest.map(|row| row.name).collect(),
         broken: weakest.iter().map(|row| row.name).collect(),
         why: why.unwrap_or_default(),
@@ -325,14 +329,14 @@ fn proof(history: &History, judgements: &[Judgement]) -> Option<String> {
     }
 }
 
-impl Standing {
+impl LevelSummary {
     /// A weaker level to ask for after the strongest one was refuted: one that the history keeps.
     pub fn weaker(&self) -> Option<&'static str> {
         self.proven.first().copied()
     }
 }
 
-impl fmt::Display for Standing {
+impl fmt::Display for LevelSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Most people know the levels that hold for transactions whatever their order in time.
         let plain = |name: &str| {

@@ -3,8 +3,8 @@
 
 use super::recheck::brute_force;
 use super::testing::{file, history};
+use crate::checker::run_all as judge;
 use crate::verdict::Verdict;
-use crate::workload::{self, judge};
 
 /// Everything that is found in a history, checker by checker, and who proves it.
 pub(crate) fn told(workload: &str, lines: &str) -> String {
@@ -30,7 +30,7 @@ pub(crate) fn told(workload: &str, lines: &str) -> String {
                 text += &format!(", swaps {}", ids(&anomaly.swaps));
             }
             text += &format!("\n  {}\n", anomaly.explanation.join("\n  "));
-            match workload::minimal(&history, &judgement, anomaly) {
+            match crate::judge::minimal(&history, &judgement, anomaly) {
                 Ok(small) => {
                     let small = file(&small);
                     assert!(!brute_force::judge_file(&small).unwrap().possible, "{small}");
@@ -81,7 +81,7 @@ fn a_minimal_history_leaves_out_what_only_the_story_needs() {
     let history = history("register", SUPERSEDED);
     let judgement = &judge(&history)[0];
     let stale = &judgement.anomalies[0];
-    let minimal = workload::minimal(&history, judgement, stale).unwrap();
+    let minimal = crate::judge::minimal(&history, judgement, stale).unwrap();
     assert_eq!((stale.operations.len(), minimal.operations.len()), (4, 3));
 }
 

@@ -1,9 +1,8 @@
 //! Golden texts of levels of consistency: what is said of histories that keep one and not another.
 
-use super::consistency::{judge, standing};
+use super::consistency::{judge, summarize_levels};
 use super::testing;
 use crate::verdict::Verdict;
-use crate::workload;
 
 pub(crate) fn told(workload: &str, level: &str, lines: &str) -> String {
     let history = testing::history(workload, lines);
@@ -20,7 +19,7 @@ pub(crate) fn told(workload: &str, level: &str, lines: &str) -> String {
 
 fn stands(workload: &str, lines: &str) -> String {
     let history = testing::history(workload, lines);
-    standing(&history, &workload::judge(&history)).unwrap().to_string()
+    summarize_levels(&history, &crate::checker::run_all(&history)).unwrap().to_string()
 }
 
 #[test]

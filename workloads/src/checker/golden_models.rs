@@ -3,8 +3,8 @@
 
 use super::golden::told;
 use super::testing::history;
+use crate::checker::run_all as judge;
 use crate::verdict::{AnomalyKind, Verdict};
-use crate::workload::judge;
 
 /// That every checker of a workload passes, but for those that miss what only a run has.
 fn passes(workload: &str, lines: &str) {

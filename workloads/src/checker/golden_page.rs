@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::history::level::Level;
 use crate::verdict::AnomalyKind;
-use crate::verdict::level::Level;
 
 /// The files with golden texts.
 const GOLDENS: [&str; 12] = [

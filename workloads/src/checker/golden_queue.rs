@@ -3,8 +3,8 @@
 
 use super::golden::told;
 use super::testing::history;
+use crate::checker::run_all as judge;
 use crate::verdict::Verdict;
-use crate::workload::judge;
 
 #[test]
 fn first_in_first_out_is_right_also_where_answers_are_missing() {

@@ -20,8 +20,8 @@ use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::{LogicalTime, NEVER, begin, end};
 use super::unjudged;
-use crate::counted;
 use crate::history::{History, Operation, OperationId};
+use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 

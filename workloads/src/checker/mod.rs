@@ -39,6 +39,7 @@ pub mod lock;
 pub mod observation;
 pub mod queue;
 pub mod recheck;
+pub mod registry;
 pub mod rw_register;
 pub mod search;
 pub mod sessions;
@@ -52,32 +53,52 @@ pub mod unique_ids;
 use crate::checker::final_state::agreement;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::counted;
-use crate::history::History;
-use crate::verdict::Judgement;
+use crate::history::{History, Kind};
+use crate::names::counted;
+use crate::verdict::{AnomalyKind, Judgement};
 
-/// A checker under the name by which judgements and reports call it.
+/// A checker, as listed in the [`registry`].
 #[derive(Clone, Copy, Debug)]
 pub struct Checker {
-    /// The name.
+    /// The name in judgements and reports.
     pub name: &'static str,
-    /// Judges a complete history with at least one operation.
+    /// Judges a complete, non-empty history.
     pub check: fn(&History) -> Judgement,
+    /// The anomalies that a canary may expect of this checker.
+    pub finds: &'static [AnomalyKind],
 }
 
-/// Judges a history with several checkers, in their order. An empty history and a checker that panics
-/// give `unknown`; so does a cut-off history, but for what [`cut_off`] says of it.
-pub fn run_all(checkers: &[Checker], history: &History) -> Vec<Judgement> {
-    let beginning = truncated::as_whole(history);
-    let beginning = beginning.as_ref();
-    let promised = history.header.consistency.map(|level| consistency::judge(history, level));
-    let asked = checkers
+/// Runs all checkers of the history's kind. A level in the header replaces the checkers of the strongest level.
+///
+/// An empty history or a panic yields `Unknown`. A truncated history can fail, but not pass.
+pub(crate) fn run_all(history: &History) -> Vec<Judgement> {
+    if let Kind::Unknown(name) = &history.header.kind {
+        let reason = format!(
+            "this version of splitbrain does not know the workload \"{name}\" of the history: expected \
+             one of {}",
+            Kind::NAMES.join(", ")
+        );
+        return vec![Judgement::unknown("workload", reason)];
+    }
+    run_each(registry::for_kind(&history.header.kind), history)
+}
+
+/// Like [`run_all`], with the given checkers.
+fn run_each(checkers: &[Checker], history: &History) -> Vec<Judgement> {
+    let prefix = truncated::as_whole(history);
+    let by_level = history.header.consistency.map(|level| consistency::judge(history, level));
+    let others: Vec<Judgement> = checkers
         .iter()
-        .filter(|it| it.name != agreement::NAME || agreement::is_asked(history))
-        .filter(|it| promised.is_none() || !consistency::replaces(it.name));
-    let asked: Vec<Judgement> =
-        asked.map(|it| guarded(it.name, history, beginning, it.check)).collect();
-    promised.into_iter().chain(asked).chain(answers::check(history)).collect()
+        .filter(|checker| checker.name != agreement::NAME || agreement::is_asked(history))
+        .filter(|checker| by_level.is_none() || !consistency::replaces(checker.name))
+        .map(|checker| guarded(checker.name, history, prefix.as_ref(), checker.check))
+        .collect();
+    by_level.into_iter().chain(others).chain(answers::check(history)).collect()
+}
+
+/// Returns whether a checker judges only the final reads.
+pub(crate) fn needs_final_reads(checker: &str) -> bool {
+    [final_state::lost_write::NAME, agreement::NAME].contains(&checker)
 }
 
 /// Judges a history that has its end with one checker.

@@ -58,10 +58,10 @@ pub(super) mod testing {
 
     use rand::seq::SliceRandom;
 
-    use crate::history::{Reading, open};
+    use crate::import::{ModelName, ParsedHistory};
+    use crate::import::{ReadOptions, open};
     use crate::long_tests;
     use crate::operation::Value;
-    use crate::recording::{ModelName, Recording};
     use crate::seed::{Seed, Stream};
     use crate::verdict::{Judgement, Verdict};
 
@@ -150,12 +150,12 @@ pub(super) mod testing {
     }
 
     /// Reads and judges such a history of a model.
-    pub(in crate::checker) fn judge(text: &str, model: ModelName) -> (Recording, Judgement) {
+    pub(in crate::checker) fn judge(text: &str, model: ModelName) -> (ParsedHistory, Judgement) {
         let events = events(text);
-        let (recording, _) = open(&mut events.as_bytes(), &Reading::default())
+        let (recording, _) = open(&mut events.as_bytes(), &ReadOptions::default())
             .unwrap_or_else(|error| panic!("{error}\n{events}"));
         assert_eq!(recording.model(), model, "{events}");
-        let judgement = recording.judge().remove(0);
+        let judgement = crate::judge::assess(&recording).judgements.remove(0);
         (recording, judgement)
     }
 
@@ -172,9 +172,8 @@ pub(super) mod testing {
             _ => format!("{verdict}: {summary}"),
         };
         for anomaly in &judgement.anomalies {
-            match &recording {
-                Recording::Observed(observed) => {
-                    let explanation = observed.explain(anomaly);
+            match crate::judge::explain(&recording, anomaly) {
+                Some(explanation) => {
                     for call in explanation.calls {
                         let mark = if call.is_refused { ">" } else { " " };
                         told += &format!("\n  {mark} {} {}", call.client, call.text);

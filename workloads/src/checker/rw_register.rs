@@ -6,19 +6,14 @@
 
 use super::search::{self, Budget, Decision};
 use super::support::explanation;
+use super::transactions;
 use super::transactions::Read;
-use super::{Checker, transactions};
-use crate::counted;
 use crate::history::{History, Operation, OperationId};
 use crate::model::multi_register::{MultiRegister, Seen, Step as Asked, Text};
 use crate::model::{Call, CallOf};
+use crate::names::counted;
 use crate::operation::{ClientId, Op, Outcome, Reply, Step, StepReply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
-
-/// The name of the workload.
-pub(crate) const NAME: &str = "rw-register";
-
-pub(crate) const CHECKERS: &[Checker] = &[Checker { name: transactions::NAME, check }];
 
 /// What an absent register holds, for the model. No value is shown so.
 const ABSENT: &str = "nil";
@@ -50,7 +45,7 @@ fn search(history: &History) -> Judgement {
     let model = model();
     let refusal = match search::decide(&model, &calls, Budget::default()) {
         Decision::Possible => {
-            if let Some(doubt) = &history.header.doubt {
+            if let Some(doubt) = &history.header.no_pass_reason {
                 return Judgement::unknown(transactions::NAME, doubt);
             }
             let transactions = counted(calls.len() as u64, "transaction");

@@ -19,12 +19,12 @@ use rustc_hash::FxHashMap;
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
 use super::unjudged;
-use crate::counted;
 use crate::history::{History, Operation, OperationId, SEQ_MAX};
+use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-const NAME: &str = "sessions";
+pub(super) const NAME: &str = "sessions";
 
 /// Judges every session. Complete for these three promises; `unknown` if two clients wrote one key, a
 /// value was written twice or a client had two operations open at once.

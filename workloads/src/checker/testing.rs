@@ -5,9 +5,7 @@ use std::cell::RefCell;
 use rand::RngExt;
 
 use super::recheck::brute_force::{self, Recorded};
-use crate::history::{
-    Header, History, MISMATCH, Micros, Operation, OperationId, Operations, Stamp, jsonl,
-};
+use crate::history::{Header, History, Micros, Operation, OperationId, Operations, Stamp, jsonl};
 use crate::operation::{
     ClientId, Condition, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, RequestKey, Step,
     StepReply, Token, Transaction, Value,
@@ -402,7 +400,7 @@ fn silence_refusals(random: &mut Stream, operations: &mut [Operation]) {
     for operation in operations {
         let refused = matches!(operation.reply(), Some(Reply::Compared { swapped: false, .. }));
         if refused && random.random_range(0..2) == 0 {
-            operation.outcome = Outcome::Fail(Reason::new(MISMATCH));
+            operation.outcome = Outcome::Fail(Reason::new(Reason::MISMATCH));
         }
     }
 }

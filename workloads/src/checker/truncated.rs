@@ -12,13 +12,10 @@
 //! without its end. The harness has a run judged like this while the run goes on.
 
 use super::support::findings::counted;
-use crate::checker::final_state::{agreement, lost_write};
+use crate::checker::needs_final_reads;
 use crate::checker::unjudged;
 use crate::history::History;
 use crate::verdict::{Judgement, Verdict};
-
-/// The checkers that trust the reads at the end alone.
-const OF_THE_END: [&str; 2] = [lost_write::NAME, agreement::NAME];
 
 /// A history that is cut off as if that were its end, once for all checkers; `None` if it is not cut
 /// off, or if nothing can be said of it.
@@ -43,7 +40,7 @@ pub(crate) fn judge(
     if !history.is_beginning() {
         return unknown("; earlier events are missing, too, so nothing in it can be checked");
     }
-    if OF_THE_END.contains(&name) {
+    if needs_final_reads(name) {
         return unknown("; this checker needs all reads at the end");
     }
     let Some(beginning) = as_whole else { return unknown("") };
@@ -66,11 +63,11 @@ pub(crate) fn of_beginning(mut judgement: Judgement) -> Judgement {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use crate::checker::run_all as judge;
     use crate::checker::testing::{file, history};
     use crate::history::{History, Operation, Operations, jsonl};
     use crate::operation::{Outcome, Reason};
     use crate::verdict::Verdict;
-    use crate::workload::judge;
 
     /// Whatever is proven of a beginning of a history must be proven of the whole. Every random history
     /// of the checkers' tests is cut off somewhere for this; `case` says where.

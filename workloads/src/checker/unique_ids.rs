@@ -12,7 +12,7 @@ use crate::history::{History, OperationId};
 use crate::operation::{Key, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-const NAME: &str = "unique-ids";
+pub(super) const NAME: &str = "unique-ids";
 
 /// Judges all ids of a history. Complete: it asks one question and answers it.
 pub fn check(history: &History) -> Judgement {

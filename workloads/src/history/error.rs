@@ -52,7 +52,7 @@ pub enum HistoryError {
     NoEvent,
     /// What the caller said of the history does not fit it.
     #[error("{}", told(what))]
-    Unfit {
+    Incompatible {
         /// What does not fit.
         what: String,
     },

@@ -128,21 +128,21 @@ pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
 /// version and for one that contradicts itself, with the line.
 pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
     let mut bytes = Vec::new();
-    let mut reading = match read_line(&mut input, &mut bytes, 1)? {
+    let mut reader = match read_line(&mut input, &mut bytes, 1)? {
         Line::None => return Err(HistoryError::Empty),
-        line => Reading::begin(&bytes, line)?,
+        line => Reader::begin(&bytes, line)?,
     };
     loop {
-        let number = reading.line + 1;
+        let number = reader.line + 1;
         let line = read_line(&mut input, &mut bytes, number)?;
         if line == Line::None {
-            return Ok(reading.end());
+            return Ok(reader.end());
         }
-        reading.line = number;
+        reader.line = number;
         match parse::<AnyLine>(&bytes, number) {
-            Ok(event) => reading.take(event).map_err(|fault| fault.at(number, &bytes))?,
+            Ok(event) => reader.take(event).map_err(|fault| fault.at(number, &bytes))?,
             // The writer writes whole lines, so a last line without its end was cut off.
-            Err(_) if line == Line::Half => return Ok(reading.end()),
+            Err(_) if line == Line::Half => return Ok(reader.end()),
             Err(error) => return Err(error),
         }
     }
@@ -221,7 +221,7 @@ fn fault<T>(field: &'static str, what: String) -> Result<T, Fault> {
 }
 
 /// A history as far as it is read.
-struct Reading {
+struct Reader {
     header: Header,
     operations: Vec<Operation>,
     complete: bool,
@@ -241,7 +241,7 @@ enum ClientState {
     Gone(u64),
 }
 
-impl Reading {
+impl Reader {
     fn begin(bytes: &[u8], line: Line) -> Result<Self, HistoryError> {
         let version: VersionLine = match parse(bytes, 1) {
             Ok(version) => version,
@@ -252,7 +252,7 @@ impl Reading {
             return Err(HistoryError::Version { found: version.history });
         }
         let header: Header = parse(bytes, 1)?;
-        Ok(Reading {
+        Ok(Reader {
             header,
             operations: Vec::new(),
             complete: false,
@@ -385,7 +385,7 @@ impl Reading {
     }
 
     fn end(self) -> History {
-        let Reading { header, operations, complete, .. } = self;
+        let Reader { header, operations, complete, .. } = self;
         History { header, operations: Operations::in_order(operations), complete }
     }
 }

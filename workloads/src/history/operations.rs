@@ -170,11 +170,11 @@ fn check(operations: &[Operation]) -> Result<(), Disorder> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checker::run_all as judge;
     use crate::checker::testing;
     use crate::history::{Micros, Stamp};
     use crate::operation::{Reason, Reply, Value};
     use crate::verdict::Verdict;
-    use crate::workload::judge;
 
     /// A stale read, as a stranger may have it: the last operation first, each numbered anyhow.
     fn shuffled() -> Vec<Operation> {

@@ -4,11 +4,13 @@ use proptest::prelude::*;
 
 use super::jsonl::Writer;
 use super::*;
-use crate::checker::search::{Budget, Decision};
+use crate::checker::run_all as judge;
+use crate::import::ModelName;
+use crate::import::*;
+use crate::judge::assess;
 use crate::operation::{Consistency, Key, Reason, Value};
-use crate::recording::ModelName;
 use crate::verdict::Verdict;
-use crate::workload::judge;
+use std::io::BufRead;
 
 /// A file with every kind of operation and outcome.
 pub(crate) const FILE: &str = r#"{"history":1,"workload":"register","nodes":3}
@@ -29,8 +31,8 @@ pub(crate) const FILE: &str = r#"{"history":1,"workload":"register","nodes":3}
 
 /// Reads a history of registers in whichever format.
 fn read(input: &mut dyn BufRead) -> Result<(History, Format), HistoryError> {
-    match open(input, &Reading::default())? {
-        (Recording::Operations(history), format) => Ok((history, format)),
+    match open(input, &ReadOptions::default())? {
+        (ParsedHistory::Operations(history), format) => Ok((history, format)),
         (other, _) => panic!("{other:?}"),
     }
 }
@@ -256,9 +258,9 @@ fn logs_of_other_spacing_with_times_or_bare_are_read_alike() {
          1\t:invoke\t:read\tnil\n1\t:ok\t:read\t3\n",
     ];
     let read = |log: &str| {
-        let (recording, format) = open(&mut log.as_bytes(), &Reading::default()).unwrap();
+        let (recording, format) = open(&mut log.as_bytes(), &ReadOptions::default()).unwrap();
         assert_eq!(format, Format::JepsenLog);
-        let Recording::Operations(history) = recording else { panic!("{log}") };
+        let ParsedHistory::Operations(history) = recording else { panic!("{log}") };
         history.operations
     };
     let first = read(logs[0]);
@@ -319,22 +321,19 @@ pub(crate) const FOREIGN: [&str; 5] = [
 fn files_of_other_tools_are_told_apart_and_judged_by_their_rules() {
     let told = FOREIGN.map(|file| {
         // The registers of the transactions begin at 0, which only the named format implies.
-        let format = file.contains(":txn").then_some(super::Format::Knossos);
-        let reading = Reading { format, ..Reading::default() };
+        let format = file.contains(":txn").then_some(Format::Knossos);
+        let reading = ReadOptions { format, ..ReadOptions::default() };
         let (recording, format) = open(&mut file.as_bytes(), &reading).unwrap();
-        let decision = recording.decide(Budget::default());
-        let explained = match &decision {
-            Decision::Impossible(refusal) => recording.explain(refusal),
-            _ => None,
-        };
+        let assessment = assess(&recording);
+        let explained = assessment.conclusion.and_then(|conclusion| conclusion.explanation);
         let mut text = format!(
             "{} of a {}, {} operations: {}",
             format.name(),
             recording.model().name(),
             recording.operations(),
-            if decision == Decision::Possible { "possible" } else { "impossible" }
+            if assessment.verdict == Verdict::Pass { "possible" } else { "impossible" }
         );
-        if let Recording::Operations(history) = &recording {
+        if let ParsedHistory::Operations(history) = &recording {
             for it in &history.operations {
                 text += &format!(
                     "\n  {} {}-{:?} {} {:?}",
@@ -388,10 +387,14 @@ fn files_of_other_tools_are_told_apart_and_judged_by_their_rules() {
 fn what_is_said_of_a_file_holds_and_what_does_not_fit_is_refused() {
     let text = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 7}";
     let decide = |initial: Option<&str>, format, model| {
-        let reading =
-            Reading { format, model, initial: initial.map(str::to_string), ..Reading::default() };
+        let reading = ReadOptions {
+            format,
+            model,
+            initial: initial.map(str::to_string),
+            ..ReadOptions::default()
+        };
         open(&mut text.as_bytes(), &reading)
-            .map(|(recording, _)| recording.decide(Budget::default()) == Decision::Possible)
+            .map(|(recording, _)| assess(&recording).verdict == Verdict::Pass)
             .map_err(|error| error.to_string())
     };
     assert_eq!(decide(Some("7"), None, None), Ok(true));
@@ -435,7 +438,7 @@ fn contradictions_of_events_are_told_with_line_and_column() {
         "[{:process 0, :type :invoke, :f :txn, :value [[:rd 1 2]]}]".to_string(),
     ];
     let errors = files.map(|file| {
-        open(&mut file.as_bytes(), &Reading::default()).map(|_| file).unwrap_err().to_string()
+        open(&mut file.as_bytes(), &ReadOptions::default()).map(|_| file).unwrap_err().to_string()
     });
     insta::assert_snapshot!(errors.join("\n"), @r#"
     line 1, column 1: process 0 ends an operation that it has not begun
@@ -460,7 +463,7 @@ proptest! {
     #[test]
     fn no_bytes_make_the_reader_panic(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
         for format in Format::ALL.map(Some).into_iter().chain([None]) {
-            let _ = open(&mut &bytes[..], &Reading { format, ..Reading::default() });
+            let _ = open(&mut &bytes[..], &ReadOptions { format, ..ReadOptions::default() });
         }
     }
 
@@ -481,11 +484,8 @@ proptest! {
             }
             if bytes.is_empty() { break; }
         }
-        if let Ok((recording, _)) = open(&mut &bytes[..], &Reading::default()) {
-            let budget = Budget { at_once: 1000, in_all: 10_000 };
-            if let Decision::Impossible(refusal) = recording.decide(budget) {
-                recording.explain(&refusal);
-            }
+        if let Ok((recording, _)) = open(&mut &bytes[..], &ReadOptions::default()) {
+            assess(&recording);
         }
     }
 

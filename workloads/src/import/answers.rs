@@ -10,8 +10,8 @@ use bumpalo::Bump;
 use super::edn::Edn;
 use super::events::{End, Told, shortened};
 use super::forms::is_status;
-use super::reading::{Choices, NilRead, OkFalse, Written};
-use crate::history::error::HistoryError;
+use super::options::{Choices, NilRead, OkFalse, Written};
+use crate::history::HistoryError;
 
 /// What stores answer to a write instead of its value, in any case of letters.
 const ACKNOWLEDGEMENTS: [&str; 8] =

@@ -8,18 +8,9 @@ use std::path::{Path, PathBuf};
 use bumpalo::Bump;
 
 use super::edn::{Edn, Parser};
-use crate::checker::search::{Budget, Decision};
-use crate::history::{Reading, open, read};
-use crate::judge::{self, Finding};
+use crate::import::{ReadOptions, open, read};
+use crate::judge::{self, Conclusion};
 use crate::verdict::Verdict;
-
-fn verdict(decision: &Decision) -> Verdict {
-    match decision {
-        Decision::Possible => Verdict::Pass,
-        Decision::Impossible(_) => Verdict::Fail,
-        Decision::Undecided(_) => Verdict::Unknown,
-    }
-}
 
 fn folder() -> PathBuf {
     let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/histories");
@@ -58,15 +49,17 @@ fn every_recorded_history_of_another_tool_is_judged_as_is_known() {
     let mut wrong = Vec::new();
     for (path, is_possible) in known {
         let bytes = fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        let again = |reading: &Reading| read(&mut &bytes[..], reading);
+        let mut again = |reading: &ReadOptions| read(&mut &bytes[..], reading);
         // The registers of this file begin at 0, which the file does not say.
         let initial = path.ends_with("multi-register.edn").then(|| "0".to_string());
-        let reading = Reading { initial, ..Reading::default() };
-        let judged = again(&reading).and_then(|opened| judge::file(opened, &reading, None, again));
-        let finding = judged.unwrap_or_else(|error| panic!("{}: {error}", path.display())).finding;
-        let agrees = match (finding.verdict(), &finding) {
+        let reading = ReadOptions { initial, ..ReadOptions::default() };
+        let judged =
+            again(&reading).and_then(|opened| judge::file(opened, &reading, None, &mut again));
+        let finding =
+            judged.unwrap_or_else(|error| panic!("{}: {error}", path.display())).assessment;
+        let agrees = match (finding.verdict, &finding.conclusion) {
             (Verdict::Pass, _) => is_possible,
-            (Verdict::Fail, Finding::Summary { explanation, .. }) => {
+            (Verdict::Fail, Some(Conclusion { explanation, .. })) => {
                 let mut calls = explanation.iter().flat_map(|explained| &explained.calls);
                 !is_possible && calls.any(|call| call.is_refused)
             }
@@ -85,31 +78,15 @@ fn every_recorded_history_of_another_tool_is_judged_as_is_known() {
 
 /// What is said of a file: the verdict and why, or why it was refused.
 fn told(text: &str, initial: Option<&str>) -> String {
-    let reading = Reading { initial: initial.map(str::to_string), ..Reading::default() };
+    let reading = ReadOptions { initial: initial.map(str::to_string), ..ReadOptions::default() };
     let recording = match open(&mut text.as_bytes(), &reading) {
         Ok((recording, _)) => recording,
         Err(error) => return format!("refused: {error}"),
     };
-    let decision = recording.decide(Budget::default());
-    let mut told = verdict(&decision).to_string();
-    for judgement in recording.judge() {
-        // The program says what the judges say.
-        assert!(
-            decision != Decision::Possible || judgement.verdict == Verdict::Pass,
-            "{judgement:?}"
-        );
-        told += &format!("\n{}: {}", judgement.checker, judgement.summary);
-        for anomaly in judgement.anomalies {
-            told += &format!("\n{}: {}", anomaly.kind, anomaly.explanation.join(" "));
-        }
-    }
-    match &decision {
-        Decision::Impossible(refusal) => {
-            let explanation = recording.explain(refusal);
-            told += &explanation.map_or(String::new(), |it| it.sentences.join(" "));
-        }
-        Decision::Undecided(overrun) => told += &overrun.why,
-        Decision::Possible => {}
+    let assessment = judge::assess(&recording);
+    let mut told = format!("{}\n{}", assessment.verdict, assessment.reason());
+    for anomaly in assessment.judgements.iter().flat_map(|judgement| &judgement.anomalies) {
+        told += &format!("\n{}: {}", anomaly.kind, anomaly.explanation.join(" "));
     }
     told
 }

@@ -11,7 +11,7 @@ use bumpalo::Bump;
 use super::edn::{self, Edn, Notation, Parsed, Parser};
 use super::events::shortened;
 use super::json;
-use crate::history::error::HistoryError;
+use crate::history::HistoryError;
 
 /// The bytes of one form, at most, with the space before it. The longest events are transactions of some
 /// thousand steps; a form without end would fill the memory.

@@ -6,13 +6,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use rand::RngExt;
 
 use super::jepsen_edn;
-use crate::checker::search::{Budget, Decision};
 use crate::checker::testing::{Model, file, random};
+use crate::history::HistoryError;
 use crate::history::tests::{FILE, FOREIGN, LOG};
-use crate::history::{Format, HistoryError, Reading, open};
-use crate::recording::Recording;
+use crate::import::ParsedHistory;
+use crate::import::{Format, ReadOptions, open};
 use crate::seed::{Seed, Stream};
-use crate::workload;
 
 /// Damages a file and reads it; whether it was refused, or what is wrong with how it was.
 pub(crate) fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
@@ -26,13 +25,11 @@ pub(crate) fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, Stri
     };
     let text = || String::from_utf8_lossy(&bytes).into_owned();
     let read = || {
-        let reading = Reading { format, ..Reading::default() };
+        let reading = ReadOptions { format, ..ReadOptions::default() };
         let (recording, _) = open(&mut &bytes[..], &reading)?;
-        let budget = Budget { at_once: 1000, in_all: 10_000 };
-        if let Recording::Operations(history) = &recording {
-            workload::judge(history);
-        } else if let Decision::Impossible(refusal) = recording.decide(budget) {
-            recording.explain(&refusal);
+        match &recording {
+            ParsedHistory::Operations(history) => drop(crate::checker::run_all(history)),
+            other => drop(crate::judge::assess(other)),
         }
         Ok(())
     };

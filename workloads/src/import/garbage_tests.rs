@@ -4,7 +4,7 @@
 
 use std::io::{BufReader, Read, Write};
 
-use crate::history::*;
+use super::*;
 use crate::long_tests;
 use crate::seed::Seed;
 use rand::RngExt;
@@ -46,7 +46,7 @@ impl Read for Flood {
 /// How reading it ended, and how much of it was taken.
 fn read(flood: Flood, format: Option<Format>) -> (Result<usize, String>, u64) {
     let mut input = BufReader::with_capacity(1 << 16, flood);
-    let reading = Reading { format, ..Reading::default() };
+    let reading = ReadOptions { format, ..ReadOptions::default() };
     let ended = open(&mut input, &reading).map(|(recording, _)| recording.operations());
     (ended.map_err(|error| error.to_string()), input.get_ref().taken)
 }

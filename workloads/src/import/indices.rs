@@ -3,7 +3,7 @@
 //! Called by [`super::events`] alone.
 
 use super::forms::Place;
-use crate::history::error::HistoryError;
+use crate::history::HistoryError;
 
 /// The `:index` of the events: whether it says in which order they were.
 #[derive(Default)]

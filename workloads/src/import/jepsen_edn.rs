@@ -24,8 +24,8 @@ use std::io::{self, Write};
 use bumpalo::Bump;
 
 use super::edn::Edn;
-use crate::history::{History, MISMATCH, Operation};
-use crate::operation::{Op, Outcome, Reply, Value};
+use crate::history::{History, Operation};
+use crate::operation::{Op, Outcome, Reason, Reply, Value};
 
 /// What a reader of the file must know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,7 +153,7 @@ fn unwritten(history: &History) -> Value {
 
 fn is_silent(operation: &Operation) -> bool {
     matches!(&operation.op, Op::CompareAndSet { .. })
-        && matches!(&operation.outcome, Outcome::Fail(reason) if &*reason.0 == MISMATCH)
+        && matches!(&operation.outcome, Outcome::Fail(reason) if &*reason.0 == Reason::MISMATCH)
 }
 
 /// The function of an operation, what it asks and what it was answered.
@@ -200,8 +200,8 @@ mod tests {
     use crate::checker::linearizable::decide_registers;
     use crate::checker::search::{Budget, Decision};
     use crate::checker::testing::{self, Model};
-    use crate::history::{Format, Reading, open};
-    use crate::recording::Recording;
+    use crate::import::ParsedHistory;
+    use crate::import::{Format, ReadOptions, open};
     use crate::seed::Seed;
 
     fn exported(history: &History) -> Result<(String, Exported), String> {
@@ -210,9 +210,9 @@ mod tests {
         Ok((String::from_utf8(bytes).unwrap(), exported))
     }
 
-    fn read(text: &str, exported: Exported) -> Recording {
+    fn read(text: &str, exported: Exported) -> ParsedHistory {
         let initial = Some(exported.initial.to_string());
-        let reading = Reading { initial, ..Reading::default() };
+        let reading = ReadOptions { initial, ..ReadOptions::default() };
         let (recording, format) = open(&mut text.as_bytes(), &reading).unwrap();
         assert_eq!(format, Format::JepsenEdn);
         recording
@@ -287,9 +287,12 @@ mod tests {
                 continue;
             }
             let before = decide_registers(&history, Budget::default());
-            let after = read(&text, told).decide(Budget::default());
+            let after = crate::judge::assess(&read(&text, told)).verdict;
             // One in which nothing was answered is undecided when it is read.
-            let [before, after] = [before, after].map(|it| !matches!(it, Decision::Impossible(_)));
+            let [before, after] = [
+                !matches!(before, Decision::Impossible(_)),
+                after != crate::verdict::Verdict::Fail,
+            ];
             assert_eq!(before, after, "{text}{}", testing::file(&history));
             (impossible, cases) = (impossible + usize::from(!before), cases + 1);
         }

@@ -20,11 +20,7 @@ use bumpalo::Bump;
 
 use super::edn::{Edn, Parser};
 use super::forms::{Event, Place};
-use crate::history::error::HistoryError;
-
-/// The reason of a compare-and-set that was refused without saying what the key held. It had no
-/// effect, as with every failed operation, but it claims that the expectation did not hold.
-pub const MISMATCH: &str = "mismatch";
+use crate::history::HistoryError;
 
 /// The longest line that is read.
 const LINE_MAX: usize = 4 << 20;

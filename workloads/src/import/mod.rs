@@ -1,4 +1,8 @@
-//! Reads the histories of other tools.
+//! Reads history files in any supported format, and exports histories for other tools.
+//!
+//! Files in Jepsen's formats pass through three stages. `forms` splits the input into EDN, JSON or log events.
+//! `events` pairs invocations with completions. `models` detects the data type and converts the pairs to
+//! operations.
 
 pub(crate) mod answers;
 pub(crate) mod clients;
@@ -6,6 +10,7 @@ pub(crate) mod clients;
 mod corpus;
 pub(crate) mod edn;
 pub(crate) mod events;
+mod format;
 pub(crate) mod forms;
 #[cfg(test)]
 pub(crate) mod fuzz;
@@ -16,9 +21,10 @@ pub mod jepsen_edn;
 pub mod jepsen_log;
 pub(crate) mod json;
 pub(crate) mod models;
+pub(crate) mod options;
 pub(crate) mod overlaps;
+mod parsed;
 pub(crate) mod plume;
-pub(crate) mod reading;
 #[cfg(test)]
 mod tests_banks;
 #[cfg(test)]
@@ -32,3 +38,74 @@ mod tests_overlaps;
 #[cfg(test)]
 mod tests_plume;
 pub(crate) mod timeline;
+
+use std::io::BufRead;
+
+pub use format::Format;
+pub use options::{Ambiguity, EventOrder, NilRead, OkFalse, Pairs, ReadOptions, Sessions, Written};
+pub use parsed::{Calls, ModelName, ParsedFile, ParsedHistory, Remark};
+
+use crate::history::{History, HistoryError, jsonl};
+use edn::Notation;
+use options::Choices;
+
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+
+/// Reads a history in any supported format.
+///
+/// # Errors
+///
+/// The format is unknown, the file is malformed, or the file contradicts `options`.
+pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile, HistoryError> {
+    if input.fill_buf()?.starts_with(BYTE_ORDER_MARK) {
+        input.consume(BYTE_ORDER_MARK.len());
+    }
+    let format = match options.format {
+        Some(format) => format,
+        None => format::detect(input.fill_buf()?)?,
+    };
+    let (choices, mut remarks) = (Choices::new(options), Vec::new());
+    let (history, format) = match format {
+        Format::Jsonl if options.initial.is_some() => {
+            let what =
+                "in a jsonl history every key begins without a value; help: leave out --initial";
+            return Err(HistoryError::Incompatible { what: what.to_string() });
+        }
+        Format::Jsonl => (expect_model(jsonl::read(input)?, options)?, format),
+        Format::Plume => {
+            let order = "the file orders only the transactions of each session";
+            remarks.extend([Remark::NoTimes, Remark::Order(order.to_string())]);
+            (expect_model(plume::read(input, options.initial.as_deref())?, options)?, format)
+        }
+        Format::JepsenLog => models::read(input, Notation::Log, &choices, &mut remarks)?,
+        Format::JepsenJson => models::read(input, Notation::Json, &choices, &mut remarks)?,
+        Format::JepsenEdn | Format::Knossos | Format::PorcupineKv => {
+            models::read(input, Notation::Edn, &choices, &mut remarks)?
+        }
+    };
+    Ok(ParsedFile { history, format, remarks, ambiguities: choices.into_ambiguities() })
+}
+
+/// Rejects a `--model` that contradicts a format which determines the model itself.
+fn expect_model(history: History, options: &ReadOptions) -> Result<ParsedHistory, HistoryError> {
+    let history = ParsedHistory::Operations(history);
+    match options.model {
+        Some(expected) if expected != history.model() => Err(HistoryError::Incompatible {
+            what: format!(
+                "expected a history of a {}, got one of a {}; help: leave out --model",
+                expected.name(),
+                history.model().name()
+            ),
+        }),
+        _ => Ok(history),
+    }
+}
+
+/// Like [`read`], but returns only the operations and the format.
+#[cfg(test)]
+pub(crate) fn open(
+    input: &mut dyn BufRead,
+    options: &ReadOptions,
+) -> Result<(ParsedHistory, Format), HistoryError> {
+    read(input, options).map(|file| (file.history, file.format))
+}

@@ -13,7 +13,7 @@
 use super::edn::{Edn, Notation};
 use super::events::{Asked, Invoked, shortened};
 use super::forms::Place;
-use crate::history::error::HistoryError;
+use crate::history::HistoryError;
 use bumpalo::Bump;
 
 /// Each answer is held against every open operation, which takes long with more of them.

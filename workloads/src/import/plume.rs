@@ -13,7 +13,7 @@ use std::io::{BufRead, Read as _};
 
 use rustc_hash::FxHashMap;
 
-use crate::checker::rw_register;
+use crate::history::Kind;
 use crate::history::{
     Header, History, HistoryError, Micros, Operation, OperationId, Operations, Stamp,
 };
@@ -78,7 +78,7 @@ pub(crate) fn read(
 ) -> Result<History, HistoryError> {
     let initial = Value::number(initial.map_or(Ok(0), |text| {
         let what = format!("--initial: expected a number for a plume history, got \"{text}\"");
-        text.parse().map_err(|_| HistoryError::Unfit { what })
+        text.parse().map_err(|_| HistoryError::Incompatible { what })
     })?);
     let mut keys: FxHashMap<i64, Key> = FxHashMap::default();
     let mut places: FxHashMap<i64, usize> = FxHashMap::default();
@@ -139,7 +139,7 @@ pub(crate) fn read(
     }
     let opening = opening(&recorded, initial);
     let operations = opening.into_iter().chain(recorded).zip(0..).map(operation).collect();
-    let header = Header { lacks_real_time: true, ..Header::new(rw_register::NAME, 0) };
+    let header = Header { lacks_real_time: true, ..Header::new(Kind::RwRegister, 0) };
     Ok(History { header, operations: Operations::in_order(operations), complete: true })
 }
 

@@ -1,9 +1,9 @@
 //! Banks as other tools write them.
 
 use super::tests_foreign::{all, one_by_one, told, told_as};
+use super::*;
 use crate::checker::consistency;
-use crate::history::*;
-use crate::recording::{ModelName, Recording};
+use crate::import::{ModelName, ParsedHistory};
 use crate::verdict::Verdict;
 
 #[test]
@@ -34,7 +34,7 @@ fn banks_keep_the_total_of_most_reads_or_of_the_caller() {
     ]);
     assert!(told(&first_is_wrong).contains("c0 read 0=10, read 1=9"), "{}", told(&first_is_wrong));
     let said = |total: &str| {
-        told_as(&right, &Reading { initial: Some(total.to_string()), ..Reading::default() })
+        told_as(&right, &ReadOptions { initial: Some(total.to_string()), ..ReadOptions::default() })
     };
     assert!(said("10").unwrap().contains("possible"));
     assert!(said("100").unwrap().contains("wrong-total"));
@@ -67,8 +67,8 @@ fn no_account_holds_what_no_transfers_left_there() {
     let wrong = ["{0 34, 1 66}", "{0 51, 1 49}"].map(text);
     let [one, two, three] = &right;
     let isolated = |text: &str| {
-        let (recording, _) = open(&mut text.as_bytes(), &Reading::default()).unwrap();
-        let Recording::Operations(history) = recording else { panic!("expected operations") };
+        let (recording, _) = open(&mut text.as_bytes(), &ReadOptions::default()).unwrap();
+        let ParsedHistory::Operations(history) = recording else { panic!("expected operations") };
         consistency::judge(&history, "snapshot-isolation".parse().unwrap()).verdict
     };
     assert_eq!([isolated(one), isolated(&wrong[0])], [Verdict::Unknown, Verdict::Fail]);
@@ -106,7 +106,7 @@ fn banks_let_nobody_overdraw_unless_they_are_told_to() {
       wrong-total: c0 read 0=10, read 1=absent from 0.003 s to 0.004 s.
         Accounts without a balance: 1. No account is ever closed, so the total cannot be compared.
     ");
-    let reading = Reading { model: Some(ModelName::BankWithDebts), ..Reading::default() };
+    let reading = ReadOptions { model: Some(ModelName::BankWithDebts), ..ReadOptions::default() };
     let told = told_as(&overdrawn, &reading).unwrap();
     assert_eq!(told, "jepsen-edn of a bank-with-debts, 3 operations: possible");
 }

@@ -1,48 +1,40 @@
 //! Histories as other tools write them, of every model, made by hand after what their formats say.
 
-use crate::checker::search::{Budget, Decision};
-use crate::history::*;
-use crate::recording::{ModelName, Recording};
+use super::*;
+use crate::import::ModelName;
+use crate::judge::assess;
 use crate::verdict::Verdict;
 
 /// What is found out about a file: format, model, decision; and what is wrong with it.
-pub(crate) fn told_as(text: &str, reading: &Reading) -> Result<String, String> {
+pub(crate) fn told_as(text: &str, reading: &ReadOptions) -> Result<String, String> {
     let (recording, format) =
         open(&mut text.as_bytes(), reading).map_err(|error| error.to_string())?;
-    let decision = recording.decide(Budget::default());
-    let what = match &decision {
-        Decision::Possible => "possible".to_string(),
-        Decision::Undecided(overrun) => format!("undecided, with {}", overrun.why),
-        Decision::Impossible(refusal) => {
+    let assessment = assess(&recording);
+    let what = match assessment.verdict {
+        Verdict::Pass => "possible".to_string(),
+        Verdict::Unknown => format!("undecided, with {}", assessment.reason()),
+        Verdict::Fail => {
             let mut why = String::from("impossible");
-            for judgement in recording.judge() {
-                for anomaly in judgement.anomalies {
-                    why += &format!("\n  {}: {}", anomaly.kind, anomaly.explanation.join("\n    "));
-                }
+            for anomaly in assessment.judgements.iter().flat_map(|judgement| &judgement.anomalies) {
+                why += &format!("\n  {}: {}", anomaly.kind, anomaly.explanation.join("\n    "));
             }
-            if !matches!(recording, Recording::Operations(_)) {
-                let explained = recording.explain(refusal).expect("a reason");
-                why += &format!("\n  {}", explained.sentences.join("\n  "));
+            if let Some(proof) = assessment.conclusion.and_then(|conclusion| conclusion.explanation)
+            {
+                why += &format!("\n  {}", proof.sentences.join("\n  "));
             }
             why
         }
     };
-    // A pass must be one by its judges as well.
-    if decision == Decision::Possible {
-        for judgement in recording.judge() {
-            assert_eq!(judgement.verdict, Verdict::Pass, "{judgement:?}");
-        }
-    }
     let model = recording.model().name();
     Ok(format!("{} of a {model}, {} operations: {what}", format.name(), recording.operations()))
 }
 
 pub(crate) fn told(text: &str) -> String {
-    told_as(text, &Reading::default()).unwrap_or_else(|error| error)
+    told_as(text, &ReadOptions::default()).unwrap_or_else(|error| error)
 }
 
 fn modelled(text: &str, model: ModelName) -> String {
-    let reading = Reading { model: Some(model), ..Reading::default() };
+    let reading = ReadOptions { model: Some(model), ..ReadOptions::default() };
     told_as(text, &reading).unwrap_or_else(|error| error)
 }
 
@@ -227,20 +219,17 @@ fn an_index_that_counts_no_events_leaves_the_order_to_the_lines_and_that_is_said
         .replace(":index 1, :process 0, :type :ok", ":index 3, :process 0, :type :ok")
         .replace(":index 2, :process 1, :type :ok", ":index 4, :process 1, :type :ok");
     let twice = format!("{run}\n{run}");
-    let read = |text: &str| match crate::history::read(&mut text.as_bytes(), &Reading::default()) {
-        Ok(Opened { recording, remarks, .. }) => {
-            format!(
-                "{}: {:?}: {remarks:?}",
-                recording.model().name(),
-                recording.decide(Budget::default())
-            )
+    let read = |text: &str| match crate::import::read(&mut text.as_bytes(), &ReadOptions::default())
+    {
+        Ok(ParsedFile { history: recording, remarks, .. }) => {
+            format!("{}: {:?}: {remarks:?}", recording.model().name(), assess(&recording).verdict)
         }
         Err(error) => error.to_string(),
     };
     let all = [operations, &each, &shuffled, &doubled, &twice].map(read).join("\n");
     insta::assert_snapshot!(all, @r#"
-    register: Possible: [Order("that of the lines, not of :index: several events have the :index 1"), NoTimes]
-    register: Possible: [Order("that of the lines, not of :index: several events have the :index 1"), NoTimes]
+    register: Pass: [Order("that of the lines, not of :index: several events have the :index 1"), NoTimes]
+    register: Pass: [Order("that of the lines, not of :index: several events have the :index 1"), NoTimes]
     line 3, column 9: expected an :index greater than 2, that of the event before, got 0: events are missing, duplicated or out of order
       = help: if the lines are in order and :index counts something else, remove it
     line 3, column 9: expected an :index greater than 2, that of the event before, got 1: events are missing, duplicated or out of order
@@ -299,7 +288,7 @@ fn registers_of_transactions_begin_as_their_tool_lets_them_begin() {
         (1, "txn", "[[:r :x nil]]", "[[:r :x 1]]"),
         (1, "txn", "[[:r :x nil]]", "[[:r :x nil]]"),
     ]);
-    let unknown = Reading { nil_read: Some(NilRead::Unknown), ..Reading::default() };
+    let unknown = ReadOptions { nil_read: Some(NilRead::Unknown), ..ReadOptions::default() };
     let is_possible = |text: &str| told_as(text, &unknown).unwrap().ends_with(": possible");
     assert!(is_possible(&knossos) && !is_possible(&elle));
     insta::assert_snapshot!(all(&[&elle, &knossos, fork, &repeated]), @"
@@ -395,7 +384,7 @@ fn counters_add_up_in_some_order() {
     jepsen-edn of a counter, 3 operations: impossible
       All additions that c1's read can have seen make at most 5. It read 6.
     "#);
-    let later = Reading { initial: Some("7".to_string()), ..Reading::default() };
+    let later = ReadOptions { initial: Some("7".to_string()), ..ReadOptions::default() };
     let nine = one_by_one(&[(0, "add", "2", "2"), (1, "read", "nil", "9")]);
     assert!(told_as(&nine, &later).unwrap().contains("possible"));
     let set = one_by_one(&[(0, "add", "2", "2"), (1, "read", "nil", "#{2}")]);
@@ -487,7 +476,7 @@ fn commas_are_spaces() {
 #[test]
 fn what_is_no_history_is_refused_with_the_reason() {
     let bytes = |bytes: &[u8]| {
-        open(&mut &bytes[..], &Reading::default()).map(|_| ()).unwrap_err().to_string()
+        open(&mut &bytes[..], &ReadOptions::default()).map(|_| ()).unwrap_err().to_string()
     };
     let refused = [
         bytes(b"\x1f\x8b\x08\x00\x00\x00"),
@@ -717,7 +706,7 @@ fn values_that_come_twice_and_what_failed_are_told_apart() {
         (0, "drain", "nil", "[2 1]"),
         (0, "enqueue", "3", "3"),
     ];
-    let reading = Reading { model: Some(ModelName::FifoQueue), ..Reading::default() };
+    let reading = ReadOptions { model: Some(ModelName::FifoQueue), ..ReadOptions::default() };
     let told = |text: &str| told_as(text, &reading).unwrap();
     let swapped = one_by_one(&swapped);
     assert!(told(&swapped).contains("impossible"), "{}", told(&swapped));

@@ -1,15 +1,16 @@
 //! Levels of consistency, asked of histories as other tools write them.
 
 use super::tests_foreign::{one_by_one, told};
+use super::*;
 use crate::checker::consistency;
-use crate::history::*;
-use crate::recording::{ModelName, Recording};
+use crate::import::{ModelName, ParsedHistory};
 
 /// What a level says of a history of a model, or of one that tells its model itself.
 fn judged(text: &str, model: Option<ModelName>, initial: Option<&str>, level: &str) -> String {
-    let reading = Reading { model, initial: initial.map(String::from), ..Reading::default() };
+    let reading =
+        ReadOptions { model, initial: initial.map(String::from), ..ReadOptions::default() };
     let (recording, _) = open(&mut text.as_bytes(), &reading).unwrap();
-    let Recording::Operations(history) = recording else { panic!("it has levels") };
+    let ParsedHistory::Operations(history) = recording else { panic!("it has levels") };
     let judgement = consistency::judge(&history, level.parse().unwrap());
     let found = judgement.found.keys().map(|kind| format!(", {kind}")).collect::<String>();
     format!("{level}: {}{found}", judgement.verdict)
@@ -238,7 +239,7 @@ fn a_drain_takes_elements_in_their_order_also_while_others_are_added() {
             {{:type :invoke, :f :enqueue, :value 3, :process 2}}
             {{:type :ok, :f :enqueue, :value 3, :process 2}}"
         );
-        let reading = Reading { model: Some(ModelName::FifoQueue), ..Reading::default() };
+        let reading = ReadOptions { model: Some(ModelName::FifoQueue), ..ReadOptions::default() };
         super::tests_foreign::told_as(&text, &reading).unwrap()
     };
     assert!(drained("2", "[1 2]").ends_with(": possible"), "{}", drained("2", "[1 2]"));
@@ -268,7 +269,7 @@ fn a_drain_without_an_answer_took_any_of_what_was_left_and_nothing_else() {
         text("", "info", "[1 2 3]"),
     ];
     let said = |model| {
-        let reading = Reading { model: Some(model), ..Reading::default() };
+        let reading = ReadOptions { model: Some(model), ..ReadOptions::default() };
         let one = |text: &String| super::tests_foreign::told_as(text, &reading).unwrap();
         texts.iter().map(one).map(|it| it.lines().next().unwrap().to_string()).collect::<Vec<_>>()
     };

@@ -1,7 +1,7 @@
 //! Histories of several objects, of which only some models know more than one.
 
 use super::tests_foreign::{one_by_one, told};
-use crate::history::{NilRead, Reading, open};
+use crate::import::{NilRead, ReadOptions, open};
 use crate::verdict::Verdict;
 
 #[test]
@@ -28,8 +28,10 @@ fn several_locks_or_queues_in_one_file_are_refused_and_one_is_judged() {
 #[test]
 fn a_register_whose_reads_say_nothing_is_undecided() {
     let text = one_by_one(&[(0, "write", "1", "1"), (1, "read", "nil", "nil")]);
-    let reading = Reading { nil_read: Some(NilRead::Unknown), ..Reading::default() };
+    let reading = ReadOptions { nil_read: Some(NilRead::Unknown), ..ReadOptions::default() };
     let (recording, _) = open(&mut text.as_bytes(), &reading).unwrap();
-    let [judgement] = &recording.judge()[..] else { panic!("a register has one judge") };
+    let [judgement] = &crate::judge::assess(&recording).judgements[..] else {
+        panic!("a register has one judge")
+    };
     assert_eq!(judgement.verdict, Verdict::Unknown, "{judgement:?}");
 }

@@ -3,10 +3,10 @@
 
 use super::tests_foreign::{all, one_by_one, told};
 use crate::checker::consistency;
-use crate::history::{Reading, Remark, open, read};
-use crate::recording::Recording;
+use crate::history::level::Level;
+use crate::import::ParsedHistory;
+use crate::import::{ReadOptions, Remark, open, read};
 use crate::verdict::Verdict;
-use crate::verdict::level::Level;
 
 fn event(process: &str, kind: &str, function: &str, value: &str) -> String {
     format!("{{{process}:type :{kind}, :f :{function}, :value {value}}}\n")
@@ -60,7 +60,7 @@ fn an_answer_ends_the_one_open_operation_of_its_process_that_it_fits() {
     jepsen-edn of a register, 2 operations: possible
     ");
     let text = texts[1].as_bytes();
-    let remarks = read(&mut &*text, &Reading::default()).unwrap().remarks;
+    let remarks = read(&mut &*text, &ReadOptions::default()).unwrap().remarks;
     assert!(matches!(&remarks[0], Remark::Clients(why) if why.starts_with("process 3 had")));
     // Which of two equal writes failed decides how early the other one can have been.
     let write = |kind: &str| event("", kind, "write", "1");
@@ -169,8 +169,8 @@ fn keyed_sets_are_held_against_every_level() {
             (1, "read", "[5 nil]", seen),
             (1, "read", "[6 nil]", "[6 #{0}]"),
         ]);
-        let (recording, _) = open(&mut text.as_bytes(), &Reading::default()).unwrap();
-        let Recording::Operations(history) = recording else { panic!("{recording:?}") };
+        let (recording, _) = open(&mut text.as_bytes(), &ReadOptions::default()).unwrap();
+        let ParsedHistory::Operations(history) = recording else { panic!("{recording:?}") };
         consistency::judge(&history, Level::named(level)).verdict
     };
     let prefix = "consistent-prefix";

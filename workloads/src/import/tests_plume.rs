@@ -1,17 +1,17 @@
 //! The text format of Plume, PolySI and AWDIT.
 
+use super::*;
 use crate::checker::consistency;
-use crate::history::*;
-use crate::recording::Recording;
+use crate::import::ParsedHistory;
 use crate::verdict::Verdict;
 
-fn opened(text: &str) -> Result<Recording, String> {
-    let opened = open(&mut text.as_bytes(), &Reading::default());
+fn opened(text: &str) -> Result<ParsedHistory, String> {
+    let opened = open(&mut text.as_bytes(), &ReadOptions::default());
     opened.map(|(recording, _)| recording).map_err(|error| error.to_string())
 }
 
 fn judged(text: &str, level: &str) -> String {
-    let Ok(Recording::Operations(history)) = opened(text) else { panic!("{text} has levels") };
+    let Ok(ParsedHistory::Operations(history)) = opened(text) else { panic!("{text} has levels") };
     let judgement = consistency::judge(&history, level.parse().unwrap());
     let found: String = judgement.found.keys().map(|kind| format!(" {kind}")).collect();
     format!("{}{found}", judgement.verdict)
@@ -53,12 +53,19 @@ fn the_order_of_the_lines_is_not_taken_for_real_time() {
         ] {
             assert_eq!(judged(text, level), "unknown", "{level}: {text}");
         }
-        assert_eq!(opened(text).unwrap().judge()[0].verdict, Verdict::Unknown, "{text}");
+        assert_eq!(
+            crate::judge::assess(&opened(text).unwrap()).judgements[0].verdict,
+            Verdict::Unknown,
+            "{text}"
+        );
         assert_eq!(judged(text, "strong-session-serializable"), "pass", "{text}");
     }
     let misses_own = "w(1,5,0,0)\nr(1,0,0,1)\n";
     assert_eq!(judged(misses_own, "strict-serializable"), "fail read-your-writes");
-    assert_eq!(opened(misses_own).unwrap().judge()[0].verdict, Verdict::Fail);
+    assert_eq!(
+        crate::judge::assess(&opened(misses_own).unwrap()).judgements[0].verdict,
+        Verdict::Fail
+    );
 }
 
 #[test]

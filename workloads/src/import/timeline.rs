@@ -10,7 +10,7 @@ use rustc_hash::FxHashSet;
 use super::edn::Edn;
 use super::events::shortened;
 use super::forms::{Event, Place};
-use crate::history::error::HistoryError;
+use crate::history::HistoryError;
 
 /// A time in billionths of the unit of its file. It only orders events.
 pub(crate) type Time = i128;

@@ -2,7 +2,7 @@
 //! absent at first. Values may repeat, which is what sets it apart from
 //! [`crate::checker::linearizable`].
 
-use crate::history::{History, MISMATCH, Operation, OperationId};
+use crate::history::{History, Operation, OperationId};
 use crate::model::{Asked, Call, CallOf, Model};
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 
@@ -223,7 +223,9 @@ fn call(operation: &Operation) -> Option<CallOf<Register>> {
         Outcome::Ok(Reply::Compared { swapped: false, observed }) => {
             Some(Output::Refused(*observed))
         }
-        Outcome::Fail(reason) if is_swap && &*reason.0 == MISMATCH => Some(Output::RefusedSilently),
+        Outcome::Fail(reason) if is_swap && &*reason.0 == crate::operation::Reason::MISMATCH => {
+            Some(Output::RefusedSilently)
+        }
         Outcome::Info(_) if !operation.op.is_read() => None,
         Outcome::Ok(_) | Outcome::Fail(_) | Outcome::Info(_) => return None,
     };

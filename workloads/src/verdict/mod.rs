@@ -4,7 +4,6 @@
 //! Turning verdicts into results is the harness's work (`evidence`, `gate`).
 
 mod explain;
-pub mod level;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,6 +11,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::history::OperationId;
+use crate::history::level::Guarantee;
 use crate::operation::Key;
 
 /// Three values, never two: what was not decided is not a pass.
@@ -138,6 +138,17 @@ anomalies! {
         "a later grant of a lock has a smaller fencing token than an earlier one";
     StaleToken "stale-token"
         "a write with an older fencing token took effect after a write with a newer one";
+}
+
+impl From<Guarantee> for AnomalyKind {
+    /// Returns the anomaly that violates a session guarantee.
+    fn from(guarantee: Guarantee) -> Self {
+        match guarantee {
+            Guarantee::MonotonicReads => AnomalyKind::MonotonicReads,
+            Guarantee::MonotonicWrites => AnomalyKind::MonotonicWrites,
+            Guarantee::ReadYourWrites => AnomalyKind::ReadYourWrites,
+        }
+    }
 }
 
 impl fmt::Display for AnomalyKind {

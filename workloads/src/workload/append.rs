@@ -1,31 +1,17 @@
 //! The `append` workload: unique elements are appended to a few lists, and whole lists are read.
 //! With `steps` above one, several of these at once make a transaction. A list that is full makes
-//! way for the next, so that reads stay short and the history linear. Called through `workload`.
+//! way for the next, so that reads stay short and the history linear.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
-use crate::checker::{self, Checker};
-use crate::counted;
+use super::{Generator, Workload};
+use crate::history::level::Level;
+use crate::names::counted;
 use crate::operation::{
     Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Step, Transaction, Value,
 };
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "append";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str = "appends to lists and reads of lists, alone or in transactions";
-
-/// What must hold of a history of lists.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "list", check: checker::list::check },
-    Checker { name: "transactions", check: checker::transactions::check },
-    Checker { name: "lost-write", check: checker::final_state::lost_write::check_lists },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `append` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,8 +45,8 @@ const STEPS_MAX: u8 = 16;
 /// How many lists are in use at a time: few, so that transactions meet.
 const OPEN: usize = 4;
 
-impl AppendSpec {
-    pub(super) fn describe(&self) -> String {
+impl Workload for AppendSpec {
+    fn describe(&self) -> String {
         let steps = match self.steps {
             1 => String::new(),
             steps => format!(", transactions of up to {steps} steps"),
@@ -69,7 +55,7 @@ impl AppendSpec {
         format!("append, {lists} of up to {}{steps}", counted(self.elements.into(), "element"))
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         let ranges = [
             ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
             ("elements", self.elements, 1, ELEMENTS_MAX, "one value holds the whole list"),
@@ -85,14 +71,14 @@ impl AppendSpec {
         super::in_ranges(&ranges)
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         match self.steps {
             1 => vec![Capability::ListAppend],
             _ => vec![Capability::ListAppend, Capability::Transaction],
         }
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         match (self.steps, self.reads) {
             (1, 0) => vec![OpKind::Append],
             (1, _) => vec![OpKind::Append, OpKind::ReadList],
@@ -100,18 +86,22 @@ impl AppendSpec {
         }
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> AppendGenerator {
-        AppendGenerator {
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        Box::new(AppendGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
             open: (0..self.keys).take(OPEN).map(|list| (list, 0)).collect(),
             next_list: self.keys.min(OPEN as u32),
             next_element: 1,
-        }
+        })
     }
 
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         (0..self.keys).map(|list| Op::ReadList { key: key(list), consistency }).collect()
+    }
+
+    fn supports(&self, _level: Level) -> bool {
+        true
     }
 }
 
@@ -119,8 +109,7 @@ fn key(list: u32) -> Key {
     Key::new(format!("l{list}"))
 }
 
-/// The generator of the `append` workload.
-pub(super) struct AppendGenerator {
+struct AppendGenerator {
     spec: AppendSpec,
     random: Stream,
     /// The lists in use, and how much has been appended to each.

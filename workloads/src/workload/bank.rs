@@ -3,31 +3,17 @@
 //!
 //! A transfer says what it takes the two balances to be and what they become, so that any target
 //! with conditional transactions can carry it out; where the balances are others it reads them and
-//! changes nothing. A balance may become negative. Called through `workload`.
+//! changes nothing. A balance may become negative.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
-use crate::checker::{self, Checker};
+use super::{Generator, Workload};
 use crate::operation::{
     Capability, ClientId, Condition, Consistency, Key, Op, OpKind, Outcome, Reply, Step, StepReply,
     Transaction, Value,
 };
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "bank";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str = "transfers between accounts and reads of all accounts; the total \
-                                  must not change";
-
-/// What must hold of a history of a bank.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "bank", check: checker::bank::check },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `bank` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,12 +40,12 @@ const OPENING: i64 = 100;
 /// What a transfer moves, at most.
 const AMOUNT_MAX: i64 = 5;
 
-impl BankSpec {
-    pub(super) fn describe(&self) -> String {
+impl Workload for BankSpec {
+    fn describe(&self) -> String {
         format!("bank, {} accounts", self.accounts)
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         let accounts = u32::from(self.accounts);
         super::in_ranges(&[
             ("accounts", accounts, 2, u32::from(ACCOUNTS_MAX), "one read covers all accounts"),
@@ -67,27 +53,29 @@ impl BankSpec {
         ])
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         vec![Capability::Transaction]
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         vec![OpKind::Transaction, OpKind::ReadTransaction]
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> BankGenerator {
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
         let balances = vec![None; usize::from(self.accounts)];
-        BankGenerator { spec: self.clone(), random: seed.stream("workload"), balances }
+        Box::new(BankGenerator { spec: self.clone(), random: seed.stream("workload"), balances })
     }
 
     /// All accounts in one transaction; what a node holds by itself, account by account.
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         match consistency {
             Consistency::Linearizable => vec![self.read_all()],
             _ => self.keys().map(|key| Op::Read { key, consistency }).collect(),
         }
     }
+}
 
+impl BankSpec {
     fn read_all(&self) -> Op {
         let then = self.keys().map(Step::Read).collect();
         Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }))
@@ -102,8 +90,7 @@ fn key(account: usize) -> Key {
     Key::new(format!("a{account}"))
 }
 
-/// The generator of the `bank` workload.
-pub(super) struct BankGenerator {
+struct BankGenerator {
     spec: BankSpec,
     random: Stream,
     /// What was last seen of each account.

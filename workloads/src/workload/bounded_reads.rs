@@ -1,28 +1,14 @@
 //! The `bounded-reads` workload: writes of registers, and reads that may be so old and no older,
-//! wherever they are asked. Called through `workload`.
+//! wherever they are asked.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
 use super::register::key;
-use crate::checker::{self, Checker};
-use crate::counted;
-use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Outcome, Value};
+use super::{Generator, Workload};
+use crate::names::counted;
+use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Value};
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "bounded-reads";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str = "writes of registers, and reads that may be stale up to a given \
-                                  age";
-
-/// What must hold of a history of bounded reads.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "bounded-staleness", check: checker::staleness::bounded::check_bounds },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `bounded-reads` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,13 +34,13 @@ const KEYS_MAX: u32 = 10_000;
 /// A bound beyond the longest run would promise nothing.
 const WITHIN_MAX: u32 = 3_600_000;
 
-impl BoundedReadsSpec {
-    pub(super) fn describe(&self) -> String {
+impl Workload for BoundedReadsSpec {
+    fn describe(&self) -> String {
         let keys = counted(self.keys.into(), "key");
-        format!("{NAME}, {keys}, at most {} ms old", self.within_ms)
+        format!("bounded-reads, {keys}, at most {} ms old", self.within_ms)
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         super::in_ranges(&[
             ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
             ("reads", u32::from(self.reads), 1, 99, "both reads and writes are needed"),
@@ -62,25 +48,28 @@ impl BoundedReadsSpec {
         ])
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         vec![Capability::BoundedRead]
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         vec![OpKind::Read, OpKind::Write]
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> BoundedReadsGenerator {
-        BoundedReadsGenerator { spec: self.clone(), random: seed.stream("workload"), next_value: 1 }
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        Box::new(BoundedReadsGenerator {
+            spec: self.clone(),
+            random: seed.stream("workload"),
+            next_value: 1,
+        })
     }
 
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         (0..self.keys).map(|index| Op::Read { key: key(index), consistency }).collect()
     }
 }
 
-/// The generator of the `bounded-reads` workload.
-pub(super) struct BoundedReadsGenerator {
+struct BoundedReadsGenerator {
     spec: BoundedReadsSpec,
     random: Stream,
     /// Values count upwards over all keys, so that a value in a explanation names one operation.
@@ -97,8 +86,6 @@ impl Generator for BoundedReadsGenerator {
         self.next_value += 1;
         Some(Op::Write { key, value })
     }
-
-    fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
 }
 
 #[cfg(test)]

@@ -1,26 +1,13 @@
 //! The `counter` workload: increments by one of a few counters, and reads. Every increment is
-//! answered with the sum, which puts them in one order. Called through `workload`.
+//! answered with the sum, which puts them in one order.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
-use crate::checker::{self, Checker};
-use crate::counted;
-use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome};
+use super::{Generator, Workload};
+use crate::names::counted;
+use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind};
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "counter";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str = "increments by one and reads of a few counters";
-
-/// What must hold of a history of counters.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "counter", check: checker::counter::check },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `counter` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,34 +28,34 @@ impl Default for CounterSpec {
 /// Every counter is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
-impl CounterSpec {
-    pub(super) fn describe(&self) -> String {
+impl Workload for CounterSpec {
+    fn describe(&self) -> String {
         format!("counter, {}", counted(self.keys.into(), "key"))
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         super::in_ranges(&[
             ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
             ("reads", u32::from(self.reads), 0, 99, "a run that adds nothing proves nothing"),
         ])
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         vec![Capability::Increment]
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         match self.reads {
             0 => vec![OpKind::Increment],
             _ => vec![OpKind::Increment, OpKind::Read],
         }
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> CounterGenerator {
-        CounterGenerator { spec: self.clone(), random: seed.stream("workload") }
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        Box::new(CounterGenerator { spec: self.clone(), random: seed.stream("workload") })
     }
 
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         (0..self.keys).map(|counter| Op::Read { key: key(counter), consistency }).collect()
     }
 }
@@ -77,8 +64,7 @@ fn key(counter: u32) -> Key {
     Key::new(format!("n{counter}"))
 }
 
-/// The generator of the `counter` workload.
-pub(super) struct CounterGenerator {
+struct CounterGenerator {
     spec: CounterSpec,
     random: Stream,
 }
@@ -92,8 +78,6 @@ impl Generator for CounterGenerator {
             Op::Increment { key, by: 1 }
         })
     }
-
-    fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
 }
 
 #[cfg(test)]

@@ -1,29 +1,15 @@
 //! The `deletes` workload: keys that are written, deleted and written again. What was deleted must
-//! stay gone: a snapshot that forgets a delete, or a replica that missed it, brings it back. Called
-//! through `workload`.
+//! stay gone: a snapshot that forgets a delete, or a replica that missed it, brings it back.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
 use super::register::key;
-use crate::checker::{self, Checker};
-use crate::counted;
-use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Outcome, Value};
+use super::{Generator, Workload};
+use crate::history::level::Level;
+use crate::names::counted;
+use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Value};
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "deletes";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str = "writes, reads and deletes of many keys";
-
-/// What must hold of a history with deletes. The check for lost writes is not among them: it looks at
-/// final reads alone, and they cannot tell a lost write from a deleted one.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "linearizable", check: checker::linearizable::check_registers },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `deletes` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,12 +32,12 @@ impl Default for DeletesSpec {
 /// Every key is read one by one at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
-impl DeletesSpec {
-    pub(super) fn describe(&self) -> String {
-        format!("{NAME}, {}", counted(self.keys.into(), "key"))
+impl Workload for DeletesSpec {
+    fn describe(&self) -> String {
+        format!("deletes, {}", counted(self.keys.into(), "key"))
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         let rest = 99 - u32::from(self.reads).min(98);
         super::in_ranges(&[
             ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
@@ -60,25 +46,32 @@ impl DeletesSpec {
         ])
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         vec![Capability::Delete]
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         vec![OpKind::Read, OpKind::Write, OpKind::Delete]
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> DeletesGenerator {
-        DeletesGenerator { spec: self.clone(), random: seed.stream("workload"), next_value: 1 }
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        Box::new(DeletesGenerator {
+            spec: self.clone(),
+            random: seed.stream("workload"),
+            next_value: 1,
+        })
     }
 
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         (0..self.keys).map(|index| Op::Read { key: key(index), consistency }).collect()
+    }
+
+    fn supports(&self, _level: Level) -> bool {
+        true
     }
 }
 
-/// The generator of the `deletes` workload.
-pub(super) struct DeletesGenerator {
+struct DeletesGenerator {
     spec: DeletesSpec,
     random: Stream,
     /// Values count upwards over all keys, so that a value in an explanation names one operation.
@@ -99,8 +92,6 @@ impl Generator for DeletesGenerator {
         self.next_value += 1;
         Some(Op::Write { key, value })
     }
-
-    fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
 }
 
 #[cfg(test)]
@@ -113,8 +104,8 @@ mod tests {
     fn a_deleted_value_that_comes_back_is_no_order_of_operations() {
         let deleted = "c1 n1 10-20 write r0=1\nc1 n1 30-40 delete r0";
         let judged = |read: &str| {
-            let history = testing::history(NAME, &format!("{deleted}\n{read}"));
-            crate::workload::judge(&history)[0].verdict
+            let history = testing::history("deletes", &format!("{deleted}\n{read}"));
+            crate::checker::run_all(&history)[0].verdict
         };
         assert_eq!(judged("c2 n2 50-60 read r0=absent"), Verdict::Pass);
         assert_eq!(judged("c2 n2 50-60 read r0=1"), Verdict::Fail);

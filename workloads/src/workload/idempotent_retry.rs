@@ -1,7 +1,7 @@
 //! The `idempotent-retry` workload: appends under an idempotency key, sent again when the answer was
 //! lost, and now and then although it was not. A store that knows the key does each once; one that
 //! does not leaves an element twice. Sending again is an operation of its own: a client of the
-//! harness never retries. Called through `workload`.
+//! harness never retries.
 
 use std::collections::VecDeque;
 
@@ -9,27 +9,12 @@ use rand::RngExt;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
-use crate::checker::{self, Checker};
-use crate::counted;
+use super::{Generator, Workload};
+use crate::names::counted;
 use crate::operation::{
     Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, RequestKey, Value,
 };
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "idempotent-retry";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str =
-    "appends that are sent again with the same idempotency key; each must be done once";
-
-/// What must hold of a history of requests that are sent again.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "list", check: checker::list::check },
-    Checker { name: "lost-write", check: checker::final_state::lost_write::check_lists },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `idempotent-retry` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,13 +52,13 @@ const SENDINGS_MAX: u8 = 4;
 /// operations of the clients take places too.
 const APART_MAX: u32 = 10_000;
 
-impl IdempotentRetrySpec {
-    pub(super) fn describe(&self) -> String {
+impl Workload for IdempotentRetrySpec {
+    fn describe(&self) -> String {
         let lists = counted(self.keys.into(), "list");
-        format!("{NAME}, {lists} of up to {}", counted(self.elements.into(), "element"))
+        format!("idempotent-retry, {lists} of up to {}", counted(self.elements.into(), "element"))
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         super::in_ranges(&[
             ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
             ("elements", self.elements, 1, ELEMENTS_MAX, "one value holds the whole list"),
@@ -83,29 +68,29 @@ impl IdempotentRetrySpec {
         ])
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         vec![Capability::ListAppend, Capability::IdempotencyKey]
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         match self.reads {
             0 => vec![OpKind::Append],
             _ => vec![OpKind::Append, OpKind::ReadList],
         }
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> RetryGenerator {
-        RetryGenerator {
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        Box::new(RetryGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
             appended: 0,
             again: VecDeque::new(),
             later: VecDeque::new(),
             sent: FxHashMap::default(),
-        }
+        })
     }
 
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         (0..self.keys).map(|list| Op::ReadList { key: key(list), consistency }).collect()
     }
 }
@@ -114,8 +99,7 @@ fn key(list: u32) -> Key {
     Key::new(format!("l{list}"))
 }
 
-/// The generator of the `idempotent-retry` workload.
-pub(super) struct RetryGenerator {
+struct RetryGenerator {
     spec: IdempotentRetrySpec,
     random: Stream,
     /// Over all lists, one after the other.

@@ -1,6 +1,6 @@
 //! The `lock` workload: clients take locks for a while, write what the locks protect, and give them
 //! back; now and then one sleeps beyond its time to live and writes all the same, as a process does
-//! that was stopped between its last look at the clock and its write. Called through `workload`.
+//! that was stopped between its last look at the clock and its write.
 
 use std::time::Duration;
 
@@ -8,28 +8,12 @@ use rand::RngExt;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
-use crate::checker::{self, Checker};
-use crate::counted;
+use super::{Generator, Workload};
+use crate::names::counted;
 use crate::operation::{
     Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, Token, Value,
 };
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "lock";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str =
-    "takes locks and writes to what they protect, sometimes too late, with an old token";
-
-/// What must hold of a history of locks.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "lock", check: checker::lock::check },
-    Checker { name: "linearizable", check: checker::lock::check_values },
-    Checker { name: "lost-write", check: checker::lock::check_lost },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `lock` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,14 +48,14 @@ const TTL_MS_MIN: u32 = 100;
 /// Writes of one holder, at most; many short tenures show more than few long ones.
 const WRITES_MAX: u8 = 3;
 
-impl LockSpec {
-    pub(super) fn describe(&self) -> String {
+impl Workload for LockSpec {
+    fn describe(&self) -> String {
         let fencing = if self.fencing { "with" } else { "without" };
         let locks = counted(self.locks.into(), "lock");
-        format!("{NAME}, {locks} of {} ms, {fencing} fencing tokens", self.ttl_ms)
+        format!("lock, {locks} of {} ms, {fencing} fencing tokens", self.ttl_ms)
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         let late = u32::from(self.late);
         super::in_ranges(&[
             ("locks", self.locks, 1, LOCKS_MAX, "each resource is read at the end"),
@@ -86,14 +70,14 @@ impl LockSpec {
         ])
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         match self.fencing {
             true => vec![Capability::Lock, Capability::FencingToken],
             false => vec![Capability::Lock],
         }
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         let (write, read) = match self.fencing {
             true => (OpKind::WriteGuarded, OpKind::ReadGuarded),
             false => (OpKind::Write, OpKind::Read),
@@ -101,19 +85,21 @@ impl LockSpec {
         vec![OpKind::Acquire, OpKind::Renew, OpKind::Release, write, read]
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> LockGenerator {
-        LockGenerator {
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        Box::new(LockGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
             next_value: 1,
             holders: FxHashMap::default(),
-        }
+        })
     }
 
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         (0..self.locks).map(|lock| self.read(lock, consistency)).collect()
     }
+}
 
+impl LockSpec {
     fn read(&self, lock: u32, consistency: Consistency) -> Op {
         match self.fencing {
             true => Op::ReadGuarded { resource: resource(lock), consistency },
@@ -141,8 +127,7 @@ struct Holder {
     is_late: bool,
 }
 
-/// The generator of the `lock` workload.
-pub(super) struct LockGenerator {
+struct LockGenerator {
     spec: LockSpec,
     random: Stream,
     next_value: i64,

@@ -1,28 +1,15 @@
 //! The `queue` workload: elements are added to a few queues and taken from them, first in, first out.
 //! Whoever adds or takes says at which place it expects the end or the front, as it was last seen; who
-//! is late is told where to go on, and goes on with an operation of its own. Called through `workload`.
+//! is late is told where to go on, and goes on with an operation of its own.
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
-use crate::checker::{self, Checker};
-use crate::counted;
+use super::{Generator, Workload};
+use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, Value};
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "queue";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str = "adds elements to queues and takes them out, first in, first out";
-
-/// What must hold of a history of queues.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "queue", check: checker::queue::check },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `queue` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,12 +33,12 @@ const QUEUES_MAX: u32 = 1_000;
 /// More than half of 100 lets a queue grow, and all of it is one answer at the end.
 const ENQUEUES_MAX: u32 = 80;
 
-impl QueueSpec {
-    pub(super) fn describe(&self) -> String {
-        format!("{NAME}, {}", counted(self.queues.into(), "queue"))
+impl Workload for QueueSpec {
+    fn describe(&self) -> String {
+        format!("queue, {}", counted(self.queues.into(), "queue"))
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         super::in_ranges(&[
             ("queues", self.queues, 1, QUEUES_MAX, "each is read at the end"),
             (
@@ -64,25 +51,25 @@ impl QueueSpec {
         ])
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         vec![Capability::Transaction, Capability::AtomicList]
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         vec![OpKind::Enqueue, OpKind::Dequeue]
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> QueueGenerator {
-        QueueGenerator {
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        Box::new(QueueGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
             next_value: 1,
             ends: FxHashMap::default(),
             fronts: FxHashMap::default(),
-        }
+        })
     }
 
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         (0..self.queues).map(|queue| Op::ReadQueue { queue: key(queue), consistency }).collect()
     }
 }
@@ -91,8 +78,7 @@ fn key(queue: u32) -> Key {
     Key::new(format!("q{queue}"))
 }
 
-/// The generator of the `queue` workload.
-pub(super) struct QueueGenerator {
+struct QueueGenerator {
     spec: QueueSpec,
     random: Stream,
     /// Values count upwards over all queues, so that a value in a explanation names one operation.

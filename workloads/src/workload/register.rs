@@ -1,28 +1,15 @@
 //! The `register` workload: reads, writes and compare-and-sets of a few keys. Every written value
 //! is used once, and a compare-and-set expects what was last seen of its key, so that the exact
-//! near-linear checker applies. Called through `workload`.
+//! near-linear checker applies.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
-use crate::checker::{self, Checker};
-use crate::counted;
+use super::{Generator, Workload};
+use crate::history::level::Level;
+use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, Value};
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "register";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str = "reads, writes and compare-and-sets of a few keys";
-
-/// What must hold of a history of registers.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "linearizable", check: checker::linearizable::check_registers },
-    Checker { name: "lost-write", check: checker::final_state::lost_write::check_registers },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `register` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,13 +39,13 @@ const KEYS_MAX: u32 = 10_000;
 /// occur in runs so calm that the last one seen always holds.
 const OUTDATED: u8 = 25;
 
-impl RegisterSpec {
-    pub(super) fn describe(&self) -> String {
+impl Workload for RegisterSpec {
+    fn describe(&self) -> String {
         let hot = if self.hot == 0 { String::new() } else { format!(", {} % on r0", self.hot) };
         format!("register, {}{hot}", counted(self.keys.into(), "key"))
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         if self.keys == 0 || self.keys > KEYS_MAX {
             return Err(format!(
                 "keys: expected 1 to {KEYS_MAX} (each is read at the end), got {}",
@@ -84,11 +71,11 @@ impl RegisterSpec {
         Ok(())
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         if self.compare_and_sets > 0 { vec![Capability::CompareAndSet] } else { Vec::new() }
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         let writes = 100 - self.reads.saturating_add(self.compare_and_sets).min(100);
         [
             (OpKind::Read, self.reads),
@@ -100,20 +87,26 @@ impl RegisterSpec {
         .collect()
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> RegisterGenerator {
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
         let keys = self.keys().map(|key| Register { key, last: None, before: None }).collect();
-        RegisterGenerator {
+        Box::new(RegisterGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
             registers: keys,
             next_value: 1,
-        }
+        })
     }
 
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         self.keys().map(|key| Op::Read { key, consistency }).collect()
     }
 
+    fn supports(&self, _level: Level) -> bool {
+        true
+    }
+}
+
+impl RegisterSpec {
     fn keys(&self) -> impl Iterator<Item = Key> + use<> {
         (0..self.keys).map(key)
     }
@@ -124,8 +117,7 @@ pub(super) fn key(index: u32) -> Key {
     Key::new(format!("r{index}"))
 }
 
-/// The generator of the `register` workload.
-pub(super) struct RegisterGenerator {
+struct RegisterGenerator {
     spec: RegisterSpec,
     random: Stream,
     registers: Vec<Register>,

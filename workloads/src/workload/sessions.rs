@@ -1,29 +1,15 @@
 //! The `sessions` workload: every client is a session that writes two keys of its own by turns, and
 //! reads its own and those of others. As a key has one writer, the order of its values is known, and
 //! what a session may expect of them is decided exactly, also where a store promises no more than
-//! that. A client that goes on under a new number is a new session. Called through `workload`.
+//! that. A client that goes on under a new number is a new session.
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
-use crate::checker::{self, Checker};
-use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Value};
+use super::{Generator, Workload};
+use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Value};
 use crate::seed::{Seed, Stream};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "sessions";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str = "each client writes its own keys and reads the keys of other \
-                                  clients";
-
-/// What must hold of a history of sessions.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "sessions", check: checker::sessions::check },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
 
 /// Parameters of the `sessions` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,17 +45,17 @@ impl Default for SessionsSpec {
 /// The keys of every session are read at the end, at every node.
 const SESSIONS_MAX: u32 = 5_000;
 
-impl SessionsSpec {
-    pub(super) fn describe(&self) -> String {
+impl Workload for SessionsSpec {
+    fn describe(&self) -> String {
         let reads = match self.consistency {
             Reads::Linearizable => "",
             Reads::Session => ", session reads",
             Reads::Local => ", local reads",
         };
-        format!("{NAME}, up to {}{reads}", self.sessions)
+        format!("sessions, up to {}{reads}", self.sessions)
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         super::in_ranges(&[
             (
                 "sessions",
@@ -82,7 +68,7 @@ impl SessionsSpec {
         ])
     }
 
-    pub(super) fn needs(&self) -> Vec<Capability> {
+    fn needs(&self) -> Vec<Capability> {
         match self.consistency {
             Reads::Linearizable => Vec::new(),
             Reads::Session => vec![Capability::SessionRead],
@@ -90,20 +76,20 @@ impl SessionsSpec {
         }
     }
 
-    pub(super) fn kinds(&self) -> Vec<OpKind> {
+    fn kinds(&self) -> Vec<OpKind> {
         vec![OpKind::Read, OpKind::Write]
     }
 
-    pub(super) fn generator(&self, seed: Seed) -> SessionsGenerator {
-        SessionsGenerator {
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        Box::new(SessionsGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
             sessions: FxHashMap::default(),
             next_value: 1,
-        }
+        })
     }
 
-    pub(super) fn reads_of_all(&self, consistency: Consistency) -> Vec<Op> {
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         let keys = (0..self.sessions).flat_map(|session| [key(session, 0), key(session, 1)]);
         keys.map(|key| Op::Read { key, consistency }).collect()
     }
@@ -113,8 +99,7 @@ fn key(session: u32, which: u32) -> Key {
     Key::new(format!("p{session}.{}", if which == 0 { "a" } else { "b" }))
 }
 
-/// The generator of the `sessions` workload.
-pub(super) struct SessionsGenerator {
+struct SessionsGenerator {
     spec: SessionsSpec,
     random: Stream,
     /// The number of each client's session, and how often it has written.
@@ -149,8 +134,6 @@ impl Generator for SessionsGenerator {
         };
         Some(Op::Read { key, consistency })
     }
-
-    fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
 }
 
 #[cfg(test)]

@@ -1,26 +1,14 @@
 //! The `set` workload: adds of unique elements, now and then a read of all, and reads of all at
 //! the end. An element `e` is the key `s/<e>` holding `e`, so any store with a write and an atomic
-//! list has a set. Called through `workload`.
+//! list has a set.
 
 use serde::{Deserialize, Serialize};
 
-use super::Generator;
-use crate::checker::{self, Checker};
-use crate::counted;
-use crate::operation::{ClientId, Consistency, Key, Op, Outcome, Value};
-
-/// The name in suites and headers.
-pub(super) const NAME: &str = "set";
-
-/// What clients do, in one line.
-pub(super) const SUMMARY: &str = "adds of unique elements, and sometimes a read of the whole set";
-
-/// What must hold of a history of a set.
-pub(super) const CHECKERS: &[Checker] = &[
-    Checker { name: "linearizable", check: checker::linearizable::check_set },
-    Checker { name: "lost-write", check: checker::final_state::lost_write::check_set },
-    Checker { name: "agreement", check: checker::final_state::agreement::check },
-];
+use super::{Generator, Workload};
+use crate::history::level::Level;
+use crate::names::counted;
+use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Value};
+use crate::seed::Seed;
 
 /// The common beginning of the keys of all elements.
 const PREFIX: &str = "s/";
@@ -57,12 +45,12 @@ const FIRST_LIST: f64 = 25.0;
 /// by turns, and where two nodes are left to ask, one might get all the adds and one all the lists.
 const BETWEEN_LISTS: f64 = 4.0;
 
-impl SetSpec {
-    pub(super) fn describe(&self) -> String {
+impl Workload for SetSpec {
+    fn describe(&self) -> String {
         format!("set, up to {}", counted(self.elements.into(), "element"))
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         if self.elements == 0 || self.elements > ELEMENTS_MAX {
             return Err(format!(
                 "elements: expected 1 to {ELEMENTS_MAX} (one read returns all of them), got {}",
@@ -78,30 +66,46 @@ impl SetSpec {
         Ok(())
     }
 
-    pub(super) fn generator(&self) -> SetGenerator {
+    fn generator(&self, _seed: Seed) -> Box<dyn Generator + Send> {
         // A run's duration is not known here, so the lists are spread by ratio: each comes when
         // the set is so much larger than at the one before, and the last one when it is full. All
         // of them together are then a small multiple of the largest in size, and a run of any
         // length gets its share.
         let span = (f64::from(self.elements) / FIRST_LIST).max(1.0);
         let ratio = span.powf(1.0 / f64::from(self.lists.saturating_sub(1).max(1)));
-        SetGenerator {
+        Box::new(SetGenerator {
             elements: self.elements,
             lists_left: self.lists,
             next_element: 1,
             list_at: FIRST_LIST,
             ratio,
-        }
+        })
+    }
+
+    fn needs(&self) -> Vec<Capability> {
+        vec![Capability::AtomicList]
+    }
+
+    fn kinds(&self) -> Vec<OpKind> {
+        if self.lists == 0 { vec![OpKind::Write] } else { vec![OpKind::Write, OpKind::List] }
+    }
+
+    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
+        vec![list_of_all(consistency)]
+    }
+
+    fn supports(&self, level: Level) -> bool {
+        level.applies_to_sets()
     }
 }
 
 /// The read of all of the set.
-pub(super) fn list_of_all(consistency: Consistency) -> Op {
+fn list_of_all(consistency: Consistency) -> Op {
     Op::List { prefix: Key::new(PREFIX), consistency }
 }
 
 /// The generator of the `set` workload. It has nothing random in it.
-pub(super) struct SetGenerator {
+struct SetGenerator {
     elements: u32,
     lists_left: u32,
     next_element: u32,
@@ -127,8 +131,6 @@ impl Generator for SetGenerator {
         let key = Key::new(format!("{PREFIX}{element:010}"));
         Some(Op::Write { key, value: Value(i64::from(element)) })
     }
-
-    fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
 }
 
 #[cfg(test)]
@@ -137,7 +139,7 @@ mod tests {
 
     /// The sizes of the set at which it was listed, and how many elements were added in all.
     fn lists_of(spec: &SetSpec) -> (Vec<u32>, u32) {
-        let mut generator = spec.generator();
+        let mut generator = spec.generator(Seed(1));
         let (mut lists, mut added) = (Vec::new(), 0);
         while let Some(op) = generator.next(ClientId(0)) {
             match op {
@@ -180,7 +182,7 @@ mod tests {
 
     #[test]
     fn the_order_of_keys_is_the_order_of_elements() {
-        let mut generator = SetSpec::default().generator();
+        let mut generator = SetSpec::default().generator(Seed(1));
         let keys: Vec<Key> =
             (0..20).map(|_| generator.next(ClientId(0)).expect("not full").key().clone()).collect();
         assert!(keys.is_sorted());

@@ -19,8 +19,9 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io::Write as _;
 
-use splitbrain_workloads::history::{self, Format, Reading};
-use splitbrain_workloads::judge::{self, Finding, Judged};
+use splitbrain_workloads::history::{self};
+use splitbrain_workloads::import::{Format, ReadOptions};
+use splitbrain_workloads::judge::{self, JudgedFile};
 use splitbrain_workloads::verdict::Verdict;
 
 #[derive(Default)]
@@ -81,8 +82,8 @@ fn events(line: &str) -> Option<String> {
     ))
 }
 
-fn check(flags: &str, history: &[u8]) -> Result<Judged, history::HistoryError> {
-    let (mut reading, mut level) = (Reading::default(), None);
+fn check(flags: &str, history: &[u8]) -> Result<JudgedFile, history::HistoryError> {
+    let (mut reading, mut level) = (ReadOptions::default(), None);
     let words: Vec<&str> = flags.split_whitespace().collect();
     for flag in words.chunks(2) {
         match *flag {
@@ -102,33 +103,34 @@ fn check(flags: &str, history: &[u8]) -> Result<Judged, history::HistoryError> {
             _ => panic!("unknown flag: {flag:?}"),
         }
     }
-    let read = |reading: &Reading| history::read(&mut &*history, reading);
-    judge::file(read(&reading)?, &reading, level, read)
+    let mut read =
+        |reading: &ReadOptions| splitbrain_workloads::import::read(&mut &*history, reading);
+    judge::file(read(&reading)?, &reading, level, &mut read)
 }
 
 /// The verdict, and everything that a report would be made of.
 fn result(flags: &str, history: &[u8]) -> (&'static str, String) {
-    let Judged { opened, finding } = match check(flags, history) {
+    let JudgedFile { file: opened, assessment: finding } = match check(flags, history) {
         Ok(judged) => judged,
         Err(error) => return ("refused", error.to_string()),
     };
-    let mut text = format!("model {}\n{:?}\n", opened.recording.model().name(), opened.remarks);
-    match &finding {
-        Finding::Checkers { judgements, levels } => {
-            for judgement in judgements {
+    let mut text = format!("model {}\n{:?}\n", opened.history.model().name(), opened.remarks);
+    match &finding.conclusion {
+        None => {
+            for judgement in &finding.judgements {
                 writeln!(text, "{}: {}", judgement.checker, judgement.summary).unwrap();
                 for anomaly in &judgement.anomalies {
                     writeln!(text, "{}: {}", anomaly.kind, anomaly.explanation.join(" ")).unwrap();
                 }
             }
-            text.extend(levels.iter().map(|levels| format!("levels: {levels}")));
+            text.extend(finding.levels.iter().map(|levels| format!("levels: {levels}")));
         }
-        Finding::Summary { sentence, explanation, .. } => {
+        Some(judge::Conclusion { sentence, explanation }) => {
             writeln!(text, "{sentence}").unwrap();
             text.extend(explanation.iter().map(|explanation| explanation.sentences.join(" ")));
         }
     }
-    let verdict = match finding.verdict() {
+    let verdict = match finding.verdict {
         Verdict::Pass => "pass",
         Verdict::Fail => "fail",
         Verdict::Unknown => "undecided",

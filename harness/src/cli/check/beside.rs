@@ -8,9 +8,9 @@ use std::path::Path;
 use anyhow::Context as _;
 use splitbrain_reports::units;
 use splitbrain_workloads::checker::search::Budget;
+use splitbrain_workloads::import::ParsedHistory;
 use splitbrain_workloads::import::jepsen_edn::{self, Exported};
-use splitbrain_workloads::recording::Recording;
-use splitbrain_workloads::witness::{NoWitness, Witness};
+use splitbrain_workloads::judge::witness::{NoWitness, Witness};
 
 use crate::cli::{CheckArgs, Failure};
 
@@ -27,7 +27,7 @@ pub(super) struct Written {
 }
 
 /// Writes what the arguments ask for.
-pub(super) fn write(recording: &Recording, args: &CheckArgs) -> Result<Written, Failure> {
+pub(super) fn write(recording: &ParsedHistory, args: &CheckArgs) -> Result<Written, Failure> {
     let mut written = Written::default();
     if let Some(path) = &args.witness {
         witness(recording, path, &mut written)?;
@@ -42,7 +42,7 @@ pub(super) fn write(recording: &Recording, args: &CheckArgs) -> Result<Written, 
     Ok(written)
 }
 
-fn witness(recording: &Recording, path: &Path, written: &mut Written) -> Result<(), Failure> {
+fn witness(recording: &ParsedHistory, path: &Path, written: &mut Written) -> Result<(), Failure> {
     let line = match Witness::of(recording, Budget::default()) {
         Ok(witness) => {
             let out = BufWriter::new(create(path)?);
@@ -61,9 +61,9 @@ fn witness(recording: &Recording, path: &Path, written: &mut Written) -> Result<
     Ok(())
 }
 
-fn export(recording: &Recording, path: &Path) -> Result<String, Failure> {
+fn export(recording: &ParsedHistory, path: &Path) -> Result<String, Failure> {
     let unfit = |what: String| Failure::usage(format!("--export: {what}"));
-    let Recording::Operations(history) = recording else {
+    let ParsedHistory::Operations(history) = recording else {
         let model = recording.model().name();
         return Err(unfit(format!("expected a history of registers, got a history of a {model}")));
     };

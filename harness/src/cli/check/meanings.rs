@@ -1,7 +1,7 @@
 //! The flags of `splitbrain check` that say what an ambiguous file means.
 
 use clap::Args;
-use splitbrain_workloads::history::{EventOrder, NilRead, OkFalse, Pairs, Sessions, Written};
+use splitbrain_workloads::import::{EventOrder, NilRead, OkFalse, Pairs, Sessions, Written};
 
 /// A verdict that depends on one of these is undecided until the flag is given.
 const HEADING: &str = "Ambiguous files";

@@ -18,13 +18,13 @@ use splitbrain_reports::judge::{ExitCode, wording};
 use splitbrain_reports::measure::shown::{Shown, shown};
 use splitbrain_reports::record::Opinion;
 use splitbrain_reports::text::{self, Checked, Modelled};
-use splitbrain_workloads::checker::consistency::Standing;
+use splitbrain_workloads::checker::consistency::LevelSummary;
 use splitbrain_workloads::checker::recheck::brute_force;
-use splitbrain_workloads::history::{Format, History, Opened, Reading, Remark};
-use splitbrain_workloads::judge::{self, Finding, Judged};
-use splitbrain_workloads::recording::{ModelName, Recording};
+use splitbrain_workloads::history::History;
+use splitbrain_workloads::import::{Format, ParsedFile, ReadOptions, Remark};
+use splitbrain_workloads::import::{ModelName, ParsedHistory};
+use splitbrain_workloads::judge::{self, Assessment, Conclusion, JudgedFile, Options, judge};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
-use splitbrain_workloads::workload;
 
 use beside::Written;
 pub(super) use meanings::Meanings;
@@ -84,24 +84,27 @@ fn one(source: &Source, args: &CheckArgs) -> Ended {
     let mut took = Took::new(args);
     // The program is about to end, which frees millions of operations at once.
     let judged = ManuallyDrop::new(judged(source, args, &mut took)?);
-    let Judged { opened: Opened { recording, format, remarks, .. }, finding } = &*judged;
-    let mut written = took.judging(|| beside::write(recording, args))?;
-    took.tell(args, recording.operations());
+    let JudgedFile { file: ParsedFile { history: parsed, format, remarks, .. }, assessment } =
+        &*judged;
+    let mut written = took.judging(|| beside::write(parsed, args))?;
+    took.tell(args, parsed.operations());
     written.lines.splice(0..0, remarks.iter().filter_map(labelled));
     let path = source.path();
-    match (finding, recording) {
-        (Finding::Checkers { judgements, levels }, Recording::Operations(history)) => {
+    match (&assessment.conclusion, parsed) {
+        (None, ParsedHistory::Operations(history)) => {
             let foreign = (*format != Format::Jsonl).then(|| format.name());
+            let Assessment { judgements, levels, .. } = assessment;
             told(path, args, history, judgements, levels.as_ref(), foreign, &written)
         }
-        (Finding::Checkers { .. }, _) => unreachable!("checkers judge only our own operations"),
-        (Finding::Summary { verdict, sentence, explanation }, _) => {
+        (None, _) => unreachable!("the other models always have a conclusion"),
+        (Some(Conclusion { sentence, explanation }), _) => {
+            let verdict = &assessment.verdict;
             let code = if written.is_refused { ExitCode::HarnessBug } else { code(*verdict) };
             let report = Modelled {
                 file: &path.display().to_string(),
                 format: format.name(),
-                model: recording.model().name(),
-                operations: recording.operations(),
+                model: parsed.model().name(),
+                operations: parsed.operations(),
                 verdict: *verdict,
                 sentence,
                 explanation: explanation.as_ref(),
@@ -120,7 +123,7 @@ fn labelled(remark: &Remark) -> Option<(&'static str, String)> {
     Some(match remark.clone() {
         // The verdict says them where they matter.
         Remark::NoPass(_) | Remark::NoProof(_) => return None,
-        Remark::Reading(reading) => ("reading", reading),
+        Remark::Interpretation(reading) => ("reading", reading),
         Remark::Order(order) => ("order", order),
         Remark::Clients(clients) => ("clients", clients),
         Remark::Initial(initial) => ("initial", initial),
@@ -131,16 +134,16 @@ fn labelled(remark: &Remark) -> Option<(&'static str, String)> {
 }
 
 /// Reads and judges a file as the arguments say.
-fn judged(source: &Source, args: &CheckArgs, took: &mut Took) -> Result<Judged, Failure> {
+fn judged(source: &Source, args: &CheckArgs, took: &mut Took) -> Result<JudgedFile, Failure> {
     let reading = reading(args);
     let opened = took.reading(|| source.read(&reading))?;
-    let again = |reading: &Reading| source.read_again(reading);
-    let judged = took.judging(|| judge::file(opened, &reading, args.consistency, again));
+    let mut again = |reading: &ReadOptions| source.read_again(reading);
+    let judged = took.judging(|| judge::file(opened, &reading, args.consistency, &mut again));
     judged.map_err(|error| source.refused(&error))
 }
 
-fn reading(args: &CheckArgs) -> Reading {
-    Reading {
+fn reading(args: &CheckArgs) -> ReadOptions {
+    ReadOptions {
         format: Format::ALL.into_iter().find(|format| format.name() == args.format),
         model: args.model.parse().ok(),
         initial: args.initial.clone(),
@@ -159,7 +162,7 @@ fn told(
     args: &CheckArgs,
     history: &History,
     judgements: &[Judgement],
-    levels: Option<&Standing>,
+    levels: Option<&LevelSummary>,
     foreign: Option<&str>,
     written: &Written,
 ) -> Ended {
@@ -215,9 +218,9 @@ fn several(args: &CheckArgs) -> Ended {
     for path in &args.paths {
         match Source::open(path).and_then(|source| judged(&source, args, &mut took)) {
             Ok(judged) => {
-                let verdict = judged.finding.verdict();
+                let verdict = judged.assessment.verdict;
                 text.push_str(&format!("{verdict:8} {}  {}\n", path.display(), note(&judged)));
-                operations += judged.opened.recording.operations();
+                operations += judged.file.history.operations();
                 codes.push(code(verdict));
             }
             Err(failure) => {
@@ -231,21 +234,20 @@ fn several(args: &CheckArgs) -> Ended {
 }
 
 /// What stands behind the verdict of one of several histories.
-fn note(Judged { opened, finding }: &Judged) -> String {
-    let (why, levels) = match finding {
-        Finding::Checkers { judgements, levels } => {
-            (decisive(judgements).unwrap_or_default(), levels.as_ref())
-        }
-        Finding::Summary { sentence, .. } => (sentence.clone(), None),
+fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
+    let why = match &assessment.conclusion {
+        Some(conclusion) => conclusion.sentence.clone(),
+        None => decisive(&assessment.judgements).unwrap_or_default(),
     };
-    let kind = format!("{}, {}", opened.format.name(), opened.recording.model().name());
-    let mut note = match (finding.verdict(), opened.format) {
+    let levels = assessment.levels.as_ref();
+    let kind = format!("{}, {}", file.format.name(), file.history.model().name());
+    let mut note = match (assessment.verdict, file.format) {
         (Verdict::Fail, Format::Jsonl) => why + &kept(levels),
         (Verdict::Fail, _) => format!("{why} ({kind}){}", kept(levels)),
         (Verdict::Unknown, _) | (Verdict::Pass, Format::Jsonl) => why,
         (Verdict::Pass, _) => kind,
     };
-    for remark in &opened.remarks {
+    for remark in &file.remarks {
         if let Remark::Order(order) = remark {
             note.push_str(&format!("; order of events: {order}"));
         }
@@ -254,7 +256,7 @@ fn note(Judged { opened, finding }: &Judged) -> String {
 }
 
 /// The strongest levels that a history keeps although it failed.
-fn kept(levels: Option<&Standing>) -> String {
+fn kept(levels: Option<&LevelSummary>) -> String {
     let proven = levels.map(|levels| levels.proven.join(" and ")).unwrap_or_default();
     if proven.is_empty() { proven } else { format!("; still {proven}") }
 }
@@ -284,11 +286,11 @@ fn suite_folder(suite: &SuiteDirectory, args: &CheckArgs) -> Ended {
         // Without a clock, as in the run: the verdicts are compared.
         let mut took = Took { budget: None, ..Took::new(args) };
         let source = Source::open(&path)?;
-        let Opened { recording, .. } = took.reading(|| source.read(&reading(args)))?;
-        let Recording::Operations(history) = &recording else {
+        let ParsedFile { history: recording, .. } = took.reading(|| source.read(&reading(args)))?;
+        let ParsedHistory::Operations(history) = &recording else {
             return Err(Failure::usage(format!("{} is not the history of a run", path.display())));
         };
-        let judgements = took.judging(|| workload::judge(history));
+        let judgements = took.judging(|| judge(history, Options::default()).judgements);
         took.tell(args, recording.operations());
         let verdict = overall(&judgements);
         codes.push(code(verdict));

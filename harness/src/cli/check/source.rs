@@ -5,7 +5,8 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_workloads::history::{self, HistoryError, Opened, Reading};
+use splitbrain_workloads::history::HistoryError;
+use splitbrain_workloads::import::{self, ParsedFile, ReadOptions};
 
 use crate::cli::Failure;
 use crate::results::compressed;
@@ -53,13 +54,13 @@ impl Source {
         &self.path
     }
 
-    pub(super) fn read(&self, reading: &Reading) -> Result<Opened, Failure> {
+    pub(super) fn read(&self, reading: &ReadOptions) -> Result<ParsedFile, Failure> {
         let mut input = self.input().map_err(|error| self.unreadable(&error))?;
-        history::read(&mut *input, reading).map_err(|error| self.refused(&error))
+        import::read(&mut *input, reading).map_err(|error| self.refused(&error))
     }
 
-    pub(super) fn read_again(&self, reading: &Reading) -> Result<Opened, HistoryError> {
-        history::read(&mut *self.input()?, reading)
+    pub(super) fn read_again(&self, reading: &ReadOptions) -> Result<ParsedFile, HistoryError> {
+        import::read(&mut *self.input()?, reading)
     }
 
     fn input(&self) -> io::Result<Box<dyn BufRead + '_>> {

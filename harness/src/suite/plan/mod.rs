@@ -11,8 +11,8 @@ mod text;
 
 use rand::RngExt;
 use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Part, Requirement};
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::{Seed, Stream};
-use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WorkloadSpec;
 use thiserror::Error;
 

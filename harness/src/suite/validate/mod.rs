@@ -10,9 +10,9 @@ mod target;
 use std::collections::BTreeSet;
 
 use splitbrain_reports::record::{Bound, Expectation, Gate, Metric};
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::operation::Capability;
 use splitbrain_workloads::verdict::AnomalyKind;
-use splitbrain_workloads::verdict::level::Level;
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use crate::config::{Path, Problem, Problems};
@@ -104,7 +104,7 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     check_workload(problems, &path.key("workload"), &run.workload);
     let level = run.consistency.or(suite.consistency);
     if let Some(level) = level
-        && !run.workload.can_be_held_against(level)
+        && !run.workload.supports(level)
     {
         let key = if run.consistency.is_some() { "consistency" } else { "workload" };
         let workload = run.workload.name();
@@ -234,9 +234,7 @@ fn check_canary(
     if let Some(control) = &run.control {
         target::check(problems, &path.key("control"), control, kinds);
     }
-    let is_found =
-        |kind| can_find(&run.workload, kind) || level.is_some() && FOUND_BY_LEVELS.contains(&kind);
-    if let Some(kind) = run.expect.anomaly().filter(|kind| !is_found(*kind)) {
+    if let Some(kind) = run.expect.anomaly().filter(|kind| !run.workload.can_find(*kind, level)) {
         let workload = run.workload.name();
         problems
             .add(
@@ -285,59 +283,6 @@ fn check_canary(
                  without one",
             );
     }
-}
-
-/// What is found where a target promises another level of consistency than the strongest, beside what the
-/// checkers of the workload find.
-#[rustfmt::skip]
-const FOUND_BY_LEVELS: [AnomalyKind; 19] = {
-    use AnomalyKind::*;
-    [
-        LostUpdate, ReadYourWrites, MonotonicReads, MonotonicWrites, Internal, G0, G1a, G1b, G1c,
-        GSingle, GNonadjacent, G2, G0Process, G1cProcess, GSingleProcess, GNonadjacentProcess,
-        G2Process, StaleRead, FutureRead,
-    ]
-};
-
-/// Whether a checker of the workload can find the anomaly.
-fn can_find(workload: &WorkloadSpec, kind: AnomalyKind) -> bool {
-    use AnomalyKind::*;
-    #[rustfmt::skip]
-    let found: &[AnomalyKind] = match workload {
-        WorkloadSpec::Register(_) | WorkloadSpec::BoundedReads(_) | WorkloadSpec::Deletes(_) => &[
-            LostWrite, StaleRead, FlipFlop, FutureRead, Phantom, AbortedRead, LostUpdate,
-            ChainOrder, CyclicCas, SpuriousMismatch, NonLinearizable,
-        ],
-        WorkloadSpec::Set(_) => &[
-            LostWrite, StaleRead, FlipFlop, FutureRead, Phantom, AbortedRead, Duplicate,
-            Resurrected,
-        ],
-        WorkloadSpec::Append(_) => &[
-            LostWrite, StaleRead, FutureRead, Phantom, AbortedRead, Duplicate, OutOfOrder,
-            IncompatibleOrder, Internal, G0, G1a, G1b, G1c, GSingle, GNonadjacent, G2, G0RealTime,
-            G1cRealTime, GSingleRealTime, GNonadjacentRealTime, G2RealTime,
-        ],
-        WorkloadSpec::IdempotentRetry(_) => &[
-            LostWrite, StaleRead, FutureRead, Phantom, AbortedRead, Duplicate, OutOfOrder,
-            IncompatibleOrder,
-        ],
-        WorkloadSpec::Counter(_) => &[LostWrite, StaleRead, Phantom, LostUpdate],
-        WorkloadSpec::Bank(_) => &[WrongTotal, Phantom],
-        WorkloadSpec::UniqueIds(_) => &[Duplicate],
-        WorkloadSpec::Sessions(_) => {
-            &[ReadYourWrites, MonotonicReads, MonotonicWrites, FutureRead, Phantom]
-        }
-        WorkloadSpec::Queue(_) => &[
-            LostWrite, StaleRead, FutureRead, Phantom, AbortedRead, Duplicate, OutOfOrder,
-            NonLinearizable,
-        ],
-        WorkloadSpec::Lock(_) => &[
-            LostWrite, StaleRead, FlipFlop, FutureRead, Phantom, AbortedRead, SpuriousMismatch,
-            Duplicate, Resurrected, NonLinearizable, TwoHolders, LockLost, TokenOrder, StaleToken,
-        ],
-    };
-    // Every workload compares the nodes at the end.
-    kind == Divergence || found.contains(&kind)
 }
 
 fn lacking(spec: &TargetSpec, kinds: &[TargetKind], workload: &WorkloadSpec) -> Vec<Capability> {

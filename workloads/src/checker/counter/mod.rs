@@ -25,8 +25,8 @@ use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::{LogicalTime, NEVER, begin, end};
 use super::unjudged;
-use crate::counted;
 use crate::history::{History, OperationId};
+use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 

@@ -12,8 +12,8 @@ use crate::checker::support::elements::multiset_difference;
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::unjudged;
-use crate::counted;
 use crate::history::{History, Operation, OperationId};
+use crate::names::counted;
 use crate::operation::{Key, NodeId, Op, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 

@@ -25,8 +25,8 @@ use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::support::versions::{Parent, VersionId, Versions, beyond_registers, by_key};
 use crate::checker::{list, unjudged};
-use crate::counted;
-use crate::history::{History, Operation, OperationId};
+use crate::history::{History, Kind, Operation, OperationId};
+use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
@@ -55,9 +55,9 @@ pub struct LostWrites {
 /// Counts and names the lost writes of a history of registers, lists or a set, told apart by the
 /// workload in its header. A history without a final read has none that are known.
 pub fn lost_writes(history: &History) -> LostWrites {
-    let mut result = match history.header.workload.as_str() {
-        "set" => Outcomes::of_set(history).writes,
-        "append" | "idempotent-retry" => Outcomes::of_lists(history).writes,
+    let mut result = match history.header.kind {
+        Kind::Set => Outcomes::of_set(history).writes,
+        Kind::Append | Kind::IdempotentRetry => Outcomes::of_lists(history).writes,
         _ => Outcomes::of_registers(history).0.writes,
     };
     result.lost.sort_unstable();
@@ -65,8 +65,8 @@ pub fn lost_writes(history: &History) -> LostWrites {
 }
 
 /// Whether lost writes are known of a workload: whether its final reads say what became of a write.
-pub fn applies_to(workload: &str) -> bool {
-    matches!(workload, "register" | "set" | "append" | "idempotent-retry")
+pub fn applies_to(kind: &Kind) -> bool {
+    matches!(kind, Kind::Register | Kind::Set | Kind::Append | Kind::IdempotentRetry)
 }
 
 /// Judges registers. `unknown` if a key with acknowledged writes has no final read, or one that

@@ -8,18 +8,15 @@
 use std::collections::BTreeMap;
 
 use super::support::findings;
-use super::{Checker, consistency, unjudged};
-use crate::counted;
-use crate::history::{History, Operation, OperationId, Operations};
+use super::{consistency, unjudged};
+use crate::history::Kind;
+use crate::history::level::CONSISTENT_PREFIX;
+use crate::history::{History, Operation, OperationId};
+use crate::names::counted;
 use crate::operation::{Key, Op};
-use crate::verdict::level::Level;
 use crate::verdict::{Judgement, Verdict};
 
-/// The name in judgements, and that of the workload of such histories.
-pub const NAME: &str = "insertion-order";
-
-/// What judges them.
-pub(crate) const CHECKERS: &[Checker] = &[Checker { name: NAME, check }];
+pub(super) const NAME: &str = "insertion-order";
 
 /// Judges a history of sets: [`Op::Write`]s of elements under keys that begin with the name of their
 /// set and end with the element, and [`Op::List`]s of the names. It takes the time of `linearizable`.
@@ -63,10 +60,8 @@ fn judge(history: &History, operations: &[&Operation]) -> Judgement {
     let ids: Vec<OperationId> = operations.iter().map(|it| it.id).collect();
     let numbered = (0..).map(OperationId).zip(operations);
     let own = numbered.map(|(id, &operation)| Operation { id, ..operation.clone() }).collect();
-    let mut header = history.header.clone();
-    header.workload = "set".to_string();
-    let own = History { header, operations: Operations::in_order(own), complete: true };
-    let mut judgement = consistency::judge(&own, Level::named("consistent-prefix"));
+    let own = history.translated(Kind::Set, own);
+    let mut judgement = consistency::judge(&own, CONSISTENT_PREFIX.level());
     let was = |id: &mut OperationId| *id = ids[id.0 as usize];
     judgement.culprits.values_mut().flatten().for_each(was);
     for anomaly in &mut judgement.anomalies {

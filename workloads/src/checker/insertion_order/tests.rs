@@ -3,8 +3,8 @@
 use rand::RngExt;
 
 use crate::checker::observation::testing;
+use crate::import::{ModelName, ParsedHistory};
 use crate::operation::{Op, Outcome, Reply};
-use crate::recording::{ModelName, Recording};
 use crate::verdict::Verdict;
 
 fn all(texts: &[&str]) -> String {
@@ -107,7 +107,7 @@ fn random_histories_are_judged_as_every_order_of_the_inserts_says() {
         }
         let events = testing::overlapping(&operations, stream);
         let (recording, judgement) = testing::judge(&events, ModelName::InsertionOrder);
-        let Recording::Operations(history) = &recording else { unreachable!() };
+        let ParsedHistory::Operations(history) = &recording else { unreachable!() };
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
         for operation in &history.operations {
             let ended = operation.completed.map(|it| it.seq);

@@ -11,8 +11,8 @@ use rustc_hash::FxHashMap;
 
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
-use crate::history::{MISMATCH, Operation};
-use crate::operation::{ClientId, Key, Op, Outcome, Reply, Value};
+use crate::history::Operation;
+use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Value};
 
 /// Index of the slot of a value; zero is the initial absence.
 type SlotId = u32;
@@ -228,7 +228,7 @@ impl Register {
                 self.slots[slot as usize].parent = parent;
                 self.pending.push(slot);
             }
-            Outcome::Fail(reason) => self.is_odd |= &*reason.0 == MISMATCH,
+            Outcome::Fail(reason) => self.is_odd |= &*reason.0 == Reason::MISMATCH,
             Outcome::Ok(_) => self.is_odd = true,
         }
     }

@@ -29,8 +29,8 @@ use crate::checker::search::{Budget, Decision, Overrun, Refusal};
 use crate::checker::support::findings::{Candidate, Findings, Rank, with_searched};
 use crate::checker::support::versions::{InvalidObservation, Versions, beyond_registers, by_key};
 use crate::checker::unjudged;
-use crate::counted;
 use crate::history::{History, Operation, OperationId};
+use crate::names::counted;
 use crate::operation::{Key, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
@@ -323,7 +323,7 @@ impl OpenQuestions {
 
     fn counts(&self, history: &History) -> std::collections::BTreeMap<String, u64> {
         [
-            ("operations", history.asked() as u64),
+            ("operations", history.client_operations() as u64),
             ("keys", self.keys),
             ("searched-keys", self.searched_keys),
             ("undecided-keys", self.undecided_keys),

@@ -22,8 +22,8 @@ use crate::checker::support::explanation::{self, Times};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::unjudged;
-use crate::counted;
 use crate::history::{History, Operation, OperationId};
+use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
@@ -59,7 +59,7 @@ pub fn check_set(history: &History) -> Judgement {
     };
     let mut judgement = findings.judge(NAME, verdict, summary, |it| tell(history, it));
     judgement.counts = BTreeMap::from([
-        ("operations".to_string(), history.asked() as u64),
+        ("operations".to_string(), history.client_operations() as u64),
         ("lists".to_string(), lists),
     ]);
     judgement

@@ -29,12 +29,12 @@ use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank, with_searched};
 use super::support::time::{LogicalTime, NEVER};
 use super::{linearizable, unjudged};
-use crate::counted;
 use crate::history::{History, Operation, OperationId, Operations};
+use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Token};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-const NAME: &str = "lock";
+pub(super) const NAME: &str = "lock";
 
 /// Judges all locks of a history, and the tokens of what they protect. `unknown` where nothing was
 /// granted.

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use rand::RngExt;
 
 use crate::checker::golden::told;
+use crate::checker::run_all as judge;
 use crate::checker::testing::{file, header, history, is_possible};
 use crate::checker::truncated::tests::stays_proven;
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
@@ -15,7 +16,6 @@ use crate::operation::{
 };
 use crate::seed::{Seed, Stream};
 use crate::verdict::{Judgement, Verdict};
-use crate::workload::{self, judge};
 
 /// Enough to meet every anomaly often, in some seconds.
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(20_000));
@@ -249,7 +249,7 @@ fn judged(history: &History, case: usize) -> Result<bool, String> {
         if !anomaly.operations.contains(&anomaly.culprit) {
             return Err(format!("{anomaly:#?}\nof\n{}", file(history)));
         }
-        let Ok(small) = workload::minimal(history, judgement, anomaly) else { continue };
+        let Ok(small) = crate::judge::minimal(history, judgement, anomaly) else { continue };
         if is_possible(&small, true, case)? {
             return Err(format!("{anomaly:#?}\n{}\nof\n{}", file(&small), file(history)));
         }

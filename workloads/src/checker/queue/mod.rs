@@ -29,8 +29,8 @@ use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank, with_searched};
 use super::support::time::{LogicalTime, NEVER, begin, end};
 use super::unjudged;
-use crate::counted;
 use crate::history::{History, Operation, OperationId};
+use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 

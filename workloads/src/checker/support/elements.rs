@@ -6,7 +6,7 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::history::{History, Operations};
+use crate::history::{History, Kind};
 use crate::operation::{Key, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value};
 
 /// So many reads of single elements are made at most: some hundred megabytes.
@@ -108,9 +108,7 @@ pub(crate) fn as_registers(
         let transaction = Transaction { then: set.steps.clone(), ..Transaction::default() };
         operation.op = Op::Transaction(Box::new(transaction));
     }
-    let mut header = history.header.clone();
-    header.workload = crate::checker::rw_register::NAME.to_string();
-    Ok(History { header, operations: Operations::in_order(operations), complete: history.complete })
+    Ok(history.translated(Kind::RwRegister, operations))
 }
 
 /// Returns the elements of `one`, in order, without one occurrence for each in `other`.

@@ -3,8 +3,8 @@
 //! "c3 wrote r1=17 at n1, acknowledged at 4.112 s". Called by the checkers; what is said about
 //! which operation is theirs.
 
-use crate::counted;
 use crate::history::{Micros, Operation};
+use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
 
 /// A moment of the run.

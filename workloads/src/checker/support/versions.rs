@@ -8,8 +8,8 @@
 use rustc_hash::FxHashMap;
 
 use super::time::{LogicalTime, NEVER, begin, end};
-use crate::history::{History, MISMATCH, Operation, OperationId};
-use crate::operation::{Key, Op, Outcome, Reply, Value};
+use crate::history::{History, Operation, OperationId};
+use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
 
 /// Index of a version of a key; zero is the initial absence.
 pub(crate) type VersionId = usize;
@@ -233,7 +233,7 @@ impl<'h> Versions<'h> {
         let is_swap = matches!(operation.op, Op::CompareAndSet { .. });
         match &operation.outcome {
             Outcome::Fail(reason) => {
-                if is_swap && &*reason.0 == MISMATCH {
+                if is_swap && &*reason.0 == Reason::MISMATCH {
                     self.silent_mismatches += 1;
                 }
                 self.failed.insert(value, operation.id);

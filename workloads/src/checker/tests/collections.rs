@@ -7,6 +7,7 @@ use rand::RngExt;
 
 use super::fuzz::agree;
 use crate::checker;
+use crate::checker::run_all as judge;
 use crate::checker::testing::{self, file, header, is_possible};
 use crate::checker::truncated::tests::stays_proven;
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
@@ -17,7 +18,6 @@ use crate::operation::{
 };
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
-use crate::workload::{self, judge};
 
 /// Enough to meet every anomaly often, in some seconds.
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(15_000));
@@ -255,9 +255,9 @@ fn judged(stream: &mut Stream, model: Model, case: usize) -> Result<(bool, bool)
     let history = random(stream, model);
     stays_proven(&history, case)?;
     let is_impossible = !is_possible(&history, false, case)?;
-    let checkers = workload::checkers_of(&history.header.workload).expect("a known workload");
+    let checkers = checker::registry::for_kind(&history.header.kind);
     let judges = if matches!(model, Model::Counter | Model::Queue) { 1 } else { 2 };
-    let judgements = checker::run_all(&checkers[..judges], &history);
+    let judgements = checker::run_each(&checkers[..judges], &history);
     let text = || file(&history);
     for judgement in &judgements {
         if judgement.verdict == Verdict::Fail && !is_impossible {
@@ -269,7 +269,7 @@ fn judged(stream: &mut Stream, model: Model, case: usize) -> Result<(bool, bool)
         if !anomaly.operations.contains(&anomaly.culprit) {
             return Err(format!("no culprit: {anomaly:#?}\n{}", text()));
         }
-        let Ok(small) = workload::minimal(&history, judgement, anomaly) else { continue };
+        let Ok(small) = crate::judge::minimal(&history, judgement, anomaly) else { continue };
         if is_possible(&small, true, case)? {
             return Err(format!("{anomaly:#?}\n{}\nof\n{}", file(&small), text()));
         }

@@ -12,13 +12,13 @@ use rand::RngExt;
 
 use crate::checker::consistency::judge;
 use crate::checker::testing::{self, file, header};
+use crate::history::level::Level;
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{
     ClientId, Key, NodeId, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value,
 };
 use crate::seed::{Seed, Stream};
-use crate::verdict::level::Level;
 use crate::verdict::{AnomalyKind, Verdict};
 
 /// What each key holds: the elements of a list, or a register's value alone.

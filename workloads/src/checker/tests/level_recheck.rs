@@ -13,11 +13,10 @@ use crate::checker::recheck::brute_force::levels::judge_file;
 use crate::checker::support::bugs::{Bug, seed_bug};
 use crate::checker::testing::{self, file};
 use crate::history::History;
+use crate::history::level::{LEVELS, Level, LevelSpec, Rule};
 use crate::long_tests::cases;
 use crate::seed::{Seed, Stream};
-use crate::verdict::level::{Level, ROWS, Row, Rule, implies};
 use crate::verdict::{AnomalyKind, Verdict};
-use crate::workload;
 
 const CASES: usize = 6000;
 
@@ -130,14 +129,19 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
     let text = file(&history);
     let found = judge(&history, Level::named("read-committed")).found;
     let is_torn = found.contains_key(&AnomalyKind::IncompatibleOrder);
-    let mut refuted: Vec<&Row> = Vec::new();
-    for row in ROWS.iter().rev().filter(|row| !matches!(row.rule, Rule::Stale | Rule::Atomicity)) {
+    let mut refuted: Vec<&LevelSpec> = Vec::new();
+    for row in LEVELS
+        .iter()
+        .copied()
+        .rev()
+        .filter(|row| !matches!(row.rule, Rule::Stale | Rule::Atomicity))
+    {
         let judgement = judge(&history, Level::named(row.name));
         let wrong = |what: &str| Err(format!("{}: {what}: {judgement:#?}\n{text}", row.name));
         if judgement.summary.contains("crashed") {
             return wrong("the checker crashed");
         }
-        let is_refuted = refuted.iter().any(|weaker| implies(row, weaker));
+        let is_refuted = refuted.iter().any(|weaker| row.implies(weaker));
         if is_refuted && judgement.verdict != Verdict::Fail {
             return wrong("a weaker level is refuted");
         }
@@ -159,9 +163,9 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
             }
             _ => return wrong("the second checker disagrees"),
         }
-        let level = workload::level_judged(&history, &judgement);
+        let level = crate::judge::level_judged(&history, &judgement);
         let Some((anomaly, level)) = judgement.anomalies.first().zip(level) else { continue };
-        match workload::minimal(&history, &judgement, anomaly) {
+        match crate::judge::minimal(&history, &judgement, anomaly) {
             Ok(part)
                 if judge_file(&file(&part), level.name()).is_ok_and(|second| second.possible) =>
             {

@@ -19,12 +19,13 @@ use super::recheck::{brute_force, minimal};
 use super::search::{Budget, Decision};
 use super::testing::{self, Model, file, random};
 use super::{Checker, run};
-use crate::history::{History, MISMATCH, Micros, Operation, OperationId, Operations, Stamp, jsonl};
+use crate::checker::run_all as judge;
+use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp, jsonl};
 use crate::long_tests::cases;
 use crate::operation::{Outcome, Reason};
 use crate::seed::Seed;
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
-use crate::workload::{WorkloadSpec, judge};
+use crate::workload::WorkloadSpec;
 
 /// Enough to meet every kind of anomaly often, in some seconds.
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(40_000));
@@ -38,12 +39,12 @@ fn checker(name: &str, workload: &str) -> Checker {
         ("agreement", _) => super::final_state::agreement::check,
         other => panic!("no checker {other:?}"),
     };
-    Checker { name: "under-test", check }
+    Checker { name: "under-test", check, finds: &[] }
 }
 
 /// Whether the brute force confirms that the first anomalies prove themselves.
 fn confirm(history: &History, judgement: &Judgement) {
-    let checker = checker(&judgement.checker, &history.header.workload);
+    let checker = checker(&judgement.checker, history.header.kind.name());
     for anomaly in judgement.anomalies.iter().take(3) {
         assert!(anomaly.operations.len() <= 6, "{anomaly:#?}\n{}", file(history));
         assert!(anomaly.operations.contains(&anomaly.culprit), "{anomaly:#?}");
@@ -311,7 +312,7 @@ fn a_checker_that_panics_is_unknown() {
         panic!("out of range")
     }
     let history = testing::history("register", "c1 n1 10-20 write r1=1");
-    let judgement = run(&Checker { name: "panics", check: panics }, &history);
+    let judgement = run(&Checker { name: "panics", check: panics, finds: &[] }, &history);
     assert_eq!(judgement.verdict, Verdict::Unknown);
     assert_eq!(judgement.summary, "the checker crashed: out of range");
 }
@@ -372,7 +373,7 @@ fn a_refusal_that_does_not_say_what_it_saw_still_counts() {
     let mut history =
         testing::history("register", "c1 n1 10-20 write r=1\nc1 n1 30-40 cas r 1>2 saw 3");
     let mut operations = std::mem::take(&mut history.operations).into_vec();
-    operations[1].outcome = Outcome::Fail(Reason::new(MISMATCH));
+    operations[1].outcome = Outcome::Fail(Reason::new(Reason::MISMATCH));
     history.operations = Operations::new(operations).unwrap();
     let decision = decide_registers(&history, Budget::default());
     assert!(matches!(decision, Decision::Impossible(_)), "{decision:?}");

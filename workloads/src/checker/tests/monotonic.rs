@@ -5,18 +5,19 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 
 use crate::checker::observation::testing;
-use crate::history::{Reading, open};
-use crate::recording::ModelName;
+use crate::import::ModelName;
+use crate::import::{ReadOptions, open};
 use crate::verdict::{Judgement, Verdict};
 
 /// An operation that was answered: its beginning, its end, whether it counted, and the counters.
 type Answered = (usize, usize, bool, BTreeMap<char, i64>);
 
 fn judged(text: &str) -> (Judgement, String) {
-    let (recording, _) = open(&mut testing::events(text).as_bytes(), &Reading::default()).unwrap();
+    let (recording, _) =
+        open(&mut testing::events(text).as_bytes(), &ReadOptions::default()).unwrap();
     assert_eq!(recording.model(), ModelName::MultiRegister);
-    let levels = recording.judge_with_levels().1.unwrap();
-    (recording.judge().remove(0), levels.to_string())
+    let levels = crate::judge::assess(&recording).levels.unwrap();
+    (crate::judge::assess(&recording).judgements.remove(0), levels.to_string())
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::checker::linearizable::{check_registers, witness_registers};
 use crate::checker::recheck::replay;
 use crate::checker::search::Budget;
 use crate::checker::testing::{header, key};
-use crate::history::{History, MISMATCH, Micros, Operation, OperationId, Operations, Stamp};
+use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{ClientId, Consistency, NodeId, Op, Outcome, Reason, Reply, Value};
 use crate::seed::{Seed, Stream};
@@ -55,7 +55,7 @@ fn busy(clients: usize, seed: u64) -> Vec<Operation> {
             Turn::Done(index, reply) => {
                 let is_refused = matches!(reply, Reply::Compared { swapped: false, .. });
                 operations[index].outcome = match is_refused && random.random_range(0..2) == 0 {
-                    true => Outcome::Fail(Reason::new(MISMATCH)),
+                    true => Outcome::Fail(Reason::new(Reason::MISMATCH)),
                     false => Outcome::Ok(reply),
                 };
                 operations[index].completed = Some(stamp);

@@ -12,6 +12,7 @@ use crate::checker::recheck::brute_force;
 use crate::checker::testing::{self, file, header, key};
 use crate::checker::truncated::tests::stays_proven;
 use crate::checker::{bank, sessions, unique_ids};
+use crate::history::level::Level;
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{
@@ -20,7 +21,6 @@ use crate::operation::{
 };
 use crate::seed::Stream;
 use crate::verdict::Verdict;
-use crate::verdict::level::Level;
 
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(5000));
 

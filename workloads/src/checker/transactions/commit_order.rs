@@ -24,7 +24,7 @@ use super::{Cycle, Kept};
 use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
-use crate::verdict::level::Visible;
+use crate::history::level::Visible;
 
 /// Entries of vector clocks that are held at once: 64 MB. More sessions are taken in several passes.
 const CLOCKS_MAX: usize = 1 << 24;

@@ -6,8 +6,8 @@ use super::objects::{NO_TRANSACTION, Node, Proof, Transactions, Version};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::Candidate;
 use crate::history::OperationId;
+use crate::history::level::Order;
 use crate::operation::{Key, Value};
-use crate::verdict::level::Order;
 use crate::verdict::{Anomaly, AnomalyKind};
 
 /// A cycle under its name, with whoever else is needed to prove it.

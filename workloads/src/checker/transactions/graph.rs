@@ -24,8 +24,8 @@ use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 use crate::checker::support::time::{LogicalTime, NEVER};
+use crate::history::level::{Cycles, Missed, Order};
 use crate::operation::ClientId;
-use crate::verdict::level::{Cycles, Missed, Order};
 
 /// How one transaction is known to come before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

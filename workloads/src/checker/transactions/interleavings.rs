@@ -13,8 +13,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Cycle, Kept};
 use crate::checker::search::is_time_over;
-use crate::history::{History, MISMATCH, Operation, OperationId};
-use crate::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply, Value};
+use crate::history::{History, Operation, OperationId};
+use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Step, StepReply, Value};
 use crate::verdict::AnomalyKind;
 
 /// What one stage of the search may cost, in words of the states that it makes: about a second.
@@ -86,7 +86,11 @@ pub(super) fn check(history: &History, is_hurried: bool) -> Kept {
     let whole = search.stage().has_order(&calls);
     if whole == Some(true) {
         let is_answered = calls.iter().any(|call| !call.is_optional && call.reads());
-        return if is_answered && history.header.doubt.is_none() { Kept::Yes } else { Kept::Open };
+        return if is_answered && history.header.no_pass_reason.is_none() {
+            Kept::Yes
+        } else {
+            Kept::Open
+        };
     }
     // One register alone has far fewer states.
     search.stage();
@@ -175,7 +179,7 @@ fn accesses(
 ) -> Option<Vec<Access>> {
     Some(match (&operation.op, &operation.outcome) {
         (Op::CompareAndSet { key, expect, .. }, Outcome::Fail(reason))
-            if &*reason.0 == MISMATCH =>
+            if &*reason.0 == Reason::MISMATCH =>
         {
             vec![Access::ReadOther(held(key, *expect))]
         }

@@ -1,4 +1,4 @@
-//! Decides a level of [`crate::verdict::level`] by its own rule and by the other levels: if a weaker level
+//! Decides a level of [`crate::history::level`] by its own rule and by the other levels: if a weaker level
 //! is refuted, so is every stronger one, and if a stronger level is proven, so is every weaker one.
 
 use super::graph::Dependency;
@@ -7,25 +7,22 @@ use super::{Cycle, Kept, Read, STRICT, client_order, commit_order, interleavings
 use crate::checker::search::is_time_over;
 use crate::checker::sessions;
 use crate::checker::support::findings::Candidate;
-use crate::counted;
+use crate::history::level::{self, Cycles, LEVELS, LevelSpec, Missed, Order, Rule};
 use crate::history::{History, OperationId};
-use crate::verdict::level::{Cycles, Level, Missed, Order, ROWS, Row, Rule, implies};
+use crate::names::counted;
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
-const CONVERGENCE: &str = "causal-convergence";
-const MEMORY: &str = "causal-memory";
-
 /// The weakest level that forbids what a single read shows.
-pub(in crate::checker) fn forbidden_by(kind: AnomalyKind) -> &'static str {
+pub(in crate::checker) fn forbidden_by(kind: AnomalyKind) -> &'static LevelSpec {
     match kind {
-        AnomalyKind::Phantom | AnomalyKind::Duplicate => "read-uncommitted",
-        AnomalyKind::Internal => "read-atomic",
-        _ => "read-committed",
+        AnomalyKind::Phantom | AnomalyKind::Duplicate => &level::READ_UNCOMMITTED,
+        AnomalyKind::Internal => &level::READ_ATOMIC,
+        _ => &level::READ_COMMITTED,
     }
 }
 
 /// Whether a level forbids what a single read shows.
-pub(in crate::checker) fn forbids(row: &Row, kind: AnomalyKind) -> bool {
+pub(in crate::checker) fn forbids(row: &LevelSpec, kind: AnomalyKind) -> bool {
     match row.rule {
         // Clients may have seen independent writes in different orders.
         Rule::Causal | Rule::CausalMemory | Rule::Pram => kind != AnomalyKind::IncompatibleOrder,
@@ -36,52 +33,51 @@ pub(in crate::checker) fn forbids(row: &Row, kind: AnomalyKind) -> bool {
                 | AnomalyKind::G1a
                 | AnomalyKind::Duplicate
         ),
-        _ => implies(row, Level::named(forbidden_by(kind)).row),
+        _ => row.implies(forbidden_by(kind)),
     }
 }
 
-fn forbids_read(row: &Row, single: &Candidate<Proof>) -> bool {
+fn forbids_read(row: &LevelSpec, single: &Candidate<Proof>) -> bool {
     // Read committed allows reads that do not repeat, but not to miss an own write.
     let misses_own_write = matches!(single.proof, Proof::Internal { misses_own_write: true, .. });
-    forbids(row, single.kind)
-        || misses_own_write && implies(row, Level::named("read-committed").row)
+    forbids(row, single.kind) || misses_own_write && row.implies(&level::READ_COMMITTED)
 }
 
 /// Whether a violation of a level may be none: a transaction that reads rows by a condition may miss some
 /// of them, and those reads cannot be told from others here.
-pub(in crate::checker) fn misses_rows(history: &History, row: &Row) -> bool {
-    history.header.reads_by_condition && row.name == "repeatable-read"
+pub(in crate::checker) fn misses_rows(history: &History, row: &LevelSpec) -> bool {
+    history.header.reads_by_condition && *row == level::REPEATABLE_READ
 }
 
 /// Which definition a pass is about, for the names that have several in the literature.
-fn definition(name: &str) -> &'static str {
-    match name {
-        "read-committed" => {
+fn definition(row: &LevelSpec) -> &'static str {
+    match row {
+        _ if *row == level::READ_COMMITTED => {
             " (Adya's PL-2; for that of AWDIT and Plume ask for awdit-read-committed)"
         }
-        "read-atomic" => {
+        _ if *row == level::READ_ATOMIC => {
             " (without sessions; for that of AWDIT and Plume ask for awdit-read-atomic)"
         }
         _ => "",
     }
 }
 
-fn is_searched(row: &Row) -> bool {
+fn is_searched(row: &LevelSpec) -> bool {
     matches!(row.rule, Rule::Cycles(_) | Rule::Linearizable)
 }
 
 impl Read<'_> {
     /// Judges by one level.
-    pub(in crate::checker) fn judge_level(&mut self, row: &'static Row) -> Judgement {
+    pub(in crate::checker) fn judge_level(&mut self, row: &'static LevelSpec) -> Judgement {
         let cycles = self.counterexamples(row);
         let definition = match row.rule {
-            Rule::Causal if self.known.get(CONVERGENCE) == Some(&Kept::Yes) => {
+            Rule::Causal if self.known.get(level::CAUSAL_CONVERGENCE.name) == Some(&Kept::Yes) => {
                 " (causal convergence; causal-memory is a level of its own)"
             }
-            Rule::Causal if self.known.get(MEMORY) == Some(&Kept::Yes) => {
+            Rule::Causal if self.known.get(level::CAUSAL_MEMORY.name) == Some(&Kept::Yes) => {
                 " (causal memory; causal-convergence is a level of its own)"
             }
-            _ => definition(row.name),
+            _ => definition(row),
         };
         let proven = format!("{{}} keep the level {}{definition}", row.name);
         self.judge(row.name, cycles, |single| !forbids_read(row, single), &proven)
@@ -92,7 +88,10 @@ impl Read<'_> {
     /// # Errors
     ///
     /// Why it is neither proven nor refuted by a cycle.
-    pub(super) fn counterexamples(&mut self, row: &'static Row) -> Result<Vec<Cycle>, String> {
+    pub(super) fn counterexamples(
+        &mut self,
+        row: &'static LevelSpec,
+    ) -> Result<Vec<Cycle>, String> {
         let (kept, cycles) = match row.rule {
             Rule::Cycles(cycles) => self.search_all(row, cycles),
             Rule::Linearizable => self.search_all(row, STRICT),
@@ -111,7 +110,7 @@ impl Read<'_> {
     }
 
     /// Decides a level that needs a search, with every cycle that the search finds.
-    fn search_all(&mut self, row: &'static Row, forbidden: Cycles) -> (Kept, Vec<Cycle>) {
+    fn search_all(&mut self, row: &'static LevelSpec, forbidden: Cycles) -> (Kept, Vec<Cycle>) {
         if self.cannot_search(row) {
             return (self.kept(row), Vec::new());
         }
@@ -126,15 +125,15 @@ impl Read<'_> {
         (self.by_other_levels(row, own), Vec::new())
     }
 
-    fn cannot_search(&self, row: &Row) -> bool {
+    fn cannot_search(&self, row: &LevelSpec) -> bool {
         self.ambiguity().is_some() || self.lacks_real_time(row)
     }
 
-    fn lacks_real_time(&self, row: &Row) -> bool {
+    fn lacks_real_time(&self, row: &LevelSpec) -> bool {
         self.transactions.history.header.lacks_real_time && row.needs_real_time()
     }
 
-    fn why_open(&self, row: &Row) -> String {
+    fn why_open(&self, row: &LevelSpec) -> String {
         let transactions = counted(self.transactions.answered, "transaction");
         match (self.doubt(), row.rule) {
             _ if self.lacks_real_time(row) => format!(
@@ -157,7 +156,7 @@ impl Read<'_> {
     }
 
     /// Whether the history keeps a level.
-    pub(in crate::checker) fn kept(&mut self, row: &'static Row) -> Kept {
+    pub(in crate::checker) fn kept(&mut self, row: &'static LevelSpec) -> Kept {
         let is_known = self.known.contains_key(row.name) || self.forbidden_read(row).is_some();
         let kept = match (!is_known).then(|| self.refuted_without_search(row)).flatten() {
             Some(cycle) => Kept::No(cycle),
@@ -170,19 +169,19 @@ impl Read<'_> {
     }
 
     /// A search without real time may use up the time limit, so the fast algorithms go before it.
-    fn refuted_without_search(&mut self, row: &Row) -> Option<Cycle> {
+    fn refuted_without_search(&mut self, row: &LevelSpec) -> Option<Cycle> {
         let is_slow = is_searched(row) && !row.needs_real_time() && !self.is_serial();
         is_slow.then(|| self.refuted_below(row, false))?
     }
 
     /// What single reads and the rule of a level say, or the proof of a stronger level that is at hand.
-    fn own(&mut self, row: &'static Row) -> Kept {
+    fn own(&mut self, row: &'static LevelSpec) -> Kept {
         if let Some(kept) = self.known.get(row.name) {
             return kept.clone();
         }
         let kept = self.forbidden_read(row).map_or_else(|| self.by_rule(row), Kept::named);
         if kept == Kept::Yes {
-            let weaker = ROWS.iter().filter(|other| implies(row, other));
+            let weaker = LEVELS.iter().copied().filter(|other| row.implies(other));
             self.known.extend(weaker.map(|other| (other.name, Kept::Yes)));
         }
         self.known.insert(row.name, kept.clone());
@@ -190,7 +189,7 @@ impl Read<'_> {
     }
 
     /// Decides what the rule of a level left open by the weaker and the stronger levels.
-    fn by_other_levels(&mut self, row: &'static Row, own: Kept) -> Kept {
+    fn by_other_levels(&mut self, row: &'static LevelSpec, own: Kept) -> Kept {
         if own != Kept::Open {
             return own;
         }
@@ -199,8 +198,8 @@ impl Read<'_> {
         {
             return Kept::No(cycle);
         }
-        let mut stronger = ROWS.iter().rev().filter(|other| {
-            other.name != row.name && matches!(other.rule, Rule::Cycles(_)) && implies(other, row)
+        let mut stronger = LEVELS.iter().copied().rev().filter(|other| {
+            other.name != row.name && matches!(other.rule, Rule::Cycles(_)) && other.implies(row)
         });
         let is_proven = stronger.any(|other| {
             self.refuted_without_search(other).is_none() && self.own(other) == Kept::Yes
@@ -209,14 +208,15 @@ impl Read<'_> {
     }
 
     /// A cycle that refutes a weaker level: one that needs a search, or one that needs none.
-    fn refuted_below(&mut self, row: &Row, searched: bool) -> Option<Cycle> {
-        let weaker = ROWS.iter().filter(|other| other.name != row.name && implies(row, other));
-        let mut refuted: Option<(&Row, Cycle)> = None;
+    fn refuted_below(&mut self, row: &LevelSpec, searched: bool) -> Option<Cycle> {
+        let weaker =
+            LEVELS.iter().copied().filter(|other| other.name != row.name && row.implies(other));
+        let mut refuted: Option<(&LevelSpec, Cycle)> = None;
         // From the strongest on, because a proof of one saves all below it. The weakest is reported.
         for other in weaker.filter(|other| is_searched(other) == searched) {
             if let Kept::No(cycle) = self.own(other)
                 && !cycle.operations().is_empty()
-                && refuted.as_ref().is_none_or(|(last, _)| implies(last, other))
+                && refuted.as_ref().is_none_or(|(last, _)| last.implies(other))
             {
                 refuted = Some((other, cycle));
             }
@@ -227,7 +227,7 @@ impl Read<'_> {
         Some(cycle)
     }
 
-    fn forbidden_read(&self, row: &Row) -> Option<AnomalyKind> {
+    fn forbidden_read(&self, row: &LevelSpec) -> Option<AnomalyKind> {
         let forbidden = self.findings.iter().filter(|single| forbids_read(row, single));
         forbidden.map(|single| single.kind).min()
     }
@@ -238,7 +238,7 @@ impl Read<'_> {
     }
 
     /// Decides a level by its own rule, without what single reads show.
-    fn by_rule(&mut self, row: &'static Row) -> Kept {
+    fn by_rule(&mut self, row: &'static LevelSpec) -> Kept {
         let history = self.transactions.history;
         let is_ambiguous = self.ambiguity().is_some();
         let is_hurried = self.transactions.is_hurried;
@@ -268,10 +268,11 @@ impl Read<'_> {
             Rule::Pram => client_order::check(&self.transactions, false),
             Rule::Causal => self.is_causal(),
             Rule::LostUpdates => match self.loses_no_update() {
-                Kept::Yes => self.own(Level::named("read-committed").row),
+                Kept::Yes => self.own(&level::READ_COMMITTED),
                 kept => kept,
             },
-            Rule::Session(kind) => {
+            Rule::Session(guarantee) => {
+                let kind = guarantee.into();
                 let judgement = sessions::check_one(history, kind);
                 match (judgement.verdict, self.keeps_promise(kind)) {
                     (Verdict::Pass, _) => Kept::Yes,
@@ -281,7 +282,7 @@ impl Read<'_> {
                     (_, kept) => kept,
                 }
             }
-            Rule::Implied => match self.own(Level::named("causal").row) {
+            Rule::Implied => match self.own(&level::CAUSAL) {
                 Kept::No(cycle) if !cycle.breaks_writes_follow_reads() => Kept::Open,
                 Kept::No(cycle) => Kept::No(Cycle { conclusion: None, also: None, ..cycle }),
                 kept => kept,
@@ -295,14 +296,15 @@ impl Read<'_> {
     }
 
     /// Decides a level that the reads of one client can refute although values repeat.
-    fn by_one_client(&mut self, row: &Row) -> Kept {
+    fn by_one_client(&mut self, row: &LevelSpec) -> Kept {
         let (history, is_hurried) = (self.transactions.history, self.transactions.is_hurried);
-        let is_monotonic_reads = matches!(row.rule, Rule::Session(AnomalyKind::MonotonicReads));
+        let is_monotonic_reads =
+            matches!(row.rule, Rule::Session(level::Guarantee::MonotonicReads));
         if !is_monotonic_reads && !matches!(row.rule, Rule::Causal | Rule::Pram) {
             return Kept::Open;
         }
         // One order for all clients is found faster than one for each.
-        if self.own(Level::named("sequential").row) == Kept::Yes {
+        if self.own(&level::SEQUENTIAL) == Kept::Yes {
             return Kept::Yes;
         }
         let Some(cycle) = interleavings::refute_one_client(history, is_hurried) else {
@@ -322,14 +324,14 @@ impl Read<'_> {
     /// Whether the history keeps causal convergence or causal memory.
     fn is_causal(&mut self) -> Kept {
         let both = || Some("This breaks both causal convergence and causal memory.".to_string());
-        let convergence = match self.own(Level::named(CONVERGENCE).row) {
+        let convergence = match self.own(&level::CAUSAL_CONVERGENCE) {
             Kept::Yes => return Kept::Yes,
             Kept::No(cycle) if self.is_of_one_client(&cycle) => {
                 return Kept::No(Cycle { conclusion: both(), ..cycle });
             }
             other => other,
         };
-        match (convergence, self.own(Level::named(MEMORY).row)) {
+        match (convergence, self.own(&level::CAUSAL_MEMORY)) {
             (_, Kept::Yes) => Kept::Yes,
             // Without reasons, the cycle uses nothing but the causal order.
             (_, Kept::No(cycle)) if cycle.reasons.is_empty() && self.is_of_one_client(&cycle) => {

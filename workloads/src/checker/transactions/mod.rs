@@ -35,9 +35,9 @@ use super::search::is_time_over;
 use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::{LogicalTime, NEVER};
 use super::{list, unjudged};
-use crate::counted;
+use crate::history::level::{self, Cycles, Missed, Order};
 use crate::history::{History, OperationId};
-use crate::verdict::level::{Cycles, Level, Missed, Order};
+use crate::names::counted;
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
 pub(super) use explain::Cycle;
@@ -266,7 +266,7 @@ impl<'h> Read<'h> {
                 [AnomalyKind::Phantom, AnomalyKind::Duplicate, AnomalyKind::IncompatibleOrder];
             is_of_lists && told.contains(&single.kind)
         };
-        let cycles = self.counterexamples(Level::named("strict-serializable").row);
+        let cycles = self.counterexamples(&level::STRICT_SERIALIZABLE);
         self.judge(NAME, cycles, is_told, "one order of {} explains every answer")
     }
 

@@ -18,8 +18,8 @@ use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::time::LogicalTime;
 use crate::history::OperationId;
+use crate::history::level::{Cycles, Missed, Order};
 use crate::operation::Op;
-use crate::verdict::level::{Cycles, Missed, Order};
 
 /// What the search may cost, counted in transactions of all graphs that it makes: about a second.
 const NODES_MAX: usize = 5_000_000;

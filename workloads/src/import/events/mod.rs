@@ -31,12 +31,13 @@ use super::clients::{Clients, Late};
 use super::edn::{Edn, Notation, Parser};
 use super::forms::{self, Consumed, Event, Form, Place};
 use super::indices::{Disorder, Indices};
+use super::options::{Choices, EventOrder, Sessions};
 use super::overlaps::Overlaps;
-use super::reading::{Choices, EventOrder, Sessions};
 use super::timeline::{self, Clock, Timeline};
 use super::{jepsen_log, json};
-use crate::history::error::HistoryError;
-use crate::history::{Micros, Remark};
+use crate::history::HistoryError;
+use crate::history::Micros;
+use crate::import::Remark;
 use crate::operation::ClientId;
 
 pub(crate) use raw_operation::{End, Told};

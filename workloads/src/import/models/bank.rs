@@ -16,11 +16,11 @@ use std::cmp::Reverse;
 use rustc_hash::FxHashMap;
 
 use super::{Keys, initial, no_answer};
-use crate::history::{History, HistoryError, Operation, Remark, SEQ_MAX};
+use crate::history::{History, HistoryError, Kind, Operation, SEQ_MAX};
+use crate::import::Remark;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
 use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
-use crate::recording::SOLVENT_BANK;
 
 /// An operation of a bank and how it ended.
 pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
@@ -120,7 +120,7 @@ pub(super) fn opened(
             _ if count == 1 => Remark::NoPass(format!(
                 "only one read shows the total of the bank, so there is nothing to compare it with; {help}"
             )),
-            0 if history.header.workload == SOLVENT_BANK => Remark::NoPass(format!(
+            0 if history.header.kind == Kind::SolventBank => Remark::NoPass(format!(
                 "the reads find no money, and the total with which the bank began is not known; {help}"
             )),
             sum => Remark::Initial(format!("a total of {sum}, as most reads have it")),

@@ -9,10 +9,10 @@
 
 use super::{Keys, calls, initial};
 use crate::history::HistoryError;
+use crate::import::Calls;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
 use crate::model::counter::{Action, Counter, Input, Output};
-use crate::recording::Calls;
 
 /// Whether a history of adds has a read of one number, perhaps behind a key.
 pub(super) fn is_told(told: &[Told<'_>]) -> bool {

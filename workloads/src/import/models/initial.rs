@@ -12,7 +12,7 @@ use super::unfit;
 use crate::history::{History, HistoryError, Micros, Operation, OperationId, Operations, Stamp};
 use crate::import::edn::Edn;
 use crate::import::events::line;
-use crate::import::reading::Choices;
+use crate::import::options::Choices;
 use crate::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply, Value};
 
 const ZERO: Value = Value(0);

@@ -21,7 +21,7 @@ use bumpalo::Bump;
 use rustc_hash::FxHashMap;
 
 use super::{KEY, history_of, no_answer, prefix, whole_value};
-use crate::checker::insertion_order::NAME;
+use crate::history::Kind;
 use crate::history::{History, HistoryError};
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
@@ -50,7 +50,7 @@ pub(super) fn history<'f>(told: &[Told<'f>], arena: &'f Bump) -> Result<History,
     let expanded = rows.map(|rows| one_by_one(told, rows, arena));
     let told = expanded.as_deref().unwrap_or(told);
     let operations = told.iter().map(operation).collect::<Result<Vec<_>, _>>()?;
-    Ok(history_of(NAME, told, operations))
+    Ok(history_of(Kind::InsertionOrder, told, operations))
 }
 
 /// A value behind the key of its set, if it has one.

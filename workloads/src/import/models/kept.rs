@@ -10,11 +10,11 @@ use bumpalo::Bump;
 use super::register::Registers;
 use super::{Keys, bank, has_step, list_append, model_of, rw_register};
 use crate::history::{HistoryError, Operation, OperationId};
+use crate::import::ModelName;
 use crate::import::clients::Late;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
-use crate::import::reading::Choices;
-use crate::recording::ModelName;
+use crate::import::options::Choices;
 
 /// What is kept.
 pub(super) struct Kept<'f> {

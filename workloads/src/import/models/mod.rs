@@ -40,18 +40,17 @@ use self::kept::{All, Kept};
 use super::answers::{are_steps, is_step};
 use super::edn::{Edn, Notation};
 use super::events::{self, End, Events, Told};
-use super::reading::{Choices, NilRead};
-use crate::history::error::HistoryError;
-use crate::history::{
-    Format, Header, History, MISMATCH, Micros, Operation, OperationId, Operations, Remark, Stamp,
-};
+use super::options::{Choices, NilRead};
+use crate::history::HistoryError;
+use crate::history::{Header, History, Kind, Micros, Operation, OperationId, Operations, Stamp};
+use crate::import::{Format, Remark};
 use bumpalo::Bump;
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use crate::import::{Calls, ModelName, ParsedHistory};
 use crate::model::key_value::{self, KeyValue};
 use crate::model::{Call, CallOf, Model};
 use crate::operation::{Key, Op, Outcome, Reason, Value};
-use crate::recording::{Calls, ModelName, Observed, Recording, SOLVENT_BANK};
 
 /// The name that the one register of a history without keys gets.
 const KEY: &str = "register";
@@ -63,7 +62,7 @@ pub(crate) fn read(
     notation: Notation,
     choices: &Choices<'_>,
     remarks: &mut Vec<Remark>,
-) -> Result<(Recording, Format), HistoryError> {
+) -> Result<(ParsedHistory, Format), HistoryError> {
     let initial = choices.reading.initial.as_deref();
     let arena = Bump::new();
     let mut kept = Kept::new(choices, &arena);
@@ -140,18 +139,18 @@ pub(crate) fn read(
     }
     let recording = match model {
         ModelName::Register => {
-            let history = history("register", operations);
-            Recording::Operations(initial::with(history, initial::value(initial)))
+            let history = history(Kind::Register, operations);
+            ParsedHistory::Operations(initial::with(history, initial::value(initial)))
         }
         ModelName::KeyValue => {
             let model = KeyValue { initial: Arc::from(initial.unwrap_or_default()) };
-            Recording::KeyValue(calls(model, &told, |told| key_value_call(told, &mut keys))?)
+            ParsedHistory::KeyValue(calls(model, &told, |told| key_value_call(told, &mut keys))?)
         }
         ModelName::MultiRegister => {
-            let history = history(rw_register::NAME, operations);
-            Recording::Operations(rw_register::with_initial(history, initial)?)
+            let history = history(Kind::RwRegister, operations);
+            ParsedHistory::Operations(rw_register::with_initial(history, initial)?)
         }
-        ModelName::Predicate => Recording::Operations(predicates::history(&told)?),
+        ModelName::Predicate => ParsedHistory::Operations(predicates::history(&told)?),
         ModelName::Mutex => {
             let held = match initial {
                 None | Some("free") => false,
@@ -160,9 +159,9 @@ pub(crate) fn read(
                     return Err(initial::unfit_value("free or held, for a mutex", other));
                 }
             };
-            Recording::Mutex(mutex::history(&told, held)?)
+            ParsedHistory::Mutex(mutex::history(&told, held)?)
         }
-        ModelName::ListAppend => Recording::Operations(history("append", operations)),
+        ModelName::ListAppend => ParsedHistory::Operations(history(Kind::Append, operations)),
         ModelName::Set => {
             for told in &mut told {
                 told.function = match told.function {
@@ -175,38 +174,40 @@ pub(crate) fn read(
         }
         ModelName::UniqueIds => {
             let operations = told.iter().map(ids::operation).collect::<Result<Vec<_>, _>>()?;
-            Recording::Operations(history_of("unique-ids", &told, operations))
+            ParsedHistory::Operations(history_of(Kind::UniqueIds, &told, operations))
         }
-        ModelName::Bank => Recording::Operations(bank::opened(
-            history(SOLVENT_BANK, operations),
+        ModelName::Bank => ParsedHistory::Operations(bank::opened(
+            history(Kind::SolventBank, operations),
             initial,
             remarks,
         )?),
-        ModelName::BankWithDebts => {
-            Recording::Operations(bank::opened(history("bank", operations), initial, remarks)?)
-        }
-        ModelName::Monotonic => Recording::Operations(monotonic::history(&told, remarks)?),
-        ModelName::Counter => Recording::Counter(counter::history(&told, initial, &mut keys)?),
-        ModelName::FifoQueue => Recording::Operations(queue::in_order(&told)?),
-        ModelName::UnorderedQueue => Recording::UnorderedQueue(queue::in_any_order(&told)?),
+        ModelName::BankWithDebts => ParsedHistory::Operations(bank::opened(
+            history(Kind::Bank, operations),
+            initial,
+            remarks,
+        )?),
+        ModelName::Monotonic => ParsedHistory::Operations(monotonic::history(&told, remarks)?),
+        ModelName::Counter => ParsedHistory::Counter(counter::history(&told, initial, &mut keys)?),
+        ModelName::FifoQueue => ParsedHistory::Operations(queue::in_order(&told)?),
+        ModelName::UnorderedQueue => ParsedHistory::UnorderedQueue(queue::in_any_order(&told)?),
         ModelName::InsertionOrder => {
-            Recording::Operations(insertion_order::history(&told, &arena)?)
+            ParsedHistory::Operations(insertion_order::history(&told, &arena)?)
         }
-        ModelName::Log => Recording::Observed(Observed::Log(log::history(&told)?)),
+        ModelName::Log => ParsedHistory::Log(log::history(&told)?),
         ModelName::Jobs => {
             let operations = told.iter().filter_map(|told| jobs::operation(told).transpose());
-            Recording::Observed(Observed::Jobs(operations.collect::<Result<_, _>>()?))
+            ParsedHistory::Jobs(operations.collect::<Result<_, _>>()?)
         }
         ModelName::Watch => {
             let operations = told.iter().map(watches::operation).collect::<Result<_, _>>()?;
-            Recording::Observed(Observed::Watch(operations))
+            ParsedHistory::Watch(operations)
         }
     };
     let recording = match cut_off {
         None => recording,
         Some(error) => {
             remarks.push(Remark::CutOff(error.to_string()));
-            recording.cut_off().ok_or(error)?
+            recording.into_truncated().ok_or(error)?
         }
     };
     Ok((recording, format))
@@ -305,17 +306,17 @@ fn has_step(told: &Told<'_>, names: &[&str]) -> bool {
 }
 
 /// A history of ours, of operations by order of invocation.
-fn history(workload: &str, operations: Vec<Operation>) -> History {
-    let header = Header::new(workload, 0);
+fn history(kind: Kind, operations: Vec<Operation>) -> History {
+    let header = Header::new(kind, 0);
     History { header, operations: Operations::in_order(operations), complete: true }
 }
 
 /// The same, of what was told and what each is in our vocabulary.
-fn history_of(workload: &str, told: &[Told<'_>], encoded: Vec<(Op, Outcome)>) -> History {
+fn history_of(kind: Kind, told: &[Told<'_>], encoded: Vec<(Op, Outcome)>) -> History {
     let operations = told.iter().zip(encoded).zip(0..);
     let operations = operations
         .map(|((told, encoded), id)| Operation { id: OperationId(id), ..operation(told, encoded) });
-    history(workload, operations.collect())
+    history(kind, operations.collect())
 }
 
 /// An operation of ours, of what was told and what it is in our vocabulary.
@@ -337,7 +338,7 @@ fn operation(told: &Told<'_>, (op, outcome): (Op, Outcome)) -> Operation {
 fn no_answer(told: &Told<'_>) -> Outcome {
     let why = |otherwise: &str| match told.error {
         // That would say what the key held, and a failure says only that nothing was done.
-        None | Some(MISMATCH) => Reason::new(otherwise),
+        None | Some(Reason::MISMATCH) => Reason::new(otherwise),
         Some(error) => Reason::new(error),
     };
     match told.end {
@@ -349,7 +350,7 @@ fn no_answer(told: &Told<'_>) -> Outcome {
 }
 
 fn unfit(what: String) -> HistoryError {
-    HistoryError::Unfit { what }
+    HistoryError::Incompatible { what }
 }
 
 /// Any value; nil is a word like others.
@@ -464,7 +465,7 @@ fn calls<M: Model>(
         let client = told.client;
         calls.push(Call { client, input, output, began: told.began, ended: told.ended });
     }
-    Ok(Calls { model, calls, operations: told.len(), doubt: None })
+    Ok(Calls { model, calls, operations: told.len(), no_pass_reason: None })
 }
 
 fn key_value_call(told: &Told<'_>, keys: &mut Keys) -> Result<Encoded<KeyValue>, HistoryError> {

@@ -19,8 +19,9 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use super::{history_of, initial, no_answer, text_key};
-use crate::checker::rw_register::NAME;
-use crate::history::{History, HistoryError, Operations, Remark};
+use crate::history::Kind;
+use crate::history::{History, HistoryError, Operations};
+use crate::import::Remark;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
 use crate::operation::{
@@ -94,8 +95,8 @@ pub(super) fn history(
             "{count} more, each for a value to which no increment of the file had counted"
         )));
     }
-    let mut history = history_of(NAME, told, operations);
-    history.header.doubt = doubt;
+    let mut history = history_of(Kind::RwRegister, told, operations);
+    history.header.no_pass_reason = doubt;
     let clients = history.operations.iter().map(|it| it.client.0 + 1).max().unwrap_or_default();
     let done = || Reply::Transacted { succeeded: true, results: vec![StepReply::Done] };
     let others = others.into_iter().map(|it| (Op::Transaction(Box::new(it)), done()));

@@ -10,15 +10,15 @@
 
 use super::{Encoded, calls};
 use crate::history::HistoryError;
+use crate::import::Calls;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
 use crate::model::mutex::{Input, Mutex};
-use crate::recording::Calls;
 
 /// A history of one lock.
 pub(super) fn history(told: &[Told<'_>], held: bool) -> Result<Calls<Mutex>, HistoryError> {
     let mut all = calls(Mutex { held }, told, call)?;
-    all.doubt = token_that_went_back(told);
+    all.no_pass_reason = token_that_went_back(told);
     Ok(all)
 }
 

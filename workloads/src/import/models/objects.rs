@@ -5,9 +5,9 @@
 //! [`super`] alone, with what is judged by such a model.
 
 use crate::history::HistoryError;
+use crate::import::ModelName;
 use crate::import::edn::Edn;
 use crate::import::events::Told;
-use crate::recording::ModelName;
 
 /// Refuses a history of several objects, at the operation that shows it.
 pub(super) fn expect_one<'t>(model: ModelName, told: &[Told<'t>]) -> Result<(), HistoryError> {

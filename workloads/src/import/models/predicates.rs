@@ -17,7 +17,7 @@
 use std::collections::BTreeMap;
 
 use super::{history_of, initial, no_answer, text_key, whole_value};
-use crate::checker::rw_register::NAME;
+use crate::history::Kind;
 use crate::history::{History, HistoryError};
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
@@ -83,9 +83,9 @@ pub(super) fn history(told: &[Told<'_>]) -> Result<History, HistoryError> {
     let results = then.iter().map(|_| StepReply::Done).collect();
     let reply = Reply::Transacted { succeeded: true, results };
     let opening = Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }));
-    let mut history = history_of(NAME, &rest, operations);
+    let mut history = history_of(Kind::RwRegister, &rest, operations);
     history.header.reads_by_condition = true;
-    history.header.doubt = doubt;
+    history.header.no_pass_reason = doubt;
     Ok(initial::behind([(opening, reply)].into_iter(), history))
 }
 

@@ -13,13 +13,14 @@
 use rustc_hash::FxHashMap;
 
 use super::{calls, no_answer, unfit, whole_value};
+use crate::history::Kind;
 use crate::history::{History, HistoryError};
+use crate::import::Calls;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
 use crate::model::Call;
 use crate::model::queue::{Input, Order, Output, Queue};
 use crate::operation::{Key, Op, Outcome, Reply};
-use crate::recording::Calls;
 
 /// A history of a queue that is first in, first out.
 pub(super) fn in_order(told: &[Told<'_>]) -> Result<History, HistoryError> {
@@ -32,7 +33,7 @@ pub(super) fn in_order(told: &[Told<'_>]) -> Result<History, HistoryError> {
     let mut told = drained(told, drains * each + 1, each)?;
     told.sort_by_key(|it| it.began);
     let operations = told.iter().map(operation).collect::<Result<Vec<_>, _>>()?;
-    Ok(super::history_of("queue", &told, operations))
+    Ok(super::history_of(Kind::Queue, &told, operations))
 }
 
 /// Reads `:empty` as the answer to a dequeue like `nil`, unless it is an element that was enqueued.
@@ -109,7 +110,7 @@ pub(super) fn in_any_order(told: &[Told<'_>]) -> Result<Calls<Queue>, HistoryErr
     all.operations = operations;
     if order == Order::AnyNeverEmpty {
         missing(&mut all, &told, &empty, open)?;
-        all.doubt = is_added_meanwhile.then(|| {
+        all.no_pass_reason = is_added_meanwhile.then(|| {
             "the queue was found empty while elements were added, and it is not known what some \
              dequeues took"
                 .to_string()

@@ -10,11 +10,11 @@
 //! One of many registers is named by `:key` or, as Jepsen's `independent` does, by a value `[key value]`.
 
 use super::{Keys, no_answer, value_of};
-use crate::history::{HistoryError, MISMATCH};
+use crate::history::HistoryError;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
 use crate::import::forms::Place;
-use crate::import::reading::{Choices, Pairs};
+use crate::import::options::{Choices, Pairs};
 use crate::operation::{Consistency, Op, Outcome, Reason, Reply};
 
 /// What the operations so far have shown of the form of keys and values.
@@ -77,7 +77,7 @@ impl Registers {
             };
         let outcome = match told.end {
             End::Ok(Edn::Bool(false)) if told.function == "cas" => {
-                Outcome::Fail(Reason::new(MISMATCH))
+                Outcome::Fail(Reason::new(Reason::MISMATCH))
             }
             End::Ok(_) => Outcome::Ok(reply),
             _ => no_answer(told),

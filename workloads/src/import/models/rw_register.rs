@@ -22,8 +22,8 @@
 use rustc_hash::FxHashSet;
 
 use super::{Keys, initial, no_answer, value_of as value};
-pub(super) use crate::checker::rw_register::NAME;
-use crate::history::{History, HistoryError, NilRead};
+use crate::history::{History, HistoryError};
+use crate::import::NilRead;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};

@@ -12,17 +12,18 @@ use rustc_hash::FxHashSet;
 
 use super::{Keys, calls, no_answer, prefix, value_of};
 use crate::history::HistoryError;
+use crate::history::Kind;
+use crate::import::ParsedHistory;
 use crate::import::edn::Edn;
 use crate::import::events::{End, Told};
 use crate::model::set::{Action, Input, Output, Set};
 use crate::operation::{Consistency, Key, Op, Outcome, Reply, Value};
-use crate::recording::Recording;
 
 /// The set of a history without keys. Its elements are keys such as `s/3`.
 const SET: &str = "s";
 
 /// A history of sets.
-pub(super) fn recording(told: &[Told<'_>], keys: &mut Keys) -> Result<Recording, HistoryError> {
+pub(super) fn recording(told: &[Told<'_>], keys: &mut Keys) -> Result<ParsedHistory, HistoryError> {
     let are_keyed = are_keyed(told);
     let mut added = FxHashSet::default();
     let mut is_simple = |it: &Told<'_>| match it.function {
@@ -34,9 +35,9 @@ pub(super) fn recording(told: &[Told<'_>], keys: &mut Keys) -> Result<Recording,
     if told.iter().all(&mut is_simple) {
         let operations = told.iter().map(|told| operation(told, are_keyed, keys));
         let operations = operations.collect::<Result<Vec<_>, _>>()?;
-        return Ok(Recording::Operations(super::history_of("set", told, operations)));
+        return Ok(ParsedHistory::Operations(super::history_of(Kind::Set, told, operations)));
     }
-    Ok(Recording::Set(calls(Set, told, |told| call(told, are_keyed, keys))?))
+    Ok(ParsedHistory::Set(calls(Set, told, |told| call(told, are_keyed, keys))?))
 }
 
 /// The set that is meant, if there are many. A read may name it only in the answer.

@@ -24,10 +24,10 @@ use super::{Counter as Steps, Proof, Seen, Unnumbered};
 use crate::checker::search::{self, Budget, Decision, Refusal};
 use crate::checker::support::findings::{Candidate, Findings};
 use crate::checker::support::time::{LogicalTime, NEVER};
-use crate::counted;
 use crate::history::OperationId;
 use crate::model::counter::{Action, Counter, Output};
 use crate::model::{CallOf, Model};
+use crate::names::counted;
 
 #[cfg(test)]
 pub(in crate::checker) mod tests;

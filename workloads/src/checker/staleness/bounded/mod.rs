@@ -10,10 +10,10 @@
 use std::time::Duration;
 
 use crate::checker::{linearizable, unjudged};
+use crate::history::Kind;
 use crate::history::{History, Micros, Operation, OperationId, Operations};
 use crate::operation::{Consistency, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
-use crate::workload;
 
 fn span(time: Micros) -> String {
     format!("{:?}", Duration::from_micros(time.0))
@@ -96,7 +96,7 @@ pub(crate) fn check(name: &str, history: &History, bound: Option<Micros>) -> Jud
 }
 
 fn order(history: &History) -> Judgement {
-    match workload::is_set(history) {
+    match history.header.kind == Kind::Set {
         true => linearizable::check_set(history),
         false => linearizable::check_registers(history),
     }

@@ -6,9 +6,9 @@ use super::*;
 use crate::checker::consistency;
 use crate::checker::recheck::brute_force;
 use crate::checker::testing::{self, Model, file};
+use crate::history::level::Level;
 use crate::operation::{Outcome, Reply, Value};
 use crate::seed::Seed;
-use crate::verdict::level::Level;
 
 fn judged(promise: &str, lines: &str) -> Judgement {
     consistency::judge(&testing::history("register", lines), promise.parse().unwrap())
@@ -58,7 +58,7 @@ fn reads_are_held_to_the_bounds_that_they_ask_for_and_all_others_to_none() {
         let judgement = check_bounds(&history);
         // The minimal history says the same to whoever tries every order.
         for anomaly in &judgement.anomalies {
-            let minimal = workload::minimal(&history, &judgement, anomaly).unwrap();
+            let minimal = crate::judge::minimal(&history, &judgement, anomaly).unwrap();
             assert!(!brute_force::judge_file(&file(&minimal)).unwrap().possible);
         }
         assert_eq!(

@@ -17,8 +17,8 @@ use rustc_hash::FxHashMap;
 
 use crate::checker::observation::{Observation, numbered, outcome};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
-use crate::counted;
 use crate::history::OperationId;
+use crate::names::counted;
 use crate::operation::{Key, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 

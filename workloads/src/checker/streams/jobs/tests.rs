@@ -4,7 +4,7 @@ use rand::RngExt;
 
 use super::*;
 use crate::checker::observation::testing;
-use crate::recording::{ModelName, Observed, Recording};
+use crate::import::{ModelName, ParsedHistory};
 
 fn all(texts: &[&str]) -> String {
     let told = |text: &&str| testing::told(text, ModelName::Jobs);
@@ -159,7 +159,7 @@ fn random_histories_are_judged_as_the_promise_says_job_by_job() {
         }
         let events = testing::overlapping(&operations, stream);
         let (recording, judgement) = testing::judge(&events, ModelName::Jobs);
-        let Recording::Observed(Observed::Jobs(all)) = &recording else { unreachable!() };
+        let ParsedHistory::Jobs(all) = &recording else { unreachable!() };
         let is_broken = [1, 2].into_iter().any(|job| is_broken(all, Value::number(job)));
         assert_eq!(judgement.verdict == Verdict::Fail, is_broken, "{judgement:#?}\n{events}");
         is_broken

@@ -32,8 +32,8 @@ mod stored;
 
 use crate::checker::observation::Observation;
 use crate::checker::support::findings::{Candidate, Findings, Rank};
-use crate::counted;
 use crate::history::OperationId;
+use crate::names::counted;
 use crate::operation::{Key, Value};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 use stored::Stored;

@@ -5,7 +5,7 @@ use rand::RngExt;
 
 use super::*;
 use crate::checker::observation::testing;
-use crate::recording::{ModelName, Observed, Recording};
+use crate::import::{ModelName, ParsedHistory};
 use crate::seed::Stream;
 
 /// The number of bugs that the broker can have; zero is none.
@@ -302,7 +302,7 @@ pub(in crate::checker) fn log_case(stream: &mut Stream, case: usize) -> Result<b
         return Ok(false);
     }
     let (recording, judgement) = testing::judge(&broker.events, ModelName::Log);
-    let Recording::Observed(Observed::Log(history)) = &recording else { unreachable!() };
+    let ParsedHistory::Log(history) = &recording else { unreachable!() };
     let is_failed = judgement.verdict == Verdict::Fail;
     let events = &broker.events;
     if is_failed && bug == 0 {

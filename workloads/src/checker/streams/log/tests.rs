@@ -2,7 +2,7 @@
 
 use super::random::log_case;
 use crate::checker::observation::testing;
-use crate::recording::ModelName;
+use crate::import::ModelName;
 
 fn told(text: &str) -> String {
     testing::told(text, ModelName::Log)

@@ -15,8 +15,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::checker::observation::{Observation, numbered, outcome};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
-use crate::counted;
 use crate::history::OperationId;
+use crate::names::counted;
 use crate::operation::{ClientId, Key, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 

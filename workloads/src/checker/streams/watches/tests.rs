@@ -6,7 +6,7 @@ use rand::RngExt;
 
 use super::*;
 use crate::checker::observation::testing;
-use crate::recording::{ModelName, Observed, Recording};
+use crate::import::{ModelName, ParsedHistory};
 
 fn all(texts: &[&str]) -> String {
     let told = |text: &&str| testing::told(text, ModelName::Watch);
@@ -152,7 +152,7 @@ fn random_histories_are_judged_as_every_order_of_the_writes_says() {
         }
         let events = testing::overlapping(&operations, stream);
         let (recording, judgement) = testing::judge(&events, ModelName::Watch);
-        let Recording::Observed(Observed::Watch(all)) = &recording else { unreachable!() };
+        let ParsedHistory::Watch(all) = &recording else { unreachable!() };
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
         let mut logs: BTreeMap<ClientId, Vec<Value>> = BTreeMap::new();
         for operation in all.iter().filter(|it| !it.is_failed) {

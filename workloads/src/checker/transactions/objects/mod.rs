@@ -24,8 +24,8 @@ use super::graph::Dependencies;
 use crate::checker::support::findings::Findings;
 use crate::checker::support::rows::Rows;
 use crate::checker::support::time::{LogicalTime, begin, end};
-use crate::history::{History, MISMATCH, Operation, OperationId};
-use crate::operation::{ClientId, Condition, Key, Op, Outcome, Reply, StepReply, Value};
+use crate::history::{History, Operation, OperationId};
+use crate::operation::{ClientId, Condition, Key, Op, Outcome, Reason, Reply, StepReply, Value};
 use crate::operation::{Step as Asked, Transaction};
 use crate::verdict::AnomalyKind;
 
@@ -269,7 +269,7 @@ pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proo
     let count = history.operations.len();
     let readers = reads.iter().map(|(node, version)| (*version, *node));
     let Reader { objects, versions, takes_part, doubt, overwritten, ambiguity, .. } = reader;
-    let doubt = doubt.or_else(|| history.header.doubt.clone());
+    let doubt = doubt.or_else(|| history.header.no_pass_reason.clone());
     let transactions = Transactions {
         history,
         reads: Rows::of(count, &reads),
@@ -367,7 +367,8 @@ impl<'h> Reader<'h> {
                 self.push(key, Step::Read(*observed))
             }
             (Op::CompareAndSet { key, expect, value }, reply) => {
-                let is_silent = matches!(outcome, Outcome::Fail(reason) if &*reason.0 == MISMATCH);
+                let is_silent =
+                    matches!(outcome, Outcome::Fail(reason) if &*reason.0 == Reason::MISMATCH);
                 if is_silent {
                     self.doubt("a compare-and-set failed without saying what it saw".to_string());
                 }

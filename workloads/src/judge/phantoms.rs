@@ -1,43 +1,17 @@
-//! Finds an answer that no updates of a history can produce, in any order and at any time.
+//! Finds a response that no updates of the history can produce, in any order.
 //!
-//! Counters, queues, sets with removes and maps of strings have no checkers for weaker levels of consistency.
-//! Such an answer still refutes them. Failed updates count as absent. Called by [`crate::judge`].
+//! Counters, queues, sets with removals and string maps have no checkers for weaker consistency levels, but such
+//! a response refutes those levels too. Each function returns the index of the first one, in linear time.
 
 use std::collections::BTreeSet;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{Calls, Explanation, Recording};
-use crate::model::{Model, counter, key_value, queue, set};
-
-impl Recording {
-    /// The first such answer, in linear time. `None` proves nothing.
-    pub(crate) fn phantom(&self) -> Option<Explanation> {
-        match self {
-            Recording::Counter(calls) => calls.as_phantom(of_counter(calls)?),
-            Recording::KeyValue(calls) => calls.as_phantom(of_strings(calls)?),
-            Recording::Set(calls) => calls.as_phantom(of_set(calls)?),
-            Recording::UnorderedQueue(calls) => calls.as_phantom(of_queue(calls)?),
-            Recording::Operations(_) | Recording::Mutex(_) | Recording::Observed(_) => None,
-        }
-    }
-}
-
-impl<M: Model> Calls<M> {
-    fn as_phantom(&self, index: usize) -> Option<Explanation> {
-        let sentence = format!(
-            "No updates that may have happened explain {}'s \"{}\", in any order.",
-            self.calls[index].client,
-            self.show(index)
-        );
-        let calls = self.told(&[index], index, u64::MAX);
-        // The update may be in a missing part of the file.
-        self.doubt.is_none().then(|| Explanation { calls, sentences: vec![sentence] })
-    }
-}
+use crate::import::Calls;
+use crate::model::{counter, key_value, queue, set};
 
 /// A read outside the range from all decrements to all increments.
-fn of_counter(Calls { model, calls, .. }: &Calls<counter::Counter>) -> Option<usize> {
+pub(super) fn in_counter(Calls { model, calls, .. }: &Calls<counter::Counter>) -> Option<usize> {
     let mut ranges = FxHashMap::<_, (i128, i128)>::default();
     for call in calls {
         let (low, high) = ranges.entry(&call.input.key).or_default();
@@ -53,7 +27,7 @@ fn of_counter(Calls { model, calls, .. }: &Calls<counter::Counter>) -> Option<us
 }
 
 /// A string that was not put and does not end with an appended one.
-fn of_strings(Calls { model, calls, .. }: &Calls<key_value::KeyValue>) -> Option<usize> {
+pub(super) fn in_strings(Calls { model, calls, .. }: &Calls<key_value::KeyValue>) -> Option<usize> {
     let (mut put, mut appended) = (FxHashSet::default(), FxHashSet::default());
     for call in calls {
         match &call.input.action {
@@ -74,7 +48,7 @@ fn of_strings(Calls { model, calls, .. }: &Calls<key_value::KeyValue>) -> Option
 }
 
 /// A read with an element that was never added.
-fn of_set(Calls { calls, .. }: &Calls<set::Set>) -> Option<usize> {
+pub(super) fn in_set(Calls { calls, .. }: &Calls<set::Set>) -> Option<usize> {
     let added = calls.iter().filter_map(|call| match call.input.action {
         set::Action::Add(element) => Some((&call.input.key, element)),
         _ => None,
@@ -87,7 +61,7 @@ fn of_set(Calls { calls, .. }: &Calls<set::Set>) -> Option<usize> {
 }
 
 /// A dequeue of an element that was never enqueued.
-fn of_queue(Calls { calls, .. }: &Calls<queue::Queue>) -> Option<usize> {
+pub(super) fn in_queue(Calls { calls, .. }: &Calls<queue::Queue>) -> Option<usize> {
     let enqueued = calls.iter().filter_map(|call| match &call.input {
         queue::Input::Enqueue(element) => Some(element),
         _ => None,

@@ -7,12 +7,12 @@ use std::cell::RefCell;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::history::Format;
-use crate::recording::ModelName;
+use crate::import::Format;
+use crate::import::ModelName;
 
 /// What the caller knows about a file. Nothing, by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reading {
+pub struct ReadOptions {
     /// Its format; else the first bytes say.
     pub format: Option<Format>,
     /// What it is a history of; else its operations say.
@@ -47,7 +47,7 @@ pub struct Ambiguity {
     /// The flag for the other answer.
     pub other: String,
     /// The reading with the other answer.
-    pub reading: Reading,
+    pub options: ReadOptions,
     /// Whether the other answer only removes constraints, so that a pass stands under it as well.
     pub only_weakens: bool,
     /// Whether the other answer only adds order in real time, so that it matters only for a pass at a level
@@ -64,8 +64,8 @@ pub(crate) trait Choice: Copy + fmt::Display + 'static {
     /// The reader takes the first unless it is told otherwise, and the judge also tries the second.
     const ALL: &[Self];
 
-    fn given(reading: &Reading) -> Option<Self>;
-    fn give(self, reading: &mut Reading);
+    fn given(reading: &ReadOptions) -> Option<Self>;
+    fn give(self, reading: &mut ReadOptions);
 }
 
 macro_rules! choices {
@@ -83,11 +83,11 @@ macro_rules! choices {
             const ONLY_WEAKENS: bool = $weakens;
             const ALL: &[Self] = &[$($name::$variant,)*];
 
-            fn given(reading: &Reading) -> Option<Self> {
+            fn given(reading: &ReadOptions) -> Option<Self> {
                 reading.$field
             }
 
-            fn give(self, reading: &mut Reading) {
+            fn give(self, reading: &mut ReadOptions) {
                 reading.$field = Some(self);
             }
         }
@@ -166,12 +166,12 @@ choices! {
 
 /// The caller's answers, and the questions that a file has raised so far.
 pub(crate) struct Choices<'r> {
-    pub(crate) reading: &'r Reading,
+    pub(crate) reading: &'r ReadOptions,
     open: RefCell<Vec<Ambiguity>>,
 }
 
 impl<'r> Choices<'r> {
-    pub(crate) fn new(reading: &'r Reading) -> Self {
+    pub(crate) fn new(reading: &'r ReadOptions) -> Self {
         Choices { reading, open: RefCell::default() }
     }
 
@@ -198,7 +198,7 @@ impl<'r> Choices<'r> {
                 what: C::WHAT,
                 taken,
                 other,
-                reading,
+                options: reading,
                 only_weakens,
                 adds_real_time: false,
             });
@@ -214,7 +214,7 @@ impl<'r> Choices<'r> {
             what: "a register holds 0 before a write of 0 was acknowledged",
             taken: "--initial nil".to_string(),
             other: "--initial 0".to_string(),
-            reading: Reading { initial: Some("0".to_string()), ..self.reading.clone() },
+            options: ReadOptions { initial: Some("0".to_string()), ..self.reading.clone() },
             only_weakens: true,
             adds_real_time: false,
         });
@@ -230,7 +230,7 @@ impl<'r> Choices<'r> {
                 what: "an operation has no invocation, so it may or may not overlap the one before it",
                 taken: format!("{} {}", Sessions::FLAG, Sessions::Process),
                 other: format!("{} {}", Sessions::FLAG, Sessions::Serial),
-                reading: Reading { sessions: Some(Sessions::Serial), ..self.reading.clone() },
+                options: ReadOptions { sessions: Some(Sessions::Serial), ..self.reading.clone() },
                 only_weakens: false,
                 adds_real_time: true,
             });

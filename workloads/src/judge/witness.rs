@@ -23,11 +23,11 @@ use serde::Serialize;
 use crate::checker::recheck::replay;
 use crate::checker::search::{self, Budget, Decision};
 use crate::checker::{linearizable, rw_register};
+use crate::history::Kind;
 use crate::history::{History, OperationId};
+use crate::import::{ModelName, ParsedHistory};
 use crate::model::{CallOf, Model};
 use crate::operation::Outcome;
-use crate::recording::{ModelName, Recording};
-use crate::workload;
 
 /// The version of the file format that this build writes.
 pub const FORMAT_VERSION: u32 = 1;
@@ -86,26 +86,28 @@ impl Witness {
     /// # Errors
     ///
     /// [`NoWitness`]. A history that fails has none, nor has one that is cut off.
-    pub fn of(recording: &Recording, budget: Budget) -> Result<Witness, NoWitness> {
+    pub fn of(recording: &ParsedHistory, budget: Budget) -> Result<Witness, NoWitness> {
         let (orders, placed) = match recording {
-            Recording::Operations(history) if history.header.workload == rw_register::NAME => {
+            ParsedHistory::Operations(history) if history.header.kind == Kind::RwRegister => {
                 let calls = rw_register::calls(history).map_err(NoWitness::NoOrder)?;
                 let calls: Vec<_> = calls.into_iter().map(|(_, call)| call).collect();
                 of_calls(&rw_register::model(), &calls, budget)?
             }
-            Recording::Operations(_) if recording.model() == ModelName::InsertionOrder => {
+            ParsedHistory::Operations(_) if recording.model() == ModelName::InsertionOrder => {
                 return Err(without_order(recording));
             }
-            Recording::Operations(history) => of_history(history, budget)?,
-            Recording::KeyValue(it) => of_calls(&it.model, &it.calls, budget)?,
-            Recording::Mutex(it) => of_calls(&it.model, &it.calls, budget)?,
-            Recording::Set(it) => of_calls(&it.model, &it.calls, budget)?,
-            Recording::Counter(it) => of_calls(&it.model, &it.calls, budget)?,
-            Recording::UnorderedQueue(it) => of_calls(&it.model, &it.calls, budget)?,
-            Recording::Observed(_) => return Err(without_order(recording)),
+            ParsedHistory::Operations(history) => of_history(history, budget)?,
+            ParsedHistory::KeyValue(it) => of_calls(&it.model, &it.calls, budget)?,
+            ParsedHistory::Mutex(it) => of_calls(&it.model, &it.calls, budget)?,
+            ParsedHistory::Set(it) => of_calls(&it.model, &it.calls, budget)?,
+            ParsedHistory::Counter(it) => of_calls(&it.model, &it.calls, budget)?,
+            ParsedHistory::UnorderedQueue(it) => of_calls(&it.model, &it.calls, budget)?,
+            ParsedHistory::Log(_) | ParsedHistory::Jobs(_) | ParsedHistory::Watch(_) => {
+                return Err(without_order(recording));
+            }
         };
         let model = match recording {
-            Recording::Operations(history) => history.header.workload.clone(),
+            ParsedHistory::Operations(history) => history.header.kind.to_string(),
             other => other.model().name().to_string(),
         };
         Ok(Witness { model, operations: recording.operations(), orders, placed })
@@ -145,7 +147,7 @@ impl Witness {
     }
 }
 
-fn without_order(recording: &Recording) -> NoWitness {
+fn without_order(recording: &ParsedHistory) -> NoWitness {
     let model = recording.model().name();
     NoWitness::NoOrder(format!(
         "the model {model} asks for promises, not for one order of all operations"
@@ -156,7 +158,7 @@ fn of_history(history: &History, budget: Budget) -> Result<(usize, Vec<Placed>),
     if !history.complete {
         return Err(NoWitness::NoOrder("the history is cut off".to_string()));
     }
-    let orders = if workload::is_set(history) {
+    let orders = if history.header.kind == Kind::Set {
         let order = linearizable::witness_set(history).map_err(NoWitness::NoOrder)?;
         vec![("all".to_string(), order)]
     } else {
@@ -227,9 +229,9 @@ fn of_calls<M: Model>(
 mod tests {
     use super::*;
     use crate::checker::testing::history;
-    use crate::history::{Reading, open};
+    use crate::import::{ReadOptions, open};
 
-    fn written(recording: &Recording) -> String {
+    fn written(recording: &ParsedHistory) -> String {
         let witness = Witness::of(recording, Budget::default()).unwrap();
         let mut bytes = Vec::new();
         witness.write(&mut bytes).unwrap();
@@ -248,7 +250,7 @@ mod tests {
             c4 n2 70-80 read r2=5
             ",
         );
-        insta::assert_snapshot!(written(&Recording::Operations(history)), @r#"
+        insta::assert_snapshot!(written(&ParsedHistory::Operations(history)), @r#"
     {"witness":1,"model":"register","operations":5,"placed":5,"orders":2}
     {"of":"r1","operation":1,"client":2,"began":1,"ended":2,"did":"read r1","outcome":{"ok":{"read":null}}}
     {"of":"r1","operation":0,"client":1,"began":0,"ended":4,"did":"write r1=1","outcome":{"ok":"written"}}
@@ -266,7 +268,7 @@ mod tests {
             {:process 1, :type :ok, :f :put, :key "1", :value "b"}
             {:process 0, :type :invoke, :f :get, :key "0", :value nil}
             {:process 0, :type :ok, :f :get, :key "0", :value "a"}"#;
-        let (recording, _) = open(&mut text.as_bytes(), &Reading::default()).unwrap();
+        let (recording, _) = open(&mut text.as_bytes(), &ReadOptions::default()).unwrap();
         insta::assert_snapshot!(written(&recording), @r#"
     {"witness":1,"model":"key-value","operations":3,"placed":3,"orders":2}
     {"of":"0","operation":0,"client":0,"began":1,"ended":3,"did":"append 0 \"a\": ok"}
@@ -285,7 +287,7 @@ mod tests {
             ",
         );
         let why = |history: &History| {
-            let recording = Recording::Operations(history.clone());
+            let recording = ParsedHistory::Operations(history.clone());
             Witness::of(&recording, Budget::default()).unwrap_err().to_string()
         };
         assert_eq!(

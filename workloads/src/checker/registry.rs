@@ -1,0 +1,87 @@
+//! The checkers of each kind of history, and the anomalies that each can find.
+
+use super::final_state::{agreement, lost_write};
+use super::staleness::bounded;
+use super::{
+    Checker, bank, counter, insertion_order, linearizable, list, lock, queue, rw_register,
+    sessions, transactions, unique_ids,
+};
+use crate::history::Kind;
+use crate::verdict::AnomalyKind::{self, *};
+
+/// Returns the checkers of a kind of history, in the order of their judgements.
+pub fn for_kind(kind: &Kind) -> &'static [Checker] {
+    match kind {
+        Kind::Register => &[REGISTERS, LOST_REGISTER_WRITES, AGREEMENT],
+        Kind::Set => &[SET, LOST_SET_ELEMENTS, AGREEMENT],
+        Kind::Append => &[LISTS, TRANSACTIONS, LOST_APPENDS, AGREEMENT],
+        Kind::Counter => &[COUNTER, AGREEMENT],
+        Kind::Bank => &[BANK, AGREEMENT],
+        Kind::UniqueIds => &[UNIQUE_IDS, AGREEMENT],
+        Kind::Sessions => &[SESSIONS, AGREEMENT],
+        Kind::BoundedReads => &[BOUNDED_READS, AGREEMENT],
+        Kind::Deletes => &[REGISTERS, AGREEMENT],
+        Kind::IdempotentRetry => &[LISTS, LOST_APPENDS, AGREEMENT],
+        Kind::Queue => &[QUEUE, AGREEMENT],
+        Kind::Lock => &[LOCK, LOCKED_VALUES, LOST_LOCKED_WRITES, AGREEMENT],
+        Kind::SolventBank => &[SOLVENT_BANK],
+        Kind::InsertionOrder => &[INSERTION_ORDER],
+        Kind::RwRegister => &[RW_REGISTERS],
+        Kind::Unknown(_) => &[],
+    }
+}
+
+/// Defines one [`Checker`] constant per row: its name, its function and the anomalies that it can find.
+macro_rules! checkers {
+    ($($vis:vis $id:ident: $name:expr, $check:path, $finds:expr;)*) => {
+        $($vis const $id: Checker = Checker { name: $name, check: $check, finds: $finds };)*
+    };
+}
+
+checkers! {
+    REGISTERS: linearizable::NAME, linearizable::check_registers, &[
+        LostWrite, StaleRead, FlipFlop, FutureRead, Phantom, AbortedRead, LostUpdate, ChainOrder,
+        CyclicCas, SpuriousMismatch, NonLinearizable,
+    ];
+    BOUNDED_READS: "bounded-staleness", bounded::check_bounds, REGISTERS.finds;
+    SET: linearizable::NAME, linearizable::check_set,
+        &[LostWrite, StaleRead, FlipFlop, FutureRead, Phantom, AbortedRead, Duplicate, Resurrected];
+    INSERTION_ORDER: insertion_order::NAME, insertion_order::check, SET.finds;
+    LISTS: list::NAME, list::check, &[
+        LostWrite, StaleRead, FutureRead, Phantom, AbortedRead, Duplicate, OutOfOrder,
+        IncompatibleOrder,
+    ];
+    TRANSACTIONS: transactions::NAME, transactions::check, &[
+        Internal, G0, G1a, G1b, G1c, GSingle, GNonadjacent, G2, G0RealTime, G1cRealTime,
+        GSingleRealTime, GNonadjacentRealTime, G2RealTime,
+    ];
+    RW_REGISTERS: transactions::NAME, rw_register::check, TRANSACTIONS.finds;
+    COUNTER: counter::NAME, counter::check, &[LostWrite, StaleRead, Phantom, LostUpdate];
+    BANK: bank::NAME, bank::check, &[WrongTotal, Phantom];
+    SOLVENT_BANK: bank::NAME, bank::check_solvent, &[WrongTotal, Phantom, Overdraft];
+    UNIQUE_IDS: unique_ids::NAME, unique_ids::check, &[Duplicate];
+    SESSIONS: sessions::NAME, sessions::check,
+        &[ReadYourWrites, MonotonicReads, MonotonicWrites, FutureRead, Phantom];
+    QUEUE: queue::NAME, queue::check, &[
+        LostWrite, StaleRead, FutureRead, Phantom, AbortedRead, Duplicate, OutOfOrder,
+        NonLinearizable,
+    ];
+    LOCK: lock::NAME, lock::check, &[
+        TwoHolders, LockLost, TokenOrder, StaleToken, SpuriousMismatch, Duplicate, Resurrected,
+    ];
+    LOCKED_VALUES: linearizable::NAME, lock::check_values,
+        &[LostWrite, StaleRead, FlipFlop, FutureRead, Phantom, AbortedRead, NonLinearizable];
+    pub(crate) LOST_REGISTER_WRITES: lost_write::NAME, lost_write::check_registers, &[LostWrite];
+    LOST_SET_ELEMENTS: lost_write::NAME, lost_write::check_set, &[LostWrite];
+    LOST_APPENDS: lost_write::NAME, lost_write::check_lists, &[LostWrite];
+    LOST_LOCKED_WRITES: lost_write::NAME, lock::check_lost, &[LostWrite];
+    AGREEMENT: agreement::NAME, agreement::check, &[Divergence];
+}
+
+/// The additional anomalies that [`super::consistency`] can find when a target declares a consistency level.
+#[rustfmt::skip]
+pub(crate) const FOUND_BY_LEVELS: &[AnomalyKind] = &[
+    LostUpdate, ReadYourWrites, MonotonicReads, MonotonicWrites, Internal, G0, G1a, G1b, G1c,
+    GSingle, GNonadjacent, G2, G0Process, G1cProcess, GSingleProcess, GNonadjacentProcess,
+    G2Process, StaleRead, FutureRead,
+];

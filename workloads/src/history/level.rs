@@ -1,0 +1,486 @@
+//! Levels of consistency as data: how each is called, which others it implies, and what it forbids.
+//!
+//! ```text
+//!                        strict-serializable
+//!             .-------------------+--------------------.
+//!    strong-session-serializable  strong-snapshot-isolation  linearizable
+//!        |            '--------.         |                      |
+//!   serializable      strong-session-snapshot-isolation     sequential
+//!    |        '---------.        |              '-------.-------+
+//! repeatable-read   snapshot-isolation      causal-convergence  causal-memory
+//!    |        .---------'                      |        '-------+-------.
+//!    |   parallel-snapshot-isolation           |             causal    pram
+//!    |   consistent-view                       |                '---+---'
+//!    '---+----------.                          |          the session guarantees
+//! cursor-stability  read-atomic <---------- strong-session-read-atomic
+//!        |          monotonic-atomic-view <- strong-session-atomic-view
+//!        '----------+
+//!             read-committed
+//!            read-uncommitted
+//! ```
+//!
+//! Levels of transactions are those of A. Adya, "Weak Consistency" (1999), which says them as cycles of
+//! dependencies that may not be: a history keeps a level if its objects have version orders without
+//! such a cycle. Snapshot isolation forbids what A. Cerone and A. Gotsman prove of it, "Analysing
+//! Snapshot Isolation" (2016). The map is that of jepsen.io/consistency.
+//!
+//! An operation on one object counts as a transaction of one step, so a history of registers can be
+//! asked for a level of transactions: strict serializability of such a history is linearizability.
+//!
+//! [`crate::checker::consistency`] judges by this table. A new level is a row.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::history::Micros;
+
+/// What orders two operations beside what they read and wrote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    /// Nothing.
+    Dependencies,
+    /// One client made them one after the other.
+    Sessions,
+    /// One ended before the other began.
+    RealTime,
+}
+
+/// How many anti-dependencies a forbidden cycle has: a transaction missed what the next one wrote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
+pub(crate) enum Missed {
+    None,
+    /// One at most.
+    One,
+    /// Any number, but never two in a row.
+    Apart,
+    Any,
+}
+
+/// The cycles that a level forbids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Cycles {
+    /// Whether reading what another one wrote is a dependency. It always is, but for dirty writes.
+    pub(crate) reads: bool,
+    pub(crate) missed: Missed,
+    pub(crate) order: Order,
+}
+
+/// The transactions whose writes a read must not miss (R. Biswas and C. Enea, "On the complexity of
+/// checking transactional consistency", 2019).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Visible {
+    None,
+    /// Those that an earlier step of its transaction read from.
+    ReadEarlier,
+    /// Those that any step of its transaction read from, and with sessions the earlier ones of its session.
+    ReadFrom,
+    /// Those that lead to its transaction through any chain of reads and sessions.
+    CausalPast,
+}
+
+/// A session guarantee that is checked directly (D. Terry et al., 1994).
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Guarantee {
+    MonotonicReads,
+    MonotonicWrites,
+    ReadYourWrites,
+}
+
+/// How it is found out whether a history keeps a level.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Rule {
+    /// Its transactions have no such cycle. For registers this needs a search.
+    Cycles(Cycles),
+    /// The transactions overwrite each other in one order.
+    WriteOrder,
+    /// There is one order of commits in which each read returns the newest write that is visible to it, or
+    /// a later one. With `sessions` it keeps the order of each session.
+    CommitOrder { visible: Visible, sessions: bool },
+    /// Each client has its own order of all writes that explains its answers and keeps causality.
+    CausalMemory,
+    /// The same, but it only keeps the order in which each client wrote.
+    Pram,
+    /// Causal convergence or causal memory holds.
+    Causal,
+    /// No two transactions wrote an object after both had read the same version of it.
+    LostUpdates,
+    /// One order of all operations of each object explains every answer.
+    Linearizable,
+    /// The same for reads that may be old: by no more than the bound, if there is one.
+    Stale,
+    /// Each read saw one of the last versions.
+    Atomicity,
+    /// No session breaks this guarantee.
+    Session(Guarantee),
+    /// Nothing but what follows from other levels, or from a read that missed what the writer of another value
+    /// had read before.
+    Implied,
+}
+
+/// Of which histories one speaks by a level. All can be asked of all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Of transactions over several objects.
+    Transactions,
+    /// Of operations on one object each.
+    Operations,
+    Both,
+    /// Reports name it only if it was asked for.
+    OnRequest,
+}
+
+/// The definition of a consistency level.
+#[derive(Debug)]
+pub(crate) struct LevelSpec {
+    pub(crate) name: &'static str,
+    /// The level's names in papers and other tools.
+    aliases: &'static [&'static str],
+    pub(crate) scope: Scope,
+    /// The levels that this one directly implies.
+    weaker: &'static [&'static LevelSpec],
+    pub(crate) rule: Rule,
+    meaning: &'static str,
+}
+
+const fn cycles(missed: Missed, order: Order) -> Rule {
+    Rule::Cycles(Cycles { reads: true, missed, order })
+}
+
+/// Defines one static [`LevelSpec`] per row, and [`LEVELS`]. A row has the name with its aliases, the scope,
+/// the rule, the directly implied levels and the meaning.
+macro_rules! levels {
+    ($($id:ident [$name:literal $(, $alias:literal)*], $scope:ident,
+       $rule:expr, implies [$($weaker:ident),*], $meaning:literal;)*) => {
+        $(pub(crate) static $id: LevelSpec = LevelSpec {
+            name: $name,
+            aliases: &[$($alias),*],
+            scope: Scope::$scope,
+            weaker: &[$(&$weaker),*],
+            rule: $rule,
+            meaning: $meaning,
+        };)*
+
+        /// All levels. Each comes before the levels that it implies.
+        pub(crate) static LEVELS: &[&LevelSpec] = &[$(&$id),*];
+    };
+}
+
+levels! {
+    STRICT_SERIALIZABLE
+        ["strict-serializable", "strong-serializable", "strict-1sr", "pl-ss"], Transactions,
+        cycles(Missed::Any, Order::RealTime),
+        implies [STRONG_SESSION_SERIALIZABLE, STRONG_SNAPSHOT_ISOLATION, LINEARIZABLE],
+        "transactions take effect one after the other, each between its start and its end";
+    STRONG_SESSION_SERIALIZABLE ["strong-session-serializable"], Transactions,
+        cycles(Missed::Any, Order::Sessions),
+        implies [SERIALIZABLE, STRONG_SESSION_SNAPSHOT_ISOLATION],
+        "one order of all transactions explains every answer and keeps the order of each session";
+    SERIALIZABLE ["serializable", "conflict-serializable", "pl-3"], Transactions,
+        cycles(Missed::Any, Order::Dependencies), implies [REPEATABLE_READ, SNAPSHOT_ISOLATION],
+        "one order of all transactions explains every answer";
+    STRONG_SNAPSHOT_ISOLATION ["strong-snapshot-isolation"], Transactions,
+        cycles(Missed::Apart, Order::RealTime), implies [STRONG_SESSION_SNAPSHOT_ISOLATION],
+        "like snapshot-isolation, and a snapshot has everything that was committed before the \
+         transaction began";
+    STRONG_SESSION_SNAPSHOT_ISOLATION ["strong-session-snapshot-isolation"], Transactions,
+        cycles(Missed::Apart, Order::Sessions),
+        implies [SNAPSHOT_ISOLATION, CAUSAL_CONVERGENCE, CAUSAL_MEMORY],
+        "like snapshot-isolation, and a snapshot has everything that its session did before";
+    SNAPSHOT_ISOLATION ["snapshot-isolation", "si", "pl-si"], Transactions,
+        cycles(Missed::Apart, Order::Dependencies), implies [PARALLEL_SNAPSHOT_ISOLATION],
+        "a transaction reads one snapshot, and no two write the same object at the same time";
+    PARALLEL_SNAPSHOT_ISOLATION ["parallel-snapshot-isolation", "psi"], Transactions,
+        cycles(Missed::One, Order::Dependencies), implies [CONSISTENT_VIEW],
+        "like snapshot-isolation, but readers can see independent writes in different orders";
+    CONSISTENT_VIEW ["consistent-view", "pl-2+"], Transactions,
+        cycles(Missed::One, Order::Dependencies), implies [CURSOR_STABILITY, READ_ATOMIC],
+        "a transaction that sees another one misses nothing that this one saw or wrote";
+    REPEATABLE_READ ["repeatable-read", "pl-2.99"], Transactions,
+        cycles(Missed::Any, Order::Dependencies), implies [CURSOR_STABILITY, READ_ATOMIC],
+        "like serializable, except for reads by a condition instead of a key";
+    LINEARIZABLE ["linearizable", "atomic"], Operations,
+        Rule::Linearizable, implies [SEQUENTIAL, BOUNDED_STALENESS, K_ATOMICITY],
+        "operations take effect one after the other, each between its start and its end";
+    SEQUENTIAL ["sequential", "sequentially-consistent"], Operations,
+        cycles(Missed::Any, Order::Sessions), implies [CAUSAL_CONVERGENCE, CAUSAL_MEMORY],
+        "one order of all operations explains every answer and keeps the order of each client";
+    CAUSAL_CONVERGENCE ["causal-convergence", "causal+", "ccv", "awdit-causal"], Both,
+        Rule::CommitOrder { visible: Visible::CausalPast, sessions: true },
+        implies [CAUSAL, STRONG_SESSION_READ_ATOMIC],
+        "causal, and all clients agree which of two concurrent writes wins";
+    CAUSAL_MEMORY ["causal-memory"], Both,
+        Rule::CausalMemory, implies [CAUSAL, PRAM],
+        "causal, and each client applies concurrent writes in an order of its own";
+    CAUSAL ["causal"], Both,
+        Rule::Causal,
+        implies [WRITES_FOLLOW_READS, MONOTONIC_READS, MONOTONIC_WRITES, READ_YOUR_WRITES],
+        "a client that sees a write sees everything that its writer had seen and done before: \
+         causal-convergence or causal-memory";
+    STRONG_SESSION_READ_ATOMIC ["strong-session-read-atomic", "awdit-read-atomic"], OnRequest,
+        Rule::CommitOrder { visible: Visible::ReadFrom, sessions: true },
+        implies [READ_ATOMIC, STRONG_SESSION_ATOMIC_VIEW],
+        "like read-atomic, and a transaction sees the earlier ones of its session (read atomic \
+         in AWDIT and Plume)";
+    STRONG_SESSION_ATOMIC_VIEW ["strong-session-atomic-view", "awdit-read-committed"], OnRequest,
+        Rule::CommitOrder { visible: Visible::ReadEarlier, sessions: true },
+        implies [MONOTONIC_ATOMIC_VIEW],
+        "like monotonic-atomic-view, and each session commits in its order (read committed in \
+         AWDIT and Plume)";
+    CURSOR_STABILITY ["cursor-stability", "pl-cs"], Transactions,
+        Rule::LostUpdates, implies [READ_COMMITTED],
+        "like read-committed, and no update of a value that was read is lost";
+    READ_ATOMIC ["read-atomic"], Transactions,
+        Rule::CommitOrder { visible: Visible::ReadFrom, sessions: false },
+        implies [MONOTONIC_ATOMIC_VIEW],
+        "like read-committed, and a transaction that sees one write of another sees all of them";
+    MONOTONIC_ATOMIC_VIEW ["monotonic-atomic-view"], Transactions,
+        Rule::CommitOrder { visible: Visible::ReadEarlier, sessions: false },
+        implies [READ_COMMITTED],
+        "like read-committed, and a transaction that has seen one write of another sees all of \
+         them from then on";
+    READ_COMMITTED ["read-committed", "pl-2"], Transactions,
+        Rule::CommitOrder { visible: Visible::None, sessions: false }, implies [READ_UNCOMMITTED],
+        "a transaction sees only what was committed, and no half of another one's writes to an \
+         object";
+    READ_UNCOMMITTED ["read-uncommitted", "pl-1"], Transactions,
+        Rule::WriteOrder, implies [],
+        "transactions overwrite each other in one order";
+    WRITES_FOLLOW_READS ["writes-follow-reads", "session-causality"], Operations,
+        Rule::Implied, implies [],
+        "whoever sees a write sees what its writer had read before";
+    PRAM ["pram", "fifo"], Operations,
+        Rule::Pram, implies [MONOTONIC_READS, MONOTONIC_WRITES, READ_YOUR_WRITES],
+        "everybody sees the writes of each client in their order";
+    MONOTONIC_READS ["monotonic-reads"], Operations,
+        Rule::Session(Guarantee::MonotonicReads), implies [],
+        "a session never reads a value older than one it has read before";
+    MONOTONIC_WRITES ["monotonic-writes"], Operations,
+        Rule::Session(Guarantee::MonotonicWrites), implies [],
+        "a session that sees a write also sees the earlier writes of the same client";
+    READ_YOUR_WRITES ["read-your-writes"], Operations,
+        Rule::Session(Guarantee::ReadYourWrites), implies [],
+        "a session sees its own writes";
+    BOUNDED_STALENESS ["bounded-staleness"], Operations,
+        Rule::Stale, implies [CONSISTENT_PREFIX],
+        "reads can be older than their start by at most this time, such as 500ms";
+    CONSISTENT_PREFIX ["consistent-prefix"], Operations,
+        Rule::Stale, implies [],
+        "reads can be old, but all see the writes in the same order";
+    K_ATOMICITY ["k-atomicity"], Operations,
+        Rule::Atomicity, implies [],
+        "reads return one of the last K writes (may stay undecided if writes overlap)";
+}
+
+/// A level, with its bound if it has one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Level {
+    pub(crate) spec: &'static LevelSpec,
+    pub(crate) bound: Option<Bound>,
+}
+
+/// What a level leaves to whoever promises it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Bound {
+    /// How old a read may be. Not zero: that would be linearizability.
+    Age(Micros),
+    /// How many last writes a read may return. At least two: one would be linearizability.
+    Versions(u32),
+}
+
+impl Level {
+    /// Whether it says how old a read may be, which only a history with times shows.
+    pub fn needs_times(&self) -> bool {
+        matches!(self.bound, Some(Bound::Age(_)))
+    }
+
+    /// Returns every level's syntax and meaning. Each comes before the levels that it implies.
+    pub fn all() -> impl Iterator<Item = (String, &'static str)> {
+        LEVELS.iter().map(|spec| {
+            let bound = match spec.rule {
+                Rule::Atomicity => "=K",
+                _ if **spec == BOUNDED_STALENESS => "=TIME",
+                _ => "",
+            };
+            (format!("{}{bound}", spec.name), spec.meaning)
+        })
+    }
+
+    /// Returns the names of the weaker and of the stronger levels than `name`; none if it names no level.
+    pub fn relatives(name: &str) -> [Vec<&'static str>; 2] {
+        let Some(own) = LEVELS.iter().find(|spec| spec.name == name) else {
+            return Default::default();
+        };
+        let others = || LEVELS.iter().filter(|spec| *spec != own);
+        [
+            others().filter(|spec| own.implies(spec)).map(|spec| spec.name).collect(),
+            others().filter(|spec| spec.implies(own)).map(|spec| spec.name).collect(),
+        ]
+    }
+
+    /// Returns whether the set checker decides this level directly.
+    pub(crate) fn applies_to_sets(self) -> bool {
+        matches!(self.spec.rule, Rule::Linearizable | Rule::Stale | Rule::Atomicity)
+    }
+
+    /// Returns whether this is linearizability or strict serializability.
+    pub fn is_strongest(self) -> bool {
+        [&STRICT_SERIALIZABLE, &LINEARIZABLE].contains(&self.spec)
+    }
+
+    /// Returns the name, without the bound.
+    pub fn name(self) -> &'static str {
+        self.spec.name
+    }
+
+    /// Returns the level with this exact name, without a bound.
+    #[cfg(test)]
+    pub(crate) fn named(name: &str) -> Level {
+        LEVELS.iter().find(|spec| spec.name == name).expect(name).level()
+    }
+}
+
+impl LevelSpec {
+    /// Returns this level without a bound.
+    pub(crate) fn level(&'static self) -> Level {
+        Level { spec: self, bound: None }
+    }
+
+    /// Returns whether the level constrains operations by real-time order.
+    pub(crate) fn needs_real_time(&self) -> bool {
+        match self.rule {
+            Rule::Cycles(cycles) => cycles.order == Order::RealTime,
+            rule => matches!(rule, Rule::Linearizable | Rule::Stale | Rule::Atomicity),
+        }
+    }
+
+    /// Returns whether every history that satisfies this level satisfies `other`. A level implies itself.
+    pub(crate) fn implies(&self, other: &LevelSpec) -> bool {
+        self == other || self.weaker.iter().any(|weaker| weaker.implies(other))
+    }
+}
+
+impl PartialEq for LevelSpec {
+    fn eq(&self, other: &LevelSpec) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for LevelSpec {}
+
+impl fmt::Display for Level {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.spec.name)?;
+        match self.bound {
+            Some(Bound::Age(age)) => write!(f, "={:?}", Duration::from_micros(age.0)),
+            Some(Bound::Versions(versions)) => write!(f, "={versions}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl From<Level> for String {
+    fn from(level: Level) -> String {
+        level.to_string()
+    }
+}
+
+impl TryFrom<String> for Level {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Level, String> {
+        text.parse()
+    }
+}
+
+impl FromStr for Level {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, bound) = match text.split_once('=') {
+            Some((name, bound)) => (name, Some(bound)),
+            None => (text, None),
+        };
+        let Some(&spec) =
+            LEVELS.iter().find(|spec| spec.name == name || spec.aliases.contains(&name))
+        else {
+            let names = Level::all().map(|(name, _)| name).collect::<Vec<_>>().join(", ");
+            return Err(format!("expected one of {names}, got \"{text}\""));
+        };
+        let bound = match (spec.rule, bound) {
+            _ if *spec == BOUNDED_STALENESS => Some(Bound::Age(age(bound.unwrap_or_default())?)),
+            (Rule::Atomicity, bound) => match bound.unwrap_or_default().parse() {
+                Ok(versions) if versions >= 2 => Some(Bound::Versions(versions)),
+                _ => {
+                    return Err(format!(
+                        "{name}: expected a number of writes, at least 2 (1 would be \
+                         linearizability), such as {name}=2, got \"{text}\""
+                    ));
+                }
+            },
+            (_, None) => None,
+            (_, Some(_)) => {
+                return Err(format!("{name} has no bound: expected {name}, got \"{text}\""));
+            }
+        };
+        Ok(Level { spec, bound })
+    }
+}
+
+/// A time such as `500ms`, not zero.
+fn age(text: &str) -> Result<Micros, String> {
+    let wrong = || {
+        format!(
+            "bounded-staleness: expected a time such as bounded-staleness=500ms, at least 1us (0 would be \
+             linearizability), got \"{text}\""
+        )
+    };
+    let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
+    let unit = match &text[digits.len()..] {
+        "us" => 1,
+        "ms" => 1000,
+        "s" => 1_000_000,
+        _ => return Err(wrong()),
+    };
+    let number: u64 = digits.parse().map_err(|_| wrong())?;
+    match number.checked_mul(unit) {
+        None | Some(0) => Err(wrong()),
+        Some(time) => Ok(Micros(time)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_level_is_listed_before_the_levels_that_it_implies() {
+        for (index, spec) in LEVELS.iter().enumerate() {
+            for weaker in spec.weaker {
+                assert!(LEVELS[index + 1..].contains(weaker), "{} and {}", spec.name, weaker.name);
+            }
+        }
+    }
+
+    #[test]
+    fn a_level_is_read_as_it_is_written() {
+        let written = |text: &str| text.parse::<Level>().map(|level| level.to_string());
+        for text in ["serializable", "bounded-staleness=500ms", "k-atomicity=3"] {
+            assert_eq!(written(text), Ok(text.to_string()));
+        }
+        assert_eq!(written("si"), Ok("snapshot-isolation".to_string()));
+        let refused = ["strict", "causal=1", "bounded-staleness=0s", "k-atomicity=1"];
+        insta::assert_snapshot!(refused.map(|text| written(text).unwrap_err()).join("\n"));
+    }
+
+    #[test]
+    fn strict_serializability_implies_every_level() {
+        for spec in LEVELS {
+            assert!(STRICT_SERIALIZABLE.implies(spec), "{}", spec.name);
+        }
+        assert!(!SNAPSHOT_ISOLATION.implies(&SERIALIZABLE));
+    }
+}

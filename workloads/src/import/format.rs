@@ -1,0 +1,93 @@
+//! The supported file formats, and their detection from the first bytes of a file.
+
+use super::{jepsen_log, plume};
+use crate::history::HistoryError;
+
+named_enum! {
+    /// A format of history files: the values of `--format`.
+    pub enum Format {
+        /// Splitbrain's own JSON lines; see [`crate::history::jsonl`].
+        Jsonl "jsonl",
+        /// The text log of a Jepsen run.
+        JepsenLog "jepsen-log",
+        /// Jepsen's events as a sequence of EDN maps.
+        JepsenEdn "jepsen-edn",
+        /// Jepsen's events as JSON objects, in an array or in sequence, as `elle-cli` reads them.
+        JepsenJson "jepsen-json",
+        /// Jepsen's events in one EDN vector or list, as Knossos reads them.
+        Knossos "knossos",
+        /// The key-value events of Porcupine's examples.
+        PorcupineKv "porcupine-kv",
+        /// One transactional read or write per line, as Plume, PolySI and AWDIT read them.
+        Plume "plume",
+    }
+}
+
+fn first_line(text: &[u8]) -> &[u8] {
+    text.split(|byte| *byte == b'\n').next().unwrap_or_default()
+}
+
+/// Quotes the start of the first line for an error message.
+fn excerpt(text: &[u8]) -> String {
+    let line = first_line(text);
+    format!("{:?}", String::from_utf8_lossy(&line[..line.len().min(40)]))
+}
+
+fn contains(text: &[u8], part: &[u8]) -> bool {
+    text.windows(part.len()).any(|window| window == part)
+}
+
+/// Detects the format from the first bytes. All EDN formats yield [`Format::JepsenEdn`]; the EDN reader
+/// distinguishes them later.
+pub(super) fn detect(start: &[u8]) -> Result<Format, HistoryError> {
+    let text = start.trim_ascii_start();
+    let inside = text.get(1..).unwrap_or_default().trim_ascii_start();
+    let is_json_object = |text: &[u8]| {
+        text.strip_prefix(b"{").is_some_and(|rest| rest.trim_ascii_start().starts_with(b"\""))
+    };
+    let is_log = || jepsen_log::is_line(first_line(text));
+    let found = match text.first() {
+        None if start.is_empty() => return Err(HistoryError::Empty),
+        Some(b'{') if is_json_object(text) => {
+            // Our header begins with the format version, under the key "history".
+            let value = inside.strip_prefix(b"\"history\"");
+            let value = value.and_then(|rest| rest.trim_ascii_start().strip_prefix(b":"));
+            match value.map(<[u8]>::trim_ascii_start) {
+                Some([b'[', ..]) => format!(
+                    "the JSON object {} around the events; help: keep only the array, for example with \
+                     jq .history",
+                    excerpt(start)
+                ),
+                Some(_) => return Ok(Format::Jsonl),
+                None if contains(text, b"\"process\"") || contains(text, b"\"type\"") => {
+                    return Ok(Format::JepsenJson);
+                }
+                None => format!(
+                    "the JSON object {} without \"process\" and \"type\"; help: docs/checker.md says \
+                     which events are supported",
+                    excerpt(start)
+                ),
+            }
+        }
+        _ if plume::is_start(text) => return Ok(Format::Plume),
+        Some(b'[') if is_json_object(inside) => return Ok(Format::JepsenJson),
+        // A log line may begin with a time or a thread name in brackets.
+        Some(b'[') if is_log() => return Ok(Format::JepsenLog),
+        // "# " starts a comment in many formats, and is invalid in EDN.
+        Some(b'#') if text.get(1).is_none_or(u8::is_ascii_whitespace) => excerpt(text),
+        Some(b'{' | b'[' | b'(' | b';' | b'#') => return Ok(Format::JepsenEdn),
+        _ if text.starts_with(b"INFO") || is_log() => return Ok(Format::JepsenLog),
+        _ if start.starts_with(b"\x1f\x8b") => "a gzip file; help: unpack it first".to_string(),
+        _ if start.iter().take(64).any(|byte| *byte < b'\t' || *byte > 0xf7) => {
+            "binary data; help: convert a history.fressian or test.jepsen of Jepsen to EDN first"
+                .to_string()
+        }
+        _ if contains(first_line(text), b"jepsen.") => format!(
+            "{}; help: from a jepsen.log keep only the lines of jepsen.util, or use the history.edn or \
+             history.txt beside it",
+            excerpt(start)
+        ),
+        _ => excerpt(start),
+    };
+    Err(HistoryError::UnknownFormat { found })
+}
