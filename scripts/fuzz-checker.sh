@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Fuzzes the checkers against judges that try every order, in batches that can be gone on with.
 #
-# Usage: scripts/fuzz-checker.sh [--shard I/N] [SECONDS] [MODEL]...      (60 s for each of all models)
+# Usage: scripts/fuzz-checker.sh [--part I/N] [SECONDS] [MODEL]...      (60 s for each of all models)
 #
-# --shard 2/5 takes every fifth seed, from the second on, so that five machines share the work. Put their
+# --part 2/5 takes every fifth seed, from the second on, so that five machines share the work. Put their
 # records into one file, and `FUZZ_RECORD=FILE scripts/fuzz-checker.sh 0` counts them together.
 #
 # The model "parsers" is none: it reads damaged files with every reader, and its impossible ones are those
@@ -15,10 +15,10 @@
 set -eu
 cd "$(dirname "$0")/.."
 part=1 parts=1
-if [ "${1:-}" = --shard ]; then
+if [ "${1:-}" = --part ]; then
   part=${2%/*} parts=${2#*/}
   if ! [[ $2 =~ ^[0-9]+/[0-9]+$ ]] || ((part < 1 || part > parts)); then
-    echo "--shard: expected a part such as 2/5, the second of five, got $2" >&2
+    echo "--part: expected a part such as 2/5, the second of five, got $2" >&2
     exit 2
   fi
   shift 2

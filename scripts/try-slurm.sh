@@ -71,7 +71,7 @@ cat >part.sh <<'JOB'
 #!/bin/sh
 # A part that fails is no failure of Slurm: its folder has the verdict.
 "$SPLITBRAIN" run suite.yaml --seed 7 --quiet --out "parts/$SLURM_ARRAY_TASK_ID" \
-  --shard "$SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT" || true
+  --part "$SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT" || true
 JOB
 SPLITBRAIN=$splitbrain sbatch --wait --array=1-$parts --output=part-%a.log part.sh
 

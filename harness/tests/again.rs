@@ -124,7 +124,7 @@ fn a_suite_can_be_repeated_shared_out_and_joined_again() {
     let suite = "suite: two\ntarget: store\ndefaults: { duration: 1s, rate: 100 }\nruns:\n\
                  - { name: one, workload: set }\n- { name: two, workload: register }\n";
     fs::write(folder().join("two.yaml"), suite).unwrap();
-    let run = ["run", "two.yaml", "--quiet", "--shard"];
+    let run = ["run", "two.yaml", "--quiet", "--part"];
     let mut codes = Vec::new();
     for (part, out) in [("1/2", "one"), ("2/2", "two")] {
         let options = [part, "--repeat", "2", "--seed", "7", "--out", out];
@@ -159,7 +159,7 @@ fn a_suite_can_be_repeated_shared_out_and_joined_again() {
     for (part, why) in [
         ("3/3", "part 3/3 is empty: expected at least 3 runs, got 2"),
         ("2/1", "expected a part such as `2/5`"),
-        ("2/2", "--shard needs a seed"),
+        ("2/2", "--part needs a seed"),
     ] {
         let (code, _, stderr) = ended(folder(), &[&run[..], &[part]].concat());
         assert_eq!(code, 2);
@@ -324,19 +324,4 @@ fn exploring_a_store_without_protections_finds_what_it_loses_shrinks_it_and_can_
     let (code, _, stderr) = ended(folder(), &["explore", "--resume", folder_of]);
     assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("this search belongs to another run"), "{stderr}");
-}
-
-#[test]
-fn a_search_is_shared_out_by_its_plans_and_a_lost_part_of_it_is_missed() {
-    let line =
-        "explore unsafe.yaml --seed 9 --runs 2 --duration 4s --no-shrink --out shared --shard 2/2";
-    let (code, stdout, stderr) = ended(folder(), &line.split(' ').collect::<Vec<_>>());
-    assert!([0, 1, 3].contains(&code), "{stdout}\n{stderr}");
-    let runs: Vec<&str> = stderr.lines().filter(|line| line.starts_with("run ")).collect();
-    assert!(runs.len() == 1 && runs[0].starts_with("run   2  "), "{stderr}");
-    let part = newest(&folder().join("shared"));
-    let merge = ["merge", part.to_str().unwrap(), "--out", "searched"];
-    let (code, stdout, stderr) = ended(folder(), &merge);
-    assert!([1, 3].contains(&code), "{stdout}\n{stderr}");
-    assert!(stdout.trim_end().ends_with("; missing: part 1/2"), "{stdout}");
 }

@@ -126,20 +126,6 @@ fn the_weakened_stores_are_listed_without_running_one() {
     assert!(!folder.path().join("runs").exists());
 }
 
-#[test]
-fn a_part_without_a_seed_or_without_a_run_is_refused_before_anything_starts() {
-    let folder = tempfile::tempdir().unwrap();
-    for (line, why) in [
-        ("selftest --shard 1/2", "--shard needs a seed"),
-        ("explore --shard 1/2", "--shard needs a seed"),
-        ("selftest --only elect-by-half --shard 2/2 --seed 7", "part 2/2 is empty"),
-    ] {
-        let (code, _, stderr) = ended(splitbrain(folder.path()).args(line.split(' ')));
-        assert!(code == 2 && stderr.contains(why), "{line}: {code}\n{stderr}");
-    }
-    assert!(!folder.path().join("runs").exists());
-}
-
 /// What was found is not forgotten because nobody reads it to the end.
 #[test]
 fn a_reader_that_is_gone_changes_no_exit_code() {

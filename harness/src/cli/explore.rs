@@ -12,8 +12,7 @@ use std::time::Instant;
 use anyhow::Context as _;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::{
-    Effect, Event, EvidenceRecord, Expectation, FaultRecord, Part, RunRecord, RunResult,
-    ShardRecord,
+    Effect, Event, EvidenceRecord, Expectation, FaultRecord, Purpose, RunRecord, RunResult,
 };
 use splitbrain_reports::text::{self, Explored, Ventured};
 use splitbrain_workloads::history::Micros;
@@ -66,11 +65,9 @@ pub(super) fn main(args: &ExploreArgs) -> Ended {
         args.jobs,
         || prepare(args),
         async |prepared, lanes, stop| {
-            let Prepared { kinds, base, palette, seed, part, entries, targets } = prepared;
+            let Prepared { kinds, base, palette, seed, entries, targets } = prepared;
             let name = format!("{}-explore", base.name);
             let (directory, origin) = args.output.folder(&name, seed, args.resume.as_deref())?;
-            let origin = Origin { shard: part, ..origin };
-            let (next, step) = args.sharing.shard.map_or((1, 1), |it| (it.number, it.of));
             let mut exploring = Exploring {
                 args,
                 directory: &directory,
@@ -78,8 +75,7 @@ pub(super) fn main(args: &ExploreArgs) -> Ended {
                 origin,
                 search: Search::new(base.clone(), palette, seed),
                 began: Instant::now(),
-                next: next as u64,
-                step: step as u64,
+                next: 1,
                 spoilt: 0,
                 undecided: 0,
                 decided: Vec::new(),
@@ -126,7 +122,6 @@ struct Prepared {
     base: PlannedRun,
     palette: Vec<AnyFault>,
     seed: Seed,
-    part: Option<ShardRecord>,
     /// The diary of an earlier search.
     entries: Vec<Entry>,
     targets: Targets,
@@ -151,27 +146,15 @@ fn prepare(args: &ExploreArgs) -> Result<Prepared, Failure> {
     if palette.is_empty() {
         return Err(Failure::usage("this target supports no fault that could be explored"));
     }
-    let part = match args.sharing.shard {
-        Some(shard) => {
-            shard.needs(args.seed.or(suite.seed)).map_err(Failure::usage)?;
-            // Each plan is a run of one part.
-            shard.part_of(&vec![(); args.runs as usize]).map_err(Failure::usage)?;
-            let whole = shard.record(std::slice::from_ref(&base));
-            let whole = whole.context("cannot read the program of splitbrain")?;
-            // How many plans there will be is known at the end.
-            Some(ShardRecord { suite_runs: Vec::new(), undecided: Some(0), ..whole })
-        }
-        None => None,
-    };
     let targets = Targets::open(std::slice::from_ref(&base), args.jobs)?;
-    Ok(Prepared { kinds, base, palette, seed, part, entries, targets })
+    Ok(Prepared { kinds, base, palette, seed, entries, targets })
 }
 
 /// Target, workload and load of a run, to be explored: it must pass, and nothing is measured by
 /// gates, which random faults break without anybody's fault.
 fn base(planned: PlannedRun, args: &ExploreArgs) -> PlannedRun {
     PlannedRun {
-        part: Part::Test,
+        purpose: Purpose::Test,
         duration: args.duration,
         faults: Vec::new(),
         gates: Gates::default(),
@@ -223,8 +206,6 @@ struct Exploring<'a> {
     began: Instant,
     /// The number of the next run. Those of an earlier search come before it.
     next: u64,
-    /// From one number to the next. Other machines have those between them.
-    step: u64,
     spoilt: u32,
     undecided: u64,
     /// The runs that decided something.
@@ -258,7 +239,7 @@ impl Exploring<'_> {
                 .map_err(|error| refused(self.directory.path(), error))?;
             let plan = planned.first().context("the plan of a diary holds a run")?;
             self.search.learn(plan, new);
-            self.next = self.next.max(*number + self.step);
+            self.next = self.next.max(*number + 1);
         }
         Ok(())
     }
@@ -278,13 +259,12 @@ impl Exploring<'_> {
         let mut asked = stop.asked();
         let mut free = lanes.to_vec();
         let mut at_work = JoinSet::new();
-        let bound =
-            self.next.div_ceil(self.step) * self.step - self.step + u64::from(self.args.runs);
+        let bound = self.next - 1 + u64::from(self.args.runs);
         loop {
             while !*end.borrow() && self.next <= bound && self.in_time() {
                 let Some(lane) = free.pop() else { break };
                 let number = self.next;
-                self.next += self.step;
+                self.next += 1;
                 let plan = self.search.propose(number);
                 at_work.spawn(self.venture(number, plan, lane, ended.clone()));
             }
@@ -407,11 +387,7 @@ impl Exploring<'_> {
     fn report(&self, name: &str, stop: &Stop) -> Ended {
         let runs = self.decided.clone();
         let planned = runs.len() + usize::from(*stop.asked().borrow());
-        let mut origin = self.origin.clone();
-        if let Some(shard) = &mut origin.shard {
-            shard.undecided = Some(self.undecided);
-        }
-        let mut summary = summary(name, &origin, self.directory, runs, planned, self.began);
+        let mut summary = summary(name, &self.origin, self.directory, runs, planned, self.began);
         summary.took = Micros(summary.took.0 + self.before.0);
         write_summary(self.directory, &summary)?;
         let code = stop.outcome(ExitCode::of(summary.result));

@@ -8,8 +8,7 @@ use std::path::{Component, Path};
 
 use anyhow::Context as _;
 use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{Part as Purpose, RunRecord, RunResult, ShardRecord, SuiteRecord};
-use splitbrain_reports::units;
+use splitbrain_reports::record::{PartRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
 use super::{Ended, Failure, MergeArgs, Output, report};
 use crate::results::abandoned::{self, Writer};
@@ -24,8 +23,8 @@ const HASH: usize = 64;
 const NAMED_MAX: usize = 8;
 
 pub(super) fn main(args: &MergeArgs) -> Ended {
-    let parts = args.parts.iter().map(|path| Part::open(path));
-    let parts = parts.collect::<Result<Vec<Part>, Failure>>()?;
+    let parts = args.parts.iter().map(|path| StoredPart::open(path));
+    let parts = parts.collect::<Result<Vec<StoredPart>, Failure>>()?;
     fit(&parts).map_err(Failure::usage)?;
     let output = Output { out: args.out.clone(), quiet: true, drawing: args.drawing };
     let directory = output.new_folder(&parts[0].summary.suite)?;
@@ -48,15 +47,15 @@ pub(super) fn main(args: &MergeArgs) -> Ended {
 }
 
 /// A part of a suite, as its machine left it.
-struct Part {
+struct StoredPart {
     /// Its folder as the command line names it.
     path: String,
     summary: SuiteRecord,
-    shard: ShardRecord,
+    part: PartRecord,
 }
 
-impl Part {
-    fn open(path: &Path) -> Result<Part, Failure> {
+impl StoredPart {
+    fn open(path: &Path) -> Result<StoredPart, Failure> {
         let directory = SuiteDirectory::open(path).ok_or_else(|| report::not_a_run(path))?;
         if let Some(Writer { alive: true, .. }) = abandoned::writer(path) {
             return Err(Failure::usage(format!(
@@ -65,7 +64,7 @@ impl Part {
             )));
         }
         let summary = report::read(&directory)?;
-        let part = Part::of(path.display().to_string(), summary).map_err(Failure::usage)?;
+        let part = StoredPart::of(path.display().to_string(), summary).map_err(Failure::usage)?;
         let is_lost = |run: &&RunRecord| {
             run.result != RunResult::Pass && !directory.run(&run.directory).path().exists()
         };
@@ -79,11 +78,11 @@ impl Part {
         Ok(part)
     }
 
-    fn of(path: String, mut summary: SuiteRecord) -> Result<Part, String> {
-        let Some(shard) = summary.shard.take() else {
+    fn of(path: String, mut summary: SuiteRecord) -> Result<StoredPart, String> {
+        let Some(part) = summary.part.take() else {
             return Err(format!(
-                "{path} is not a part of a suite: it was run without --shard\n  = help: `splitbrain \
-                 run SUITE --shard 1/3 --seed 7` runs the first of three parts"
+                "{path} is not a part of a suite: it was run without --part\n  = help: `splitbrain \
+                 run SUITE --part 1/3 --seed 7` runs the first of three parts"
             ));
         };
         // The summary may come from a machine of others, and its words become paths here.
@@ -98,22 +97,22 @@ impl Part {
                  copy the part again from the machine that ran it"
             ));
         }
-        Ok(Part { path, summary, shard })
+        Ok(StoredPart { path, summary, part })
     }
 
     /// What all parts must have in common, each with what to do where they differ.
     fn common(&self) -> [(&'static str, String, &'static str); 6] {
-        let (summary, shard) = (&self.summary, &self.shard);
+        let (summary, part) = (&self.summary, &self.part);
         let build = "build splitbrain once, and run all parts with that program";
         [
             ("suite", summary.suite.clone(), "merge the parts of each suite by themselves"),
             ("seed", summary.seed.clone(), "run all parts with the same --seed"),
-            ("number of parts", shard.of.to_string(), "run all parts with the same N of --shard"),
+            ("number of parts", part.of.to_string(), "run all parts with the same N of --part"),
             ("version of splitbrain", summary.version.clone(), build),
-            ("build of splitbrain", shard.build.clone(), build),
+            ("build of splitbrain", part.build.clone(), build),
             (
                 "plan of the whole",
-                shard.plans.clone(),
+                part.plans.clone(),
                 "run all parts with the same files, and the same --set, --only and --repeat",
             ),
         ]
@@ -121,11 +120,14 @@ impl Part {
 }
 
 /// Refuses parts that are not of one suite, or that were tested on different programs.
-fn fit(parts: &[Part]) -> Result<(), String> {
+fn fit(parts: &[StoredPart]) -> Result<(), String> {
     let first = &parts[0];
     let mut numbers = BTreeMap::new();
     let mut programs = BTreeMap::new();
-    let differ = |what: &str, (one, its): (&Part, &str), (other, others): (&Part, &str), help| {
+    let differ = |what: &str,
+                  (one, its): (&StoredPart, &str),
+                  (other, others): (&StoredPart, &str),
+                  help| {
         // Two hashes say no more than that they differ.
         let seen = match [its, others].iter().all(|text| text.len() >= HASH) {
             true => "differs".to_string(),
@@ -140,7 +142,7 @@ fn fit(parts: &[Part]) -> Result<(), String> {
                 return Err(differ(what, (first, &its), (part, &others), help));
             }
         }
-        let ShardRecord { number, of, .. } = part.shard;
+        let PartRecord { number, of, .. } = part.part;
         if let Some(twin) = numbers.insert(number, part) {
             return Err(format!(
                 "{} and {} are both part {number}/{of}\n  = help: give each part once",
@@ -162,15 +164,15 @@ fn fit(parts: &[Part]) -> Result<(), String> {
 }
 
 /// The summary of all parts that there are. Without one of them it is never a pass.
-fn merged(parts: &[Part], directory: &Path) -> SuiteRecord {
-    let shard = &parts[0].shard;
-    let all = &shard.suite_runs;
+fn merged(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
+    let part = &parts[0].part;
+    let all = &part.suite_runs;
     let runs = parts.iter().flat_map(|part| part.summary.runs.iter().cloned());
     let mut runs: Vec<RunRecord> = runs.collect();
     runs.sort_by_key(|run| {
         // Twins stay behind their canary. A part has a fault-free run that the whole suite has not,
         // if its canary shares one with a canary of another part there.
-        let place = match &run.part {
+        let place = match &run.purpose {
             Purpose::Control { of } | Purpose::FaultFree { of } => of,
             Purpose::Test | Purpose::Canary => &run.name,
         };
@@ -178,22 +180,18 @@ fn merged(parts: &[Part], directory: &Path) -> SuiteRecord {
     });
     let missing = |name: &&String| !runs.iter().any(|run| run.name == **name);
     let missing: Vec<&str> = all.iter().filter(missing).map(String::as_str).collect();
-    let is_lost = |number: &u32| !parts.iter().any(|part| part.shard.number == *number);
-    let lost = (1..=shard.of).filter(is_lost);
+    let is_lost = |number: &u32| !parts.iter().any(|part| part.part.number == *number);
+    let lost = (1..=part.of).filter(is_lost);
     let early = parts.iter().filter(|part| part.summary.planned.is_some());
-    let early = early.map(|part| part.shard.number);
+    let early = early.map(|part| part.part.number);
     let gaps: [(&str, Vec<u32>); 2] =
         [("missing", lost.collect()), ("ended early", early.collect())];
     let gaps = gaps.iter().filter(|(_, numbers)| !numbers.is_empty()).map(|(what, numbers)| {
-        let numbers = numbers.iter().map(|number| format!("part {number}/{}", shard.of));
+        let numbers = numbers.iter().map(|number| format!("part {number}/{}", part.of));
         format!("; {what}: {}", numbers.collect::<Vec<_>>().join(", "))
     });
     let gaps: String = gaps.collect();
-    // A part may have been judged by more than the runs that it names. That one machine has explored in
-    // vain takes nothing from what others have found.
-    let in_vain = |part: &&Part| part.shard.undecided.is_some() && part.summary.runs.is_empty();
-    let parts_results = parts.iter().filter(|part| runs.is_empty() || !in_vain(part));
-    let parts_results = parts_results.map(|part| part.summary.result);
+    let parts_results = parts.iter().map(|part| part.summary.result);
     let mut result = judge::worst(runs.iter().map(|run| run.result).chain(parts_results));
     if !missing.is_empty() || !gaps.is_empty() {
         result = result.max(RunResult::Undecided);
@@ -208,21 +206,14 @@ fn merged(parts: &[Part], directory: &Path) -> SuiteRecord {
         }
     }
     exit_reason.push_str(&gaps);
-    if let Some(symptom) = &shard.symptom {
-        exit_reason.push_str(&format!("; {symptom} in {}", symptom.share(&runs)));
-    }
-    let undecided: u64 = parts.iter().filter_map(|part| part.shard.undecided).sum();
-    if undecided > 0 {
-        exit_reason.push_str(&format!("; {} undecided", units::counted(undecided, "more plan")));
-    }
-    let first = parts.iter().min_by_key(|part| part.shard.number).unwrap_or(&parts[0]);
+    let first = parts.iter().min_by_key(|part| part.part.number).unwrap_or(&parts[0]);
     SuiteRecord {
         took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
         command: of_the_whole(&first.summary.command),
         directory: directory.display().to_string(),
         planned: u32::try_from(planned).ok().filter(|_| !missing.is_empty()),
         runs,
-        shard: None,
+        part: None,
         result,
         exit_code: code as u8,
         exit_reason,
@@ -236,8 +227,8 @@ fn of_the_whole(command: &str) -> String {
     let mut whole = Vec::new();
     while let Some(word) = words.next() {
         match word {
-            "--shard" => drop(words.next()),
-            word if word.starts_with("--shard=") => {}
+            "--part" => drop(words.next()),
+            word if word.starts_with("--part=") => {}
             word => whole.push(word),
         }
     }
@@ -246,15 +237,13 @@ fn of_the_whole(command: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::record::Symptom;
     use splitbrain_reports::record::TargetRecord;
     use splitbrain_workloads::history::Micros;
     use splitbrain_workloads::seed::Seed;
-    use splitbrain_workloads::verdict::Verdict;
 
     use super::*;
     use crate::cli::gate;
-    use crate::cli::selection::Shard;
+    use crate::cli::selection::Part;
     use crate::run::evaluate::blank;
     use crate::suite::tests::kinds;
     use crate::suite::{self, Suite, plan};
@@ -273,29 +262,29 @@ mod tests {
     }
 
     /// The built-in suite in so many parts, of which every run has passed.
-    fn parts(of: u32) -> Vec<Part> {
+    fn parts(of: u32) -> Vec<StoredPart> {
         let (name, text) = suite::builtin();
         let whole = suite::parse(name, text, &kinds()).unwrap_or_else(|error| panic!("{error}"));
         let planned = |suite: &Suite| plan::expand(suite, &kinds(), Seed(7), None).unwrap();
-        let shard = |number: u32| format!("{number}/{of}").parse::<Shard>().unwrap();
-        let record = shard(1).record(&planned(&whole)).unwrap();
+        let nth = |number: u32| format!("{number}/{of}").parse::<Part>().unwrap();
+        let record = nth(1).record(&planned(&whole)).unwrap();
         let part = |number: u32| {
             let summary = SuiteRecord {
                 suite: whole.suite.clone(),
                 seed: "0x7".to_string(),
                 took: Micros(number.into()),
                 version: "0.1.0".to_string(),
-                command: format!("splitbrain run --shard {number}/{of} --seed 7"),
-                runs: planned(&shard(number).of(&whole).unwrap()).iter().map(run).collect(),
-                shard: Some(ShardRecord { number, ..record.clone() }),
+                command: format!("splitbrain run --part {number}/{of} --seed 7"),
+                runs: planned(&nth(number).of(&whole).unwrap()).iter().map(run).collect(),
+                part: Some(PartRecord { number, ..record.clone() }),
                 ..gate::tests::suite(RunResult::Pass)
             };
-            Part::of(format!("part-{number}"), summary).unwrap()
+            StoredPart::of(format!("part-{number}"), summary).unwrap()
         };
         (1..=of).map(part).collect()
     }
 
-    fn joined(parts: &[Part]) -> SuiteRecord {
+    fn joined(parts: &[StoredPart]) -> SuiteRecord {
         fit(parts).unwrap();
         merged(parts, Path::new("runs/merged"))
     }
@@ -309,7 +298,7 @@ mod tests {
         assert_eq!(whole.command, "splitbrain run --seed 7");
         assert_eq!(whole.took, Micros(3), "side by side, the longest");
         let mut names: Vec<&String> = whole.runs.iter().map(|run| &run.name).collect();
-        let planned = &parts[0].shard.suite_runs;
+        let planned = &parts[0].part.suite_runs;
         // Canaries of different parts cannot share their fault-free run.
         names.retain(|name| planned.contains(name));
         assert_eq!(names, planned.iter().collect::<Vec<_>>());
@@ -332,44 +321,13 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_names_no_run_has_its_result() {
-        // As `explore` when its plans decided nothing.
-        let mut parts = parts(2);
-        for part in &mut parts {
-            part.shard.suite_runs.clear();
-        }
-        assert_eq!(joined(&parts).exit_code, 0);
-        parts[1].summary.runs.clear();
-        parts[1].summary.result = RunResult::Undecided;
-        assert_eq!(joined(&parts).exit_code, 3);
-        parts[1].shard.undecided = Some(4);
-        let whole = joined(&parts);
-        assert_eq!(whole.exit_code, 0, "the other machine has decided some");
-        assert!(whole.exit_reason.ends_with("; 4 more plans undecided"), "{}", whole.exit_reason);
-    }
-
-    #[test]
-    fn repetitions_of_a_run_say_how_often_it_failed_in_all_parts() {
-        let mut parts = parts(2);
-        for part in &mut parts {
-            part.shard.symptom = Some(Symptom::Anything);
-            part.summary.runs.iter_mut().for_each(|run| run.verdict = Verdict::Pass);
-        }
-        parts[1].summary.runs[0].verdict = Verdict::Fail;
-        let whole = joined(&parts);
-        let expected = format!("any violation in 1 of {} (", whole.runs.len());
-        let reason = &whole.exit_reason;
-        assert!(reason.contains(&expected) && reason.contains("95 % interval"), "{reason}");
-    }
-
-    #[test]
     fn a_part_that_ended_early_leaves_the_whole_undecided() {
         let mut parts = parts(2);
         let summary = &mut parts[1].summary;
         // The whole suite has no such run: the canary shares that of another one there.
         let twin = summary.runs.pop().unwrap();
         summary.planned = Some(summary.runs.len() as u32 + 1);
-        assert!(!parts[1].shard.suite_runs.contains(&twin.name));
+        assert!(!parts[1].part.suite_runs.contains(&twin.name));
         let whole = joined(&parts);
         assert_eq!((whole.result, whole.exit_code), (RunResult::Undecided, 3));
         assert!(whole.exit_reason.ends_with("; ended early: part 2/2"), "{}", whole.exit_reason);
@@ -381,18 +339,18 @@ mod tests {
 
     #[test]
     fn what_is_not_of_one_suite_run_is_refused_with_what_differs() {
-        type Change = fn(&mut Part);
+        type Change = fn(&mut StoredPart);
         let changes: [(&str, Change); 8] = [
             ("the suite is", |part| part.summary.suite = "other".to_string()),
             ("the seed is 0x7 in the first, and 0x8", |part| part.summary.seed = "0x8".to_string()),
-            ("the number of parts is 2", |part| part.shard.of = 3),
+            ("the number of parts is 2", |part| part.part.of = 3),
             ("the version of splitbrain", |part| part.summary.version = "0.2.0".to_string()),
-            ("the build of splitbrain", |part| part.shard.build = "0".to_string()),
-            ("the plan of the whole differs", |part| part.shard.plans = "0".repeat(HASH)),
+            ("the build of splitbrain", |part| part.part.build = "0".to_string()),
+            ("the plan of the whole differs", |part| part.part.plans = "0".repeat(HASH)),
             ("the program of store is 1 abc in the first, and 1 abd", |part| {
                 part.summary.runs[0].target.binary = "abd".to_string();
             }),
-            ("part-1 and part-2 are both part 1/2", |part| part.shard.number = 1),
+            ("part-1 and part-2 are both part 1/2", |part| part.part.number = 1),
         ];
         for (expected, change) in changes {
             let mut parts = parts(2);
@@ -404,13 +362,13 @@ mod tests {
 
     #[test]
     fn a_whole_suite_is_no_part_and_a_part_names_no_path_outside_of_it() {
-        let Part { path, summary, shard } = parts(2).remove(0);
-        let refusal = Part::of(path.clone(), summary.clone()).err().unwrap();
-        assert!(refusal.contains("run without --shard"), "{refusal}");
+        let StoredPart { path, summary, part } = parts(2).remove(0);
+        let refusal = StoredPart::of(path.clone(), summary.clone()).err().unwrap();
+        assert!(refusal.contains("run without --part"), "{refusal}");
         for outside in ["../runs", "/tmp", "", ".."] {
-            let mut summary = SuiteRecord { shard: Some(shard.clone()), ..summary.clone() };
+            let mut summary = SuiteRecord { part: Some(part.clone()), ..summary.clone() };
             summary.runs[0].directory = outside.to_string();
-            assert!(Part::of(path.clone(), summary).is_err(), "{outside}");
+            assert!(StoredPart::of(path.clone(), summary).is_err(), "{outside}");
         }
     }
 }

@@ -201,7 +201,7 @@ struct Sharing {
     /// Carry out only one part of the runs, to share them between machines: 2/5 is the second of five
     /// parts. `splitbrain merge` joins them. All parts need the same seed
     #[arg(long, value_name = "I/N", help_heading = "Selection")]
-    shard: Option<selection::Shard>,
+    part: Option<selection::Part>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -349,8 +349,6 @@ struct ReproArgs {
     #[arg(long)]
     fresh: bool,
     #[command(flatten)]
-    sharing: Sharing,
-    #[command(flatten)]
     output: Output,
     /// Keep the nodes' data of runs that pass, too
     #[arg(long)]
@@ -419,8 +417,6 @@ struct ExploreArgs {
     #[arg(long, value_name = "DIR")]
     resume: Option<PathBuf>,
     #[command(flatten)]
-    sharing: Sharing,
-    #[command(flatten)]
     output: Output,
 }
 
@@ -447,8 +443,6 @@ struct SelftestArgs {
     /// Seed of the plans, such as 42 or 0x5eed
     #[arg(long, value_name = "SEED")]
     seed: Option<Seed>,
-    #[command(flatten)]
-    sharing: Sharing,
     #[command(flatten)]
     output: Output,
 }
@@ -522,14 +516,13 @@ struct GateArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example, with each part on a machine of its own:
-  splitbrain run suite.yaml --shard 1/2 --seed 7 --out part-1
-  splitbrain run suite.yaml --shard 2/2 --seed 7 --out part-2
+  splitbrain run suite.yaml --part 1/2 --seed 7 --out part-1
+  splitbrain run suite.yaml --part 2/2 --seed 7 --out part-2
   splitbrain merge part-1/latest part-2/latest
-`repro`, `explore` and `selftest` leave no `latest`: splitbrain merge part-*/2*
 
 If a part is missing, the exit code is 3 (undecided), or 1 if another part failed.")]
 struct MergeArgs {
-    /// Directories of all parts that `run`, `repro`, `explore` or `selftest` left with --shard. They are
+    /// Directories of all parts that `run` left with --part. They are
     /// copied, not changed
     #[arg(value_name = "DIR", required = true)]
     parts: Vec<PathBuf>,

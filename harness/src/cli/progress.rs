@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use splitbrain_reports::record::{
-    Event, FaultId, FaultStep, Part, Role, RunRecord, RunResult, TargetRecord, called,
+    Event, FaultId, FaultStep, Purpose, Role, RunRecord, RunResult, TargetRecord, called,
 };
 use splitbrain_reports::text::{self, Style};
 use splitbrain_workloads::history::Micros;
@@ -86,7 +86,7 @@ impl Progress for Bar {
             run: format!("{number} of {of}  {}", run.name),
             before: now.before + now.length,
             length: length(run),
-            is_test: run.part == Part::Test,
+            is_test: run.purpose == Purpose::Test,
             faults: run
                 .faults
                 .iter()
@@ -197,7 +197,7 @@ impl Progress for Lines {
         self.beside.lock().expect("no holder of this lock panics").clone_from(&target.beside);
         let workload = run.workload.describe();
         let (name, style) = (&run.name, &self.style);
-        let (part, of) = (&run.part, of);
+        let (part, of) = (&run.purpose, of);
         say_fitted(|| text::progress::run_begins(number, of, name, part, target, &workload, style));
     }
 

@@ -3,18 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use anyhow::Context as _;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::measure::rate::{self, Share};
-use splitbrain_reports::record::{RunRecord, ShardRecord, SuiteRecord, Symptom};
+use splitbrain_reports::record::{RunRecord, SuiteRecord, Symptom};
 use splitbrain_reports::text::{self, Repro};
 use splitbrain_workloads::history::Micros;
 
-use super::{Ended, Failure, Output, ReproArgs, clusters, style};
+use super::{Ended, Output, ReproArgs, clusters, style};
 use crate::results::directory::SuiteDirectory;
 use crate::run::batch::{Progress, Series, Targets, numbered};
 use crate::run::evaluate::read_history;
-use crate::run::job::Origin;
 use crate::search::replay;
 use crate::store;
 use crate::suite::stop::Stop;
@@ -28,52 +26,42 @@ pub(super) fn main(args: &ReproArgs) -> Ended {
             // A run shows it or does not; what comes after the proof changes neither.
             plan.stop = Stop::once_proven(kind);
         }
-        let mut runs = numbered(&plan, args.runs, args.fresh);
-        let mut part = None;
-        if let Some(shard) = args.sharing.shard {
-            let record = shard.record(&runs).context("cannot read the program of splitbrain")?;
-            part = Some(ShardRecord { symptom: Some(symptom.clone()), ..record });
-            runs = shard.part_of(&runs).map_err(Failure::usage)?;
-        }
+        let runs = numbered(&plan, args.runs, args.fresh);
         let targets = Targets::open(&runs, args.jobs)?;
-        Ok((recorded, symptom, part, runs, targets))
+        Ok((recorded, symptom, runs, targets))
     };
-    clusters::with(
-        args.jobs,
-        prepare,
-        async |(recorded, symptom, part, runs, targets), lanes, stop| {
-            let suite = format!("{}-repro", recorded.plan.name);
-            let (directory, origin) = args.output.folder(&suite, recorded.plan.seed, None)?;
-            let (asked, origin) = (runs.len() as u64, Origin { shard: part, ..origin });
-            let series = Series { suite, origin, runs, directory, keep_data: args.keep_data };
-            let progress = Counting {
-                symptom: symptom.clone(),
-                asked,
-                output: args.output.clone(),
-                so_far: Mutex::default(),
-            };
-            let work = series.run(&targets, lanes, stop.asked(), Arc::new(progress));
-            let Some(summary) = stop.unless_insisted(work).await else {
-                return Ok(ExitCode::Undecided);
-            };
-            let mut summary = summary?;
-            let code = stop.outcome(ExitCode::of(summary.result));
-            (summary.exit_code, summary.exit_reason) = (code as u8, code.meaning().to_string());
-            let first = first_anomalies(&series.directory, &summary, &symptom);
-            let of = recorded.directory.path().display().to_string();
-            let repro = Repro {
-                of: &of,
-                symptom: &symptom,
-                asked,
-                at_a_time: args.jobs.into(),
-                fresh: args.fresh,
-                suite: &summary,
-                first: &first,
-            };
-            args.output.leave(&series.directory.report(), |style| text::repro(&repro, style))?;
-            Ok(code)
-        },
-    )
+    clusters::with(args.jobs, prepare, async |(recorded, symptom, runs, targets), lanes, stop| {
+        let suite = format!("{}-repro", recorded.plan.name);
+        let (directory, origin) = args.output.folder(&suite, recorded.plan.seed, None)?;
+        let asked = runs.len() as u64;
+        let series = Series { suite, origin, runs, directory, keep_data: args.keep_data };
+        let progress = Counting {
+            symptom: symptom.clone(),
+            asked,
+            output: args.output.clone(),
+            so_far: Mutex::default(),
+        };
+        let work = series.run(&targets, lanes, stop.asked(), Arc::new(progress));
+        let Some(summary) = stop.unless_insisted(work).await else {
+            return Ok(ExitCode::Undecided);
+        };
+        let mut summary = summary?;
+        let code = stop.outcome(ExitCode::of(summary.result));
+        (summary.exit_code, summary.exit_reason) = (code as u8, code.meaning().to_string());
+        let first = first_anomalies(&series.directory, &summary, &symptom);
+        let of = recorded.directory.path().display().to_string();
+        let repro = Repro {
+            of: &of,
+            symptom: &symptom,
+            asked,
+            at_a_time: args.jobs.into(),
+            fresh: args.fresh,
+            suite: &summary,
+            first: &first,
+        };
+        args.output.leave(&series.directory.report(), |style| text::repro(&repro, style))?;
+        Ok(code)
+    })
 }
 
 /// When the first anomaly of each failed run began.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{RunResult, ShardRecord, SuiteRecord};
+use splitbrain_reports::record::{PartRecord, RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, Style};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Seed;
@@ -63,14 +63,14 @@ fn prepare(args: &RunArgs) -> Result<Vec<Prepared>, Failure> {
     for (suite, sha256) in sources::suites(&args.suite)? {
         let seed = plan::seed(args.seed, &suite);
         let suite = settings::apply(suite, &args.set, &kinds).map_err(Failure::usage)?;
-        let (mut suite, shard) = selected(args, suite, &kinds, seed)?;
+        let (mut suite, part) = selected(args, suite, &kinds, seed)?;
         if args.stop_on_violation {
             let runs = suite.runs.iter_mut().filter(|run| run.stop == Stop::AtEnd);
             runs.for_each(|run| run.stop = Stop::OnViolation);
         }
         let runs = plan::expand(&suite, &kinds, seed, None)?;
         let targets = Targets::open(&runs, 1)?;
-        prepared.push(Prepared { suite: suite.suite, sha256, seed, shard, runs, targets });
+        prepared.push(Prepared { suite: suite.suite, sha256, seed, part, runs, targets });
     }
     Ok(prepared)
 }
@@ -81,7 +81,7 @@ struct Prepared {
     /// Of its file.
     sha256: String,
     seed: Seed,
-    shard: Option<ShardRecord>,
+    part: Option<PartRecord>,
     runs: Vec<PlannedRun>,
     targets: Targets,
 }
@@ -92,7 +92,7 @@ fn selected(
     mut suite: Suite,
     kinds: &[TargetKind],
     seed: Seed,
-) -> Result<(Suite, Option<ShardRecord>), Failure> {
+) -> Result<(Suite, Option<PartRecord>), Failure> {
     if args.only.is_some() {
         // Nothing is run from this plan; it knows which names match.
         let planned = plan::expand(&suite, kinds, Seed(0), args.only.as_deref())?;
@@ -102,12 +102,12 @@ fn selected(
         settings::check(&suite, kinds).map_err(Failure::usage)?;
     }
     let repeated = |suite| selection::repeated(suite, args.repeat).map_err(Failure::usage);
-    let Some(shard) = args.sharing.shard else { return Ok((repeated(&suite)?, None)) };
-    let part = shard.of(&suite).map_err(Failure::usage)?;
-    shard.needs(args.seed.or(suite.seed)).map_err(Failure::usage)?;
+    let Some(part) = args.sharing.part else { return Ok((repeated(&suite)?, None)) };
+    let selected = part.of(&suite).map_err(Failure::usage)?;
+    part.needs(args.seed.or(suite.seed)).map_err(Failure::usage)?;
     let whole = plan::expand(&repeated(&suite)?, kinds, seed, None)?;
-    let record = shard.record(&whole).context("cannot read the program of splitbrain")?;
-    Ok((repeated(&part)?, Some(record)))
+    let record = part.record(&whole).context("cannot read the program of splitbrain")?;
+    Ok((repeated(&selected)?, Some(record)))
 }
 
 async fn run(
@@ -117,7 +117,7 @@ async fn run(
     lanes: &[Arc<Processes>],
     stop: &Stopping,
 ) -> Result<RunResult, Failure> {
-    let Prepared { suite, sha256, seed, shard, runs, targets } = prepared;
+    let Prepared { suite, sha256, seed, part, runs, targets } = prepared;
     let (directory, origin) = args.output.folder(&suite, seed, None)?;
     // Going on would let `splitbrain report runs/latest` show other results than these.
     if let Err(error) = directory.be_latest() {
@@ -130,7 +130,12 @@ async fn run(
         );
         return Err(Failure::new(ExitCode::Environment, text));
     }
-    let origin = Origin { suite_sha256: Some(sha256), shard, ..origin };
+    let origin = Origin {
+        suite_sha256: Some(sha256),
+        part,
+        repeat: Some(args.repeat).filter(|times| *times > 1),
+        ..origin
+    };
     let series = Series { suite, origin, runs, directory, keep_data: args.keep_data };
     let mut summary = series.run(&targets, lanes, stop.asked(), args.output.progress()).await?;
     say_stopped(&series, &mut summary, stop)?;
@@ -179,7 +184,10 @@ impl Output {
         let command = shlex::try_join(words.iter().map(String::as_str));
         let command = command.context("an argument has a zero byte")?;
         let started = now.to_rfc3339_opts(chrono::SecondsFormat::Secs, false);
-        Ok((directory, Origin { suite_sha256: None, seed, command, started, shard: None }))
+        Ok((
+            directory,
+            Origin { suite_sha256: None, seed, command, started, part: None, repeat: None },
+        ))
     }
 
     /// A new folder, named by the time and by what it is for.

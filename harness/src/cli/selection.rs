@@ -9,7 +9,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use sha2::{Digest, Sha256};
-use splitbrain_reports::record::ShardRecord;
+use splitbrain_reports::record::PartRecord;
 use splitbrain_workloads::seed::Seed;
 
 use crate::results::hash::{hash, hexadecimal};
@@ -19,33 +19,33 @@ use crate::suite::{self, Suite, limits};
 
 /// One of several machines that share a suite, written `2/5`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Shard {
+pub(super) struct Part {
     /// Which one, from one.
     pub(super) number: usize,
     /// Of how many.
     pub(super) of: usize,
 }
 
-impl FromStr for Shard {
+impl FromStr for Part {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let parts = text.split_once('/');
         let parsed = parts.and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
         match parsed {
-            Some((number, of)) if 1 <= number && number <= of => Ok(Shard { number, of }),
+            Some((number, of)) if 1 <= number && number <= of => Ok(Part { number, of }),
             _ => Err(format!("expected a part such as `2/5`, the second of five, got `{text}`")),
         }
     }
 }
 
-impl fmt::Display for Shard {
+impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.number, self.of)
     }
 }
 
-impl Shard {
+impl Part {
     /// What is this machine's of some runs: every so many, so that neighbors, which are often alike,
     /// go to different ones.
     ///
@@ -69,7 +69,7 @@ impl Shard {
     ///
     /// # Errors
     ///
-    /// Those of [`part_of`](Shard::part_of).
+    /// Those of [`part_of`](Part::part_of).
     pub(super) fn of(self, suite: &Suite) -> Result<Suite, String> {
         Ok(Suite { runs: self.part_of(&suite.runs)?, ..suite.clone() })
     }
@@ -82,8 +82,8 @@ impl Shard {
     pub(super) fn needs(self, seed: Option<Seed>) -> Result<(), String> {
         seed.map(drop).ok_or_else(|| {
             format!(
-                "--shard needs a seed, so that all parts are planned together\n  = help: give every \
-                 part the same one, such as --shard {self} --seed 7"
+                "--part needs a seed, so that all parts are planned together\n  = help: give every \
+                 part the same one, such as --part {self} --seed 7"
             )
         })
     }
@@ -93,7 +93,7 @@ impl Shard {
     /// # Errors
     ///
     /// When the program of splitbrain cannot be read.
-    pub(super) fn record(self, planned: &[PlannedRun]) -> io::Result<ShardRecord> {
+    pub(super) fn record(self, planned: &[PlannedRun]) -> io::Result<PartRecord> {
         // A description that a suite brings along names files by paths that differ between machines.
         let bare = |target: &TargetSpec| TargetSpec { own: None, ..target.clone() };
         let mut plans = Sha256::new();
@@ -102,9 +102,7 @@ impl Shard {
             let run = PlannedRun { target, control, ..run.clone() };
             plans.update(suite::write(&run.to_suite(&run.name), &[]));
         }
-        Ok(ShardRecord {
-            symptom: None,
-            undecided: None,
+        Ok(PartRecord {
             number: self.number as u32,
             of: self.of as u32,
             suite_runs: planned.iter().map(|run| run.name.clone()).collect(),
@@ -164,37 +162,37 @@ mod tests {
     }
 
     #[test]
-    fn all_shards_together_are_the_suite_with_the_same_plans() {
+    fn all_parts_together_are_the_suite_with_the_same_plans() {
         let whole = builtin();
         for of in 1..=whole.runs.len() {
             let mut runs = Vec::new();
             for number in 1..=of {
-                let shard = Shard { number, of }.of(&whole).unwrap();
-                assert!(!shard.runs.is_empty());
-                runs.extend(plan::expand(&shard, &kinds(), Seed(1), None).unwrap());
+                let part = Part { number, of }.of(&whole).unwrap();
+                assert!(!part.runs.is_empty());
+                runs.extend(plan::expand(&part, &kinds(), Seed(1), None).unwrap());
             }
             let planned = plan::expand(&whole, &kinds(), Seed(1), None).unwrap();
             for run in &planned {
                 assert!(runs.contains(run), "{} of {of}", run.name);
             }
         }
-        assert!(Shard { number: 99, of: 99 }.of(&whole).unwrap_err().contains("is empty"));
+        assert!(Part { number: 99, of: 99 }.of(&whole).unwrap_err().contains("is empty"));
     }
 
     #[test]
     fn a_canary_goes_with_its_twins_wherever_it_goes() {
         let whole = builtin();
-        let last = Shard { number: whole.runs.len(), of: whole.runs.len() };
+        let last = Part { number: whole.runs.len(), of: whole.runs.len() };
         let names = names(&last.of(&whole).unwrap());
         assert_eq!(names.len(), 3, "{names:?}");
         assert!(names[1].ends_with("-control") && names[2].ends_with("-fault-free"), "{names:?}");
     }
 
     #[test]
-    fn what_is_no_shard_is_refused() {
-        assert_eq!("2/5".parse(), Ok(Shard { number: 2, of: 5 }));
+    fn what_is_no_part_is_refused() {
+        assert_eq!("2/5".parse(), Ok(Part { number: 2, of: 5 }));
         for text in ["", "2", "0/5", "6/5", "a/b", "1/0", "-1/2", "1/2/3"] {
-            assert!(text.parse::<Shard>().is_err(), "{text}");
+            assert!(text.parse::<Part>().is_err(), "{text}");
         }
     }
 

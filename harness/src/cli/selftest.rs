@@ -6,7 +6,7 @@ use std::time::Instant;
 use anyhow::Context as _;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::measure::rate::{self, Share};
-use splitbrain_reports::record::{Part, RunRecord, RunResult, ShardRecord, Symptom};
+use splitbrain_reports::record::{Purpose, RunRecord, RunResult, Symptom};
 use splitbrain_reports::text::{self, Broken, Power, Selftest};
 use splitbrain_workloads::seed::Seed;
 
@@ -15,7 +15,6 @@ use super::{Ended, Failure, SelftestArgs, clusters, print};
 use crate::results::directory::RunDirectory;
 use crate::run::batch::{Targets, summary, write_summary};
 use crate::run::evaluate::read_history;
-use crate::run::job::Origin;
 use crate::run::trials::Bench;
 use crate::suite::plan::{self, PlannedRun};
 use crate::{store, suite};
@@ -35,25 +34,15 @@ pub(super) fn main(args: &SelftestArgs) -> Ended {
         return Ok(ExitCode::Pass);
     }
     let prepare = || {
-        let mut pairs = pairs(seed, args.only.as_deref())?;
-        let mut part = None;
-        if let Some(shard) = args.sharing.shard {
-            shard.needs(args.seed).map_err(Failure::usage)?;
-            let all: Vec<PlannedRun> = pairs.iter().map(|pair| pair.canary.clone()).collect();
-            let record = shard.record(&all).context("cannot read the program of splitbrain")?;
-            let plans = format!("{}, {} runs each, {}%", record.plans, args.runs, at_least(args));
-            part = Some(ShardRecord { plans, ..record });
-            pairs = shard.part_of(&pairs).map_err(Failure::usage)?;
-        }
+        let pairs = pairs(seed, args.only.as_deref())?;
         let plans: Vec<PlannedRun> =
             pairs.iter().flat_map(|pair| [pair.canary.clone(), pair.control.clone()]).collect();
         let targets = Targets::open(&plans, args.jobs)?;
-        Ok((pairs, part, targets))
+        Ok((pairs, targets))
     };
-    clusters::with(args.jobs, prepare, async |(pairs, part, targets), lanes, stop| {
+    clusters::with(args.jobs, prepare, async |(pairs, targets), lanes, stop| {
         let began = Instant::now();
         let (directory, origin) = args.output.folder("selftest", seed, None)?;
-        let origin = Origin { shard: part, ..origin };
         let summarized = |runs| summary("selftest", &origin, &directory, runs, pairs.len(), began);
         // What is left if somebody kills this process.
         write_summary(&directory, &summarized(Vec::new()))?;
@@ -113,7 +102,7 @@ fn pairs(seed: Seed, only: Option<&str>) -> Result<Vec<Pair>, Failure> {
         for canary in runs.iter().filter(|run| run.expect.anomaly().is_some()) {
             let control = runs
                 .iter()
-                .find(|run| matches!(&run.part, Part::Control { of } if *of == canary.name));
+                .find(|run| matches!(&run.purpose, Purpose::Control { of } if *of == canary.name));
             let control = control.context("a canary is planned with its control")?;
             pairs.push(Pair { canary: canary.clone(), control: control.clone() });
         }

@@ -348,8 +348,8 @@ pub fn summary(
     }
     let code = ExitCode::of(result);
     let mut exit_reason = judge::exit_reason(code, &runs, planned);
-    if let Some(shard) = &origin.shard {
-        let (number, of) = (shard.number, shard.of);
+    if let Some(part) = &origin.part {
+        let (number, of) = (part.number, part.of);
         exit_reason.push_str(&format!("; this is only part {number}/{of} of the suite"));
     }
     SuiteRecord {
@@ -365,7 +365,8 @@ pub fn summary(
         host: host(),
         planned: u32::try_from(planned).ok().filter(|_| runs.len() < planned),
         runs,
-        shard: origin.shard.clone(),
+        part: origin.part.clone(),
+        repeat: origin.repeat,
         result,
         exit_code: code as u8,
         exit_reason,

@@ -73,7 +73,7 @@ pub fn read_events(path: &Path) -> anyhow::Result<Vec<EventRecord>> {
 pub(crate) fn blank(plan: &PlannedRun, target: TargetRecord) -> RunRecord {
     RunRecord {
         name: plan.name.clone(),
-        part: plan.part.clone(),
+        purpose: plan.purpose.clone(),
         began: None,
         target,
         workload: plan.workload.describe(),

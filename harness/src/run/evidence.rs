@@ -12,7 +12,7 @@ use splitbrain_reports::measure::cluster::Cluster;
 use splitbrain_reports::measure::coverage::{self, Coverage};
 use splitbrain_reports::measure::fault_coverage::Hit;
 use splitbrain_reports::record::{
-    Effect, EvidenceRecord, FaultRecord, Part, RegionsRecord, Requirement, Sufficiency,
+    Effect, EvidenceRecord, FaultRecord, Purpose, RegionsRecord, Requirement, Sufficiency,
 };
 use splitbrain_reports::units;
 use splitbrain_workloads::history::{History, Micros, Operation};
@@ -67,7 +67,7 @@ pub fn judge(
     if !traces.faults.is_empty() {
         records.push(effects(&traces.faults));
         records.push(traffic(history, &traces.faults));
-        records.extend(served(history, &traces.faults, plan.rate.per_second(), &plan.part));
+        records.extend(served(history, &traces.faults, plan.rate.per_second(), &plan.purpose));
     }
     records.extend(failovers(plan, history, traces));
     records.extend(plan.require.iter().map(|required| covered(required, hits)));
@@ -248,7 +248,7 @@ fn served(
     history: &History,
     faults: &[FaultRecord],
     rate: Option<u32>,
-    part: &Part,
+    part: &Purpose,
 ) -> Option<EvidenceRecord> {
     let margin = rate.map_or(0, |rate| 20_000_000 / u64::from(rate.max(1))).max(MARGIN.0);
     let load = history.operations.iter().filter(|operation| !operation.is_final);
@@ -266,7 +266,8 @@ fn served(
         let first_sent = history.operations.first()?.invoked.at;
         let to = healed.max(Micros(first_sent.0 + margin));
         let before = count(Micros(requested.0.saturating_sub(margin)), to);
-        let is_watched = last_sent.0 >= healed.0 + margin && !matches!(part, Part::Control { .. });
+        let is_watched =
+            last_sent.0 >= healed.0 + margin && !matches!(part, Purpose::Control { .. });
         let after = is_watched.then(|| count(began, Micros(u64::MAX)));
         Some(match after.filter(|after| *after < before) {
             Some(after) => (after, fault.id.0, "since the start of"),
@@ -311,7 +312,7 @@ fn failovers(plan: &PlannedRun, history: &History, traces: &Traces) -> Option<Ev
     };
     let in_vain: Vec<String> = plan.faults.iter().filter_map(in_vain).collect();
     let rule = "a new leader, or a write, as `until` asks";
-    (plan.part == Part::Test && !in_vain.is_empty())
+    (plan.purpose == Purpose::Test && !in_vain.is_empty())
         .then(|| question("failover", rule, in_vain.join(", "), false))
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
-use splitbrain_reports::record::{RunRecord, RunResult, ShardRecord, TargetRecord};
+use splitbrain_reports::record::{PartRecord, RunRecord, RunResult, TargetRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::seed::Seed;
 use tokio::sync::watch;
@@ -37,7 +37,9 @@ pub struct Origin {
     /// When it began, RFC 3339.
     pub started: String,
     /// Which part of their suite they are, if it is shared between machines.
-    pub shard: Option<ShardRecord>,
+    pub part: Option<PartRecord>,
+    /// The N of `run --repeat N`.
+    pub repeat: Option<u32>,
 }
 
 /// A run about to be carried out.

@@ -41,8 +41,8 @@ use anyhow::Context as _;
 use chrono::SecondsFormat;
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::record::{
-    Event, EventRecord, FaultRecord, FinalWrite, Part, Phase, RegionsRecord, Settling, StopRecord,
-    WatchRecord,
+    Event, EventRecord, FaultRecord, FinalWrite, Phase, Purpose, RegionsRecord, Settling,
+    StopRecord, WatchRecord,
 };
 use splitbrain_workloads::history::{Header, Micros};
 use splitbrain_workloads::operation::{NodeId, Reason};
@@ -369,7 +369,7 @@ impl Run<'_> {
         self.events.emit(Event::FinalWrite(write));
         // With local reads, the final reads have already asked every node. A control may stop serving.
         let is_unasked = traces.incomparable && self.target.nodes() > 1;
-        if is_serving && is_unasked && self.plan.part == Part::Test {
+        if is_serving && is_unasked && self.plan.purpose == Purpose::Test {
             traces.silent = Some(self.silent_nodes().await);
         }
         Ok(())

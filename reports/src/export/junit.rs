@@ -11,7 +11,7 @@ use std::io::{self, Write};
 use splitbrain_workloads::history::Micros;
 
 use crate::measure::shown::{Shown, shown};
-use crate::record::{Expectation, GateOutcome, Part, RunRecord, RunResult, SuiteRecord};
+use crate::record::{Expectation, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::text::words;
 
 /// Writes a suite as JUnit XML.
@@ -66,7 +66,7 @@ fn write_run(suite: &SuiteRecord, run: &RunRecord, to: &mut impl Write) -> io::R
         "name=\"{}\" classname=\"{}.{}\" time=\"{}\"",
         escaped(&run.name),
         escaped(&suite.suite),
-        words::part(&run.part),
+        words::part(&run.purpose),
         seconds(run.load)
     );
     let (element, kind) = match run.result {
@@ -93,7 +93,7 @@ fn violated(run: &RunRecord) -> String {
     if let (Some(shown), Expectation::Pass) = (shown(&run.judgements, None), &run.expectation) {
         return shown.anomaly.kind.to_string();
     }
-    if run.part == Part::Canary {
+    if run.purpose == Purpose::Canary {
         return "canary".to_string();
     }
     let broken = run.gates.iter().find(|gate| gate.outcome == GateOutcome::Broken);

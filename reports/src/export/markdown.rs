@@ -6,7 +6,9 @@
 
 use std::io::{self, Write};
 
-use crate::record::{Effect, Expectation, Part, RunRecord, RunResult, SuiteRecord, TargetRecord};
+use crate::record::{
+    Effect, Expectation, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
+};
 use crate::text::words;
 use crate::units;
 
@@ -31,7 +33,7 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     writeln!(to, "| run | target | faults | expected | found | control | result |")?;
     writeln!(to, "|---|---|---|---|---|---|---|")?;
     for run in &suite.runs {
-        if !matches!(run.part, Part::Test | Part::Canary) {
+        if !matches!(run.purpose, Purpose::Test | Purpose::Canary) {
             continue;
         }
         let (control, calm) = (words::control(suite, run), fault_free(suite, run));
@@ -66,8 +68,8 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
 
 /// The fault-free run of a canary.
 fn fault_free<'s>(suite: &'s SuiteRecord, canary: &RunRecord) -> Option<&'s RunRecord> {
-    let is_its = |part: &Part| matches!(part, Part::FaultFree { of } if *of == canary.name);
-    suite.runs.iter().find(|run| is_its(&run.part))
+    let is_its = |part: &Purpose| matches!(part, Purpose::FaultFree { of } if *of == canary.name);
+    suite.runs.iter().find(|run| is_its(&run.purpose))
 }
 
 fn finding(run: &RunRecord) -> String {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use crate::export::markdown::{code, faults};
-use crate::record::{Expectation, GateOutcome, Part, RunRecord, RunResult, SuiteRecord};
+use crate::record::{Expectation, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::text::words;
 use crate::units;
 
@@ -35,7 +35,7 @@ pub fn table(suites: &[SuiteRecord]) -> String {
                 Verdict::Pass => matches!(run.result, RunResult::Pass | RunResult::Fail),
                 Verdict::Unknown => false,
             };
-            is_decided && !matches!(run.part, Part::FaultFree { .. })
+            is_decided && !matches!(run.purpose, Purpose::FaultFree { .. })
         };
         for run in suite.runs.iter().filter(is_compared) {
             if run.target.name == BUILT_IN {
@@ -60,7 +60,7 @@ pub fn table(suites: &[SuiteRecord]) -> String {
     for (line, (settings, runs)) in &lines {
         // With `--set` a run of the same name is no canary, and the profile does not imitate its settings.
         let profile = profiles.get(&(runs[0].target.name.as_str(), line.run));
-        let profile = profile.filter(|(_, imitations)| imitations[0].part == runs[0].part);
+        let profile = profile.filter(|(_, imitations)| imitations[0].purpose == runs[0].purpose);
         let cells = [
             line.version.clone(),
             code(line.suite),
@@ -88,8 +88,8 @@ fn number(version: &str) -> &str {
 
 /// The settings that are changed in a run, or in the canary or the control that belongs to it.
 fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
-    let twin = match &run.part {
-        Part::Control { of } => suite.runs.iter().find(|canary| canary.name == *of),
+    let twin = match &run.purpose {
+        Purpose::Control { of } => suite.runs.iter().find(|canary| canary.name == *of),
         _ => words::control(suite, run),
     };
     let changed = || [run].into_iter().chain(twin).flat_map(|run| run.target.changed());
@@ -168,7 +168,7 @@ mod tests {
         for run in &mut real.runs {
             run.target.name = "other".to_string();
             run.target.version = "Other v=7.0 bits=64".to_string();
-            let wait = if run.part == Part::Canary { "0" } else { "1" };
+            let wait = if run.purpose == Purpose::Canary { "0" } else { "1" };
             let settings = [("wait", wait), ("sync", "always")];
             run.target.settings = settings.map(|(name, it)| (name.into(), it.into())).into();
             run.target.defaults = ["sync".to_string()].into();

@@ -1,25 +1,25 @@
 //! Compares each canary with its control and its fault-free run.
 
-use crate::record::{Part, RunRecord, RunResult};
+use crate::record::{Purpose, RunRecord, RunResult};
 
 /// Returns the runs with the result of each canary corrected by its control and fault-free run.
 pub fn with_controls(runs: Vec<RunRecord>) -> Vec<RunRecord> {
     let decide = |run: &RunRecord| {
-        if run.part != Part::Canary {
+        if run.purpose != Purpose::Canary {
             return (run.result, run.why.clone());
         }
         let twins: Vec<&RunRecord> = runs
             .iter()
-            .filter(|twin| match &twin.part {
-                Part::Control { of } => *of == run.name,
+            .filter(|twin| match &twin.purpose {
+                Purpose::Control { of } => *of == run.name,
                 // Canaries of one weakened target share a fault-free run.
-                Part::FaultFree { of } => {
+                Purpose::FaultFree { of } => {
                     let same = |canary: &&RunRecord| canary.name == *of;
                     runs.iter().find(same).is_some_and(|canary| {
                         canary.target == run.target && canary.workload == run.workload
                     })
                 }
-                Part::Test | Part::Canary => false,
+                Purpose::Test | Purpose::Canary => false,
             })
             .collect();
         with_twins(run, &twins)
@@ -37,19 +37,19 @@ fn with_twins(canary: &RunRecord, twins: &[&RunRecord]) -> (RunResult, String) {
         return own;
     }
     if let Some(twin) = twins.iter().find(|twin| twin.result != RunResult::Pass) {
-        let part = match twin.part {
-            Part::Control { .. } => "control",
+        let part = match twin.purpose {
+            Purpose::Control { .. } => "control",
             _ => "fault-free run",
         };
         let why = format!("{}, but its {part} {} did not pass", own.1, twin.name);
         return (RunResult::Undecided, why);
     }
     // Of a canary that is repeated only the first has a fault-free run, which speaks for all.
-    let fault_free = twins.iter().find_map(|twin| match &twin.part {
-        Part::FaultFree { of } => Some((*of == canary.name, &twin.name)),
+    let fault_free = twins.iter().find_map(|twin| match &twin.purpose {
+        Purpose::FaultFree { of } => Some((*of == canary.name, &twin.name)),
         _ => None,
     });
-    let control = twins.iter().any(|twin| matches!(twin.part, Part::Control { .. }));
+    let control = twins.iter().any(|twin| matches!(twin.purpose, Purpose::Control { .. }));
     let passed = match (control, fault_free) {
         (true, Some((true, _))) => "control and fault-free run passed".to_string(),
         (true, Some((false, fault_free))) => {

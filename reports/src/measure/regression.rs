@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_workloads::history::Micros;
 
-use crate::record::{Part, RunRecord, SuiteRecord};
+use crate::record::{Purpose, RunRecord, SuiteRecord};
 use crate::units;
 
 /// How much shorter or longer, in percent, a load may be than the one it is compared with. Its last operations
@@ -200,8 +200,8 @@ fn tests<'s>(
 ) -> BTreeMap<String, Vec<&'s RunRecord>> {
     let mut tests: BTreeMap<String, Vec<&RunRecord>> = BTreeMap::new();
     for suite in suites {
-        let is_repeated = suite.command.contains(" --repeat");
-        for run in suite.runs.iter().filter(|run| run.part == Part::Test) {
+        let is_repeated = suite.repeat.is_some();
+        for run in suite.runs.iter().filter(|run| run.purpose == Purpose::Test) {
             let base = run.name.rsplit_once('-').filter(|_| is_repeated).map(|(base, _)| base);
             let name = base.unwrap_or(&run.name);
             tests.entry(name.to_string()).or_default().push(run);
@@ -475,7 +475,7 @@ mod tests {
         suite.runs = runs;
         let comparison = compare(&noisy(9, 1.0), &[suite.clone()], LEAST);
         assert_eq!(comparison.new.len(), 6, "these numbers are part of the names");
-        suite.command = "splitbrain run suite.yaml --repeat 5".to_string();
+        suite.repeat = Some(5);
         let comparison = compare(&noisy(9, 1.0), &[suite], LEAST);
         assert!(comparison.new.is_empty() && comparison.uncompared.is_empty());
         assert!(!comparison.is_blind());

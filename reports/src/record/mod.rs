@@ -52,9 +52,9 @@ pub use event::{
 pub use link::{Link, Party};
 pub use run::{
     CountedOperations, DistanceRecord, EarlyViolation, Effect, EvidenceRecord, Expectation,
-    FaultRecord, GateOutcome, GateRecord, HostRecord, LatencyRecord, OnLinks, Opinion, Part,
-    Recheck, RegionsRecord, RunRecord, RunResult, ShardRecord, StopRecord, Sufficiency,
-    SuiteRecord, Symptom, TargetRecord, WatchRecord, called,
+    FaultRecord, GateOutcome, GateRecord, HostRecord, LatencyRecord, OnLinks, Opinion, PartRecord,
+    Purpose, Recheck, RegionsRecord, RunRecord, RunResult, StopRecord, Sufficiency, SuiteRecord,
+    Symptom, TargetRecord, WatchRecord, called,
 };
 
 /// The version of `summary.json` and `events.jsonl` that this build writes.

@@ -42,7 +42,10 @@ pub struct SuiteRecord {
     pub planned: Option<u32>,
     /// Which part of the suite these runs are, if several machines share it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub shard: Option<ShardRecord>,
+    pub part: Option<PartRecord>,
+    /// The N of `run --repeat N`, if it was given. The name of every test then ends with `-NUMBER`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeat: Option<u32>,
     /// The result over all runs.
     pub result: RunResult,
     /// The exit code of the command.
@@ -54,7 +57,7 @@ pub struct SuiteRecord {
 /// One of several parts of a suite, and what the parts must have in common to be one suite again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ShardRecord {
+pub struct PartRecord {
     /// Which part, from one.
     pub number: u32,
     /// How many parts there are.
@@ -65,12 +68,6 @@ pub struct ShardRecord {
     pub plans: String,
     /// SHA-256 of the program of splitbrain, in hexadecimal.
     pub build: String,
-    /// What `repro` counts, if these runs are repetitions of one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub symptom: Option<Symptom>,
-    /// How many plans decided nothing, if these are the runs of `explore`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub undecided: Option<u64>,
 }
 
 /// The property by which the repetitions of a run are counted as failing in the same way.
@@ -102,7 +99,7 @@ pub struct RunRecord {
     /// Its name in the suite, unique there; also its folder in the suite's directory.
     pub name: String,
     /// Whether it stands for itself or supports a canary.
-    pub part: Part,
+    pub purpose: Purpose,
     /// When its time was zero, by the clock on the wall: RFC 3339 with milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began: Option<String>,
@@ -241,7 +238,7 @@ pub struct StopRecord {
 /// What a run is for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Part {
+pub enum Purpose {
     /// It stands for itself and must keep its promise.
     Test,
     /// It must fail in a named way.

@@ -9,7 +9,7 @@ use splitbrain_workloads::history::{Micros, OperationId, Operations};
 
 use super::suites::{self, Sample};
 use crate::measure::regression;
-use crate::record::{Effect, FaultId, FaultRecord, Part, RunRecord};
+use crate::record::{Effect, FaultId, FaultRecord, Purpose, RunRecord};
 use crate::text::{self, Charset, Style, Unfinished};
 
 const PLAIN: Style = Style { charset: Charset::Unicode, color: false };
@@ -89,7 +89,7 @@ fn every_line_of_a_full_report_fits_the_screen() {
 #[test]
 fn a_suite_of_canaries_begins_with_what_the_store_lost() {
     let (mut suite, details) = suites::release_gate();
-    suite.runs.retain(|run| run.part != Part::Test);
+    suite.runs.retain(|run| run.purpose != Purpose::Test);
     let screen = on_screen(&(suite, details), 80, &PLAIN);
     assert!(screen.starts_with("FINDINGS"), "{screen}");
     golden("screen-findings-80.txt", &screen);
@@ -98,7 +98,7 @@ fn a_suite_of_canaries_begins_with_what_the_store_lost() {
 #[test]
 fn a_loss_with_default_settings_comes_before_the_tests_that_passed() {
     let (mut suite, details) = suites::release_gate();
-    let canary = suite.runs.iter_mut().find(|run| run.part == Part::Canary).unwrap();
+    let canary = suite.runs.iter_mut().find(|run| run.purpose == Purpose::Canary).unwrap();
     canary.target.defaults.insert("profile".to_string());
     let screen = on_screen(&(suite, details), 80, &PLAIN);
     assert!(screen.starts_with("FINDINGS"), "{screen}");
@@ -108,7 +108,7 @@ fn a_loss_with_default_settings_comes_before_the_tests_that_passed() {
 #[test]
 fn a_pass_with_a_known_bug_does_not_claim_that_every_promise_was_kept() {
     let (mut suite, details) = suites::release_gate();
-    let canary = suite.runs.iter().find(|run| run.part == Part::Canary).unwrap();
+    let canary = suite.runs.iter().find(|run| run.purpose == Purpose::Canary).unwrap();
     suite.runs[0].judgements = canary.judgements.clone();
     let screen = on_screen(&(suite, details), 120, &PLAIN);
     assert!(screen.starts_with("PASS  store raft showed no new anomaly in 2 runs"), "{screen}");
@@ -277,7 +277,7 @@ fn the_guide_shows_nothing_that_no_report_prints() {
 #[test]
 fn a_control_that_was_spared_a_fault_says_so_although_it_passed() {
     let (mut suite, details) = suites::release_gate();
-    let control = suite.runs.iter_mut().find(|run| matches!(run.part, Part::Control { .. }));
+    let control = suite.runs.iter_mut().find(|run| matches!(run.purpose, Purpose::Control { .. }));
     let of = FaultRecord::to_come(FaultId(4), "partition");
     let skipped =
         Effect::Skipped("the condition \"n3 leads\" did not become true within 2s".into());
@@ -323,7 +323,7 @@ fn a_canary_that_was_repeated_is_one_entry() {
         let mut canary = canaries[0].clone();
         canary.name.push_str(&format!("-{number}"));
         let mut control = canaries[1].clone();
-        control.part = Part::Control { of: canary.name.clone() };
+        control.purpose = Purpose::Control { of: canary.name.clone() };
         control.name = format!("{}-control", canary.name);
         if number == 2 {
             let of = FaultRecord::to_come(FaultId(2), "partition");

@@ -21,7 +21,7 @@ use crate::measure::shown::{Shown, shown};
 use crate::measure::{Measured, RunMeasures, Window, fault_coverage, operations};
 use crate::record::{
     DistanceRecord, Effect, Event, EventRecord, EvidenceRecord, Expectation, FaultRecord,
-    GateOutcome, GateRecord, HostRecord, Opinion, Part, Recheck, RegionsRecord, Role, RunRecord,
+    GateOutcome, GateRecord, HostRecord, Opinion, Purpose, Recheck, RegionsRecord, Role, RunRecord,
     RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
 };
 use crate::text::{self, Checked, RunDetail, Style};
@@ -187,7 +187,7 @@ fn two_leaders() -> (Tape, Events, FaultRecord) {
 
 struct Told {
     name: &'static str,
-    part: Part,
+    purpose: Purpose,
     profile: &'static str,
     workload: &'static str,
     expectation: Expectation,
@@ -241,7 +241,7 @@ fn run(
         .flatten();
     let record = RunRecord {
         name: told.name.into(),
-        part: told.part,
+        purpose: told.purpose,
         began: Some("2026-11-21T09:51:49.104+00:00".into()),
         target: TargetRecord {
             name: "store".into(),
@@ -385,7 +385,8 @@ fn suite(name: &str, runs: Vec<(RunRecord, RunDetail)>, code: u8, reason: &str) 
         result: runs.iter().map(|run| run.result).max().unwrap(),
         runs,
         planned: None,
-        shard: None,
+        part: None,
+        repeat: None,
         exit_code: code,
         exit_reason: reason.into(),
     };
@@ -395,7 +396,7 @@ fn suite(name: &str, runs: Vec<(RunRecord, RunDetail)>, code: u8, reason: &str) 
 fn proof(name: &'static str) -> Told {
     Told {
         name,
-        part: Part::Test,
+        purpose: Purpose::Test,
         profile: "raft",
         workload: "register, 4 keys",
         expectation: Expectation::Pass,
@@ -415,7 +416,7 @@ pub(crate) fn release_gate() -> Sample {
     until.leaders = vec![NodeId(1)];
     let canary = Told {
         name: "canary-two-leaders",
-        part: Part::Canary,
+        purpose: Purpose::Canary,
         profile: "async",
         workload: "set, up to 50000 elements",
         expectation: Expectation::Fail(AnomalyKind::LostWrite),
@@ -427,10 +428,10 @@ pub(crate) fn release_gate() -> Sample {
     let (tape, events, cut) = cut_off();
     let of = || "canary-two-leaders".to_string();
     let mut control = proof("canary-two-leaders-control");
-    control.part = Part::Control { of: of() };
+    control.purpose = Purpose::Control { of: of() };
     let control = run(control, &tape, &events, vec![cut]);
     let mut calm = proof("canary-two-leaders-fault-free");
-    (calm.part, calm.profile) = (Part::FaultFree { of: of() }, "async");
+    (calm.purpose, calm.profile) = (Purpose::FaultFree { of: of() }, "async");
     let calm = run(calm, &register_load(|_, _| Answer::Ok), &fault_free_events(), vec![]);
     let runs = vec![first, second, canary, control, calm];
     suite("release-gate", runs, 0, "every run ended as expected and every gate held")

@@ -5,7 +5,7 @@ use super::{
     RunDetail, findings, gates, next, operations, regions, run, summary, table, theme, timeline,
     words,
 };
-use crate::record::{GateRecord, Part, RunRecord, RunResult, SuiteRecord};
+use crate::record::{GateRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
 /// So many runs that went wrong are shown. Mostly they have one cause.
@@ -36,9 +36,9 @@ fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>)
     };
     lines.extend(close(suite));
     // The test with the most to see stands for all; where there is none, a canary does.
-    let part = |part: Part| suite.runs.iter().filter(move |run| run.part == part);
-    let shown = part(Part::Test).rev().max_by_key(|run| words::faults_seen(run).0);
-    if let Some(run) = shown.or(part(Part::Canary).next())
+    let part = |part: Purpose| suite.runs.iter().filter(move |run| run.purpose == part);
+    let shown = part(Purpose::Test).rev().max_by_key(|run| words::faults_seen(run).0);
+    if let Some(run) = shown.or(part(Purpose::Canary).next())
         && let Some(detail) = detail(run)
     {
         lines.extend(timeline::section_of(run, &detail));
@@ -58,7 +58,7 @@ fn tests(suite: &SuiteRecord) -> Vec<String> {
             words::finding(run),
         ]
     };
-    let tests = suite.runs.iter().filter(|run| run.part == Part::Test);
+    let tests = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
     let rows: Vec<Vec<String>> = tests.map(row).collect();
     if rows.is_empty() {
         return Vec::new();

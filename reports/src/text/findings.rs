@@ -9,7 +9,7 @@ use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::{RunDetail, page, table, words};
 use crate::judge::violation;
-use crate::record::{FaultRecord, Part, RunRecord, SuiteRecord, TargetRecord};
+use crate::record::{FaultRecord, Purpose, RunRecord, SuiteRecord, TargetRecord};
 use crate::units;
 
 /// Whether the findings are the main result of a suite that passed: it has only canaries, or a canary
@@ -21,7 +21,7 @@ pub(super) fn come_first(suite: &SuiteRecord) -> bool {
             differing.iter().all(|(name, _)| canary.target.defaults.contains(*name))
         })
     };
-    let has_tests = suite.runs.iter().any(|run| run.part == Part::Test);
+    let has_tests = suite.runs.iter().any(|run| run.purpose == Purpose::Test);
     canaries(suite).any(|canary| !has_tests || has_defaults(canary))
 }
 
@@ -51,13 +51,14 @@ pub(super) fn section(
 }
 
 fn canaries(suite: &SuiteRecord) -> impl Iterator<Item = &RunRecord> {
-    suite.runs.iter().filter(|run| run.part == Part::Canary)
+    suite.runs.iter().filter(|run| run.purpose == Purpose::Canary)
 }
 
 /// The store with the settings that all canaries and controls share; `None` for several stores.
 fn common_target(suite: &SuiteRecord, first: &RunRecord) -> Option<TargetRecord> {
     let mut common = first.target.clone();
-    let is_listed = |run: &&RunRecord| matches!(run.part, Part::Canary | Part::Control { .. });
+    let is_listed =
+        |run: &&RunRecord| matches!(run.purpose, Purpose::Canary | Purpose::Control { .. });
     for RunRecord { target, .. } in suite.runs.iter().filter(is_listed) {
         if target.name != common.name {
             return None;

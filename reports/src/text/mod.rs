@@ -41,7 +41,7 @@ pub(crate) mod words;
 use splitbrain_workloads::history::History;
 
 use crate::measure::fault_coverage;
-use crate::record::{EventRecord, Part, RunRecord, RunResult, SuiteRecord};
+use crate::record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
 pub use checked::{Checked, checked};
 pub use explore::{Explored, Ventured, explored, ventured};
@@ -147,7 +147,7 @@ fn written(
 
 /// What the faults of all proofs came to; the only run of a suite says it in its own block.
 fn proofs_covered(suite: &SuiteRecord) -> Vec<String> {
-    let proofs = suite.runs.iter().filter(|run| run.part == Part::Test);
+    let proofs = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
     // One proof that is shown whole says it by itself.
     let mut covered = proofs.clone().filter(|run| !run.coverage.is_empty());
     let (only, another) = (covered.next(), covered.next());

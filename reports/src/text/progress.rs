@@ -8,7 +8,7 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::{Style, theme, words};
-use crate::record::{FaultId, FaultStep, Part, RunRecord, RunResult, TargetRecord};
+use crate::record::{FaultId, FaultStep, Purpose, RunRecord, RunResult, TargetRecord};
 use crate::units;
 
 /// A run begins: `RUN 3 of 9  leader-killed  proof on store raft, register, 8 keys`.
@@ -16,7 +16,7 @@ pub fn run_begins(
     number: usize,
     of: usize,
     name: &str,
-    part: &Part,
+    part: &Purpose,
     target: &TargetRecord,
     workload: &str,
     style: &Style,
@@ -115,7 +115,7 @@ mod tests {
         let hit = ["n1".to_string()];
         let skipped = FaultStep::Skipped { reason: "no node led within 5 s".into() };
         let lines = [
-            run_begins(1, 5, &run.name, &run.part, &run.target, &run.workload, &style),
+            run_begins(1, 5, &run.name, &run.purpose, &run.target, &run.workload, &style),
             fault(at(3_004), FaultId(1), "kill", &hit, &FaultStep::InForce, 1_931, &style),
             fault(at(5_000), FaultId(2), "pause", &[], &skipped, 2_400, &style),
             violation(at(5_100), AnomalyKind::StaleRead, "read r1 saw 5", &style),

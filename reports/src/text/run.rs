@@ -12,7 +12,7 @@ use super::{
 use crate::measure::cluster::Cluster;
 use crate::measure::loss;
 use crate::measure::shown;
-use crate::record::{GateOutcome, Part, RunRecord, RunResult, Sufficiency, SuiteRecord};
+use crate::record::{GateOutcome, Purpose, RunRecord, RunResult, Sufficiency, SuiteRecord};
 use crate::units;
 
 /// How much of a run is shown.
@@ -70,16 +70,16 @@ fn depth(suite: &SuiteRecord, run: &RunRecord) -> Depth {
     if run.result != RunResult::Pass || suite.runs.len() == 1 {
         return Depth::Whole;
     }
-    match run.part {
-        Part::Test => Depth::Test,
-        Part::Canary => Depth::Canary,
-        Part::Control { .. } | Part::FaultFree { .. } => Depth::Support,
+    match run.purpose {
+        Purpose::Test => Depth::Test,
+        Purpose::Canary => Depth::Canary,
+        Purpose::Control { .. } | Purpose::FaultFree { .. } => Depth::Support,
     }
 }
 
 /// A line across the page that begins a run: its name, its result and what it is for.
 fn rule(run: &RunRecord) -> String {
-    let (result, part) = (words::result(run.result), words::part(&run.part));
+    let (result, part) = (words::result(run.result), words::part(&run.purpose));
     theme::rule(&format!("{}  {result}  {part}", run.name))
 }
 

@@ -3,7 +3,7 @@
 use splitbrain_workloads::history::Micros;
 
 use super::{WIDTH, page, table, words};
-use crate::record::{Part, RunRecord, RunResult, SuiteRecord};
+use crate::record::{Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
 /// So much of a version is shown.
@@ -58,7 +58,7 @@ fn row(kept: &Kept) -> Vec<String> {
 
 /// The runs that tested something, and were not made to fail.
 fn tests(suite: &SuiteRecord) -> impl Iterator<Item = &RunRecord> {
-    suite.runs.iter().filter(|run| run.part == Part::Test)
+    suite.runs.iter().filter(|run| run.purpose == Purpose::Test)
 }
 
 /// The store that was tested, in the words in which it says its version.
@@ -74,7 +74,8 @@ fn rate(suite: &SuiteRecord) -> String {
 
 /// What was found where nothing should be: a canary finds what it was made for.
 fn found(suite: &SuiteRecord) -> String {
-    let is_worse = |run: &&RunRecord| run.result == RunResult::Fail && run.part != Part::Canary;
+    let is_worse =
+        |run: &&RunRecord| run.result == RunResult::Fail && run.purpose != Purpose::Canary;
     let mut findings = suite.runs.iter().filter(is_worse).map(words::finding);
     let violated = |text: &String| text != "nothing";
     findings.find(violated).unwrap_or_else(|| "nothing".to_string())

@@ -8,7 +8,7 @@ use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 
 use super::{RunDetail, Unfinished, findings, page, table, words};
 use crate::judge::violation;
-use crate::record::{Expectation, Opinion, Part, RunRecord, RunResult, SuiteRecord};
+use crate::record::{Expectation, Opinion, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
 /// How many failed runs the head tells of; each has its own block further down.
@@ -140,7 +140,7 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
             vec![
                 words::result(run.result).to_string(),
                 run.name.clone(),
-                words::part(&run.part).to_string(),
+                words::part(&run.purpose).to_string(),
                 words::target_and_settings(&run.target, &suite.runs),
                 units::count(words::successes(run)),
                 if planned == 0 { "none".to_string() } else { format!("{seen} of {planned}") },
@@ -173,12 +173,12 @@ pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
         }
         lines.extend(table::wrapped(&format!("  {}: ", canary.name), &caught(canary, kind.name())));
         for run in &suite.runs {
-            let sentence = match &run.part {
-                Part::Control { of } if *of == canary.name => {
+            let sentence = match &run.purpose {
+                Purpose::Control { of } if *of == canary.name => {
                     let target = words::target_in_full(&run.target);
                     format!("control, {target} under the same plan: {}", vouches(run))
                 }
-                Part::FaultFree { of } if *of == canary.name => {
+                Purpose::FaultFree { of } if *of == canary.name => {
                     let target = words::target_in_full(&run.target);
                     format!("fault-free run, {target}: {}", vouches(run))
                 }
@@ -197,7 +197,7 @@ pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
 /// The canaries in order, those together that are one canary repeated and were all caught.
 fn repeated(suite: &SuiteRecord) -> Vec<Vec<&RunRecord>> {
     let mut groups: Vec<Vec<&RunRecord>> = Vec::new();
-    for run in suite.runs.iter().filter(|run| run.part == Part::Canary) {
+    for run in suite.runs.iter().filter(|run| run.purpose == Purpose::Canary) {
         let alike = |group: &Vec<&RunRecord>| {
             let first = group[0];
             let base = base(&first.name);
@@ -233,7 +233,7 @@ fn is_like(one: &RunRecord, other: &RunRecord) -> bool {
 /// One entry for a canary that was repeated: how often it was caught, with how much, and its twins.
 fn folded(suite: &SuiteRecord, canaries: &[&RunRecord], kind: AnomalyKind) -> Vec<String> {
     let (first, last) = (canaries[0], canaries[canaries.len() - 1]);
-    let all = suite.runs.iter().filter(|run| run.part == Part::Canary);
+    let all = suite.runs.iter().filter(|run| run.purpose == Purpose::Canary);
     let all = all.filter(|run| base_of(run) == base_of(first)).count() as u64;
     let numbers = canaries
         .iter()
@@ -259,11 +259,11 @@ fn folded(suite: &SuiteRecord, canaries: &[&RunRecord], kind: AnomalyKind) -> Ve
     );
     let mut lines = table::wrapped(&format!("  {} to -{number}: ", first.name), &text);
     let is_of = |of: &String| canaries.iter().any(|canary| canary.name == *of);
-    let twins = |is_twin: &dyn Fn(&Part) -> bool| -> Vec<&RunRecord> {
-        suite.runs.iter().filter(|run| is_twin(&run.part)).collect()
+    let twins = |is_twin: &dyn Fn(&Purpose) -> bool| -> Vec<&RunRecord> {
+        suite.runs.iter().filter(|run| is_twin(&run.purpose)).collect()
     };
-    let controls = twins(&|part| matches!(part, Part::Control { of } if is_of(of)));
-    let calm = twins(&|part| matches!(part, Part::FaultFree { of } if is_of(of)));
+    let controls = twins(&|part| matches!(part, Purpose::Control { of } if is_of(of)));
+    let calm = twins(&|part| matches!(part, Purpose::FaultFree { of } if is_of(of)));
     for (what, under, runs) in
         [("control", " under the same plan", controls), ("fault-free run", "", calm)]
     {
@@ -391,8 +391,9 @@ fn kept(run: &RunRecord) -> u64 {
 
 /// The sentences of a suite that passed. What its canaries lost is in the section FINDINGS.
 fn proven(suite: &SuiteRecord) -> Vec<String> {
-    let tests: Vec<&RunRecord> = suite.runs.iter().filter(|run| run.part == Part::Test).collect();
-    let canaries = suite.runs.iter().filter(|run| run.part == Part::Canary).count();
+    let tests: Vec<&RunRecord> =
+        suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
+    let canaries = suite.runs.iter().filter(|run| run.purpose == Purpose::Canary).count();
     let predicted = match canaries {
         1 => "1 canary showed its anomaly and its control passed".to_string(),
         _ => format!("{canaries} canaries showed their anomalies and their controls passed"),

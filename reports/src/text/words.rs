@@ -7,7 +7,7 @@ use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 pub(crate) use crate::judge::wording::{anomalies, fault, found, row, still_held};
 use crate::record::{
-    Effect, FaultRecord, Part, RunRecord, RunResult, SuiteRecord, TargetRecord, called,
+    Effect, FaultRecord, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord, called,
 };
 use crate::units;
 
@@ -54,12 +54,12 @@ pub(crate) fn folder(suite: &SuiteRecord, run: &RunRecord) -> String {
 }
 
 /// What a run is for.
-pub(crate) fn part(part: &Part) -> &'static str {
+pub(crate) fn part(part: &Purpose) -> &'static str {
     match part {
-        Part::Test => "test",
-        Part::Canary => "canary",
-        Part::Control { .. } => "control",
-        Part::FaultFree { .. } => "fault-free",
+        Purpose::Test => "test",
+        Purpose::Canary => "canary",
+        Purpose::Control { .. } => "control",
+        Purpose::FaultFree { .. } => "fault-free",
     }
 }
 
@@ -109,7 +109,8 @@ pub(super) fn target_in_full(of: &TargetRecord) -> String {
 
 /// The control of a canary.
 pub(crate) fn control<'s>(suite: &'s SuiteRecord, canary: &RunRecord) -> Option<&'s RunRecord> {
-    let is_its = |run: &&RunRecord| matches!(&run.part, Part::Control { of } if *of == canary.name);
+    let is_its =
+        |run: &&RunRecord| matches!(&run.purpose, Purpose::Control { of } if *of == canary.name);
     suite.runs.iter().find(is_its)
 }
 

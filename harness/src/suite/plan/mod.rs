@@ -10,8 +10,8 @@ mod mix;
 mod text;
 
 use rand::RngExt;
-use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Part, Requirement};
 use splitbrain_workloads::history::level::Level;
+use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Purpose, Requirement};
 use splitbrain_workloads::seed::{Seed, Stream};
 use splitbrain_workloads::workload::WorkloadSpec;
 use thiserror::Error;
@@ -37,7 +37,7 @@ pub struct PlannedRun {
     /// Its name, unique among the planned runs of a suite; also its folder.
     pub name: String,
     /// Whether it stands for itself or supports a canary.
-    pub part: Part,
+    pub purpose: Purpose,
     /// What is broken, every setting given.
     pub target: TargetSpec,
     /// What the clients do.
@@ -130,7 +130,7 @@ pub fn expand(
         };
         let control = PlannedRun {
             name: control_name(&main.name),
-            part: Part::Control { of: main.name.clone() },
+            purpose: Purpose::Control { of: main.name.clone() },
             target,
             gates: Gates::default(),
             liveness: None,
@@ -144,7 +144,7 @@ pub fn expand(
         };
         let fault_free = PlannedRun {
             name: calm_name(&main.name),
-            part: Part::FaultFree { of: main.name.clone() },
+            purpose: Purpose::FaultFree { of: main.name.clone() },
             duration: main.duration.min(limits::FAULT_FREE),
             backup: None,
             faults: Vec::new(),
@@ -152,7 +152,7 @@ pub fn expand(
             ..control.clone()
         };
         let is_known = planned.iter().any(|run| {
-            matches!(run.part, Part::FaultFree { .. })
+            matches!(run.purpose, Purpose::FaultFree { .. })
                 && run.target == fault_free.target
                 && run.workload == fault_free.workload
         });
@@ -226,9 +226,9 @@ fn plan(
     let seed = run.seed.unwrap_or_else(|| seed.child(&run.name));
     PlannedRun {
         name: run.name.clone(),
-        part: match run.expect {
-            Expectation::Pass => Part::Test,
-            Expectation::Fail(_) | Expectation::FailWithoutFaults(_) => Part::Canary,
+        purpose: match run.expect {
+            Expectation::Pass => Purpose::Test,
+            Expectation::Fail(_) | Expectation::FailWithoutFaults(_) => Purpose::Canary,
         },
         faults: plan_faults(run, target.nodes, duration, &mut seed.stream("plan")),
         in_order: run.in_order,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use splitbrain_reports::record::{Expectation, Part};
+use splitbrain_reports::record::{Expectation, Purpose};
 use splitbrain_reports::text;
 
 use super::PlannedRun;
@@ -20,11 +20,11 @@ pub fn render(suite: &str, runs: &[PlannedRun]) -> String {
 
 impl fmt::Display for PlannedRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let part = match &self.part {
-            Part::Test => String::new(),
-            Part::Canary => "  (canary)".to_string(),
-            Part::Control { of } => format!("  (control of {of})"),
-            Part::FaultFree { of } => format!("  (fault-free run of {of})"),
+        let part = match &self.purpose {
+            Purpose::Test => String::new(),
+            Purpose::Canary => "  (canary)".to_string(),
+            Purpose::Control { of } => format!("  (control of {of})"),
+            Purpose::FaultFree { of } => format!("  (fault-free run of {of})"),
         };
         writeln!(f, "{}{part}", self.name)?;
         let mut say = |name: &str, text: &dyn fmt::Display| {

@@ -1,6 +1,6 @@
 //! Plans: bounds, repetition by seed, and the way from a plan to a suite and back.
 
-use splitbrain_reports::record::Part;
+use splitbrain_reports::record::Purpose;
 use splitbrain_workloads::seed::Seed;
 
 use super::{kinds, parsed};
@@ -34,10 +34,10 @@ fn a_written_plan_plans_to_the_same_run_whatever_the_seed_of_the_replay() {
         for run in plan(&everything(), seed) {
             let text = write(&run.to_suite("replayed"), &[]);
             let replayed = plan(&parsed(&text), seed + 1);
-            let expected = match run.part {
-                Part::Test | Part::Canary => run,
-                Part::Control { .. } | Part::FaultFree { .. } => {
-                    PlannedRun { part: Part::Test, ..run }
+            let expected = match run.purpose {
+                Purpose::Test | Purpose::Canary => run,
+                Purpose::Control { .. } | Purpose::FaultFree { .. } => {
+                    PlannedRun { purpose: Purpose::Test, ..run }
                 }
             };
             assert_eq!(replayed[0], expected, "{text}");
@@ -133,7 +133,7 @@ fn a_canary_is_followed_by_its_control_and_one_calm_run_for_each_weakened_target
     assert_ne!(canary.target, control.target);
     assert_eq!(fault_free.target, canary.target);
     assert!(fault_free.faults.is_empty());
-    assert_eq!(control.part, Part::Control { of: canary.name.clone() });
+    assert_eq!(control.purpose, Purpose::Control { of: canary.name.clone() });
 }
 
 #[test]
