@@ -456,8 +456,8 @@ fn states(folder: &SuiteDirectory, record: &RunRecord) -> anyhow::Result<Vec<Str
 
 fn in_short(fault: &crate::suite::plan::PlannedFault) -> String {
     let whom = match fault.fault.form() {
-        "" => fault.fault.describe(),
-        form => form.to_string(),
+        None => fault.fault.describe(),
+        Some(form) => form.to_string(),
     };
     format!("{} {whom}", fault.fault.kind())
 }

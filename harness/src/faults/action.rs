@@ -1,8 +1,7 @@
-//! What a resolved fault does to a cluster: inject, keep at it, undo, and say what was seen.
+//! The runtime half of a fault: inject it, sustain it, heal it, and report the evidence.
 //!
-//! An action belongs to the file of its fault. It acts through [`Testbed`] and collects, through
-//! their looking half alone, the evidence from which [`Action::effect`] judges. The injector calls
-//! the four in order; an action never decides when.
+//! An action changes the cluster through [`Testbed`], and collects its evidence only with the
+//! observing methods of the testbed. The injector decides when each step runs.
 
 use std::fmt;
 use std::ops::Deref;
@@ -15,27 +14,28 @@ use tokio::sync::watch;
 
 use crate::testbed::Testbed;
 
-/// A fault as it is to be injected now.
+/// A fault whose victims have been chosen, ready to be injected.
 pub struct ResolvedFault {
-    /// The nodes it is aimed at, sorted.
+    /// The nodes that the fault hits, sorted.
     pub victims: Vec<NodeId>,
-    /// The nodes that no other fault may hit meanwhile: the victims, and whoever else must stay
-    /// whole for this fault to mean what it says.
+    /// The nodes that no other fault may hit meanwhile: the victims, and any node that must stay
+    /// healthy for this fault to be meaningful.
     pub reserves: Vec<NodeId>,
-    /// Every directed link it touches, sorted, none twice; empty for signals.
+    /// The directed links that the fault affects, sorted and unique. Empty unless it is a network
+    /// fault.
     pub links: Vec<Link>,
-    /// What is done to them.
+    /// The steps that inject and heal the fault.
     pub action: Box<dyn Action>,
 }
 
 impl ResolvedFault {
-    /// An action on these nodes alone.
+    /// Creates a fault that reserves only its victims and affects no link.
     pub fn new(victims: Vec<NodeId>, action: impl Action + 'static) -> ResolvedFault {
         let reserves = victims.clone();
         ResolvedFault { victims, reserves, links: Vec::new(), action: Box::new(action) }
     }
 
-    /// The action, and where it is to act.
+    /// Returns the action together with the context in which it runs.
     pub fn on<'a>(
         &'a mut self,
         testbed: &'a dyn Testbed,
@@ -51,7 +51,7 @@ impl fmt::Debug for ResolvedFault {
     }
 }
 
-/// Where an action acts: the cluster, and what of it the fault hits.
+/// The context of an action: the victims and links of its fault. Dereferences to the testbed.
 pub struct FaultContext<'a> {
     testbed: &'a dyn Testbed,
     /// [`ResolvedFault::victims`].
@@ -68,25 +68,17 @@ impl<'a> Deref for FaultContext<'a> {
     }
 }
 
-/// The proof that a fault took hold, or why there is none.
+/// A description of the observed effect of a fault, or the reason why no effect was proven.
 pub type Evidence = Result<String, String>;
 
-/// What is to be done to the cluster.
+/// The steps of one injection of a fault.
 #[async_trait]
 pub trait Action: Send {
-    /// Begins; returns when it is in force.
-    ///
-    /// # Errors
-    ///
-    /// When the cluster could not be made to do it.
+    /// Injects the fault, and returns once it is active.
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()>;
 
-    /// Keeps at it while the fault is in force: returns when that is over, or earlier when there
-    /// is nothing more to do, upon which the fault is healed.
-    ///
-    /// # Errors
-    ///
-    /// When the cluster could not be made to do it.
+    /// Runs while the fault is active. Returning before `period` ends makes the injector heal the
+    /// fault early.
     async fn sustain(
         &mut self,
         _site: &FaultContext<'_>,
@@ -96,39 +88,38 @@ pub trait Action: Send {
         Ok(())
     }
 
-    /// Makes the cluster whole again; returns when it is. Also called after an error of `inject` or
-    /// `sustain`.
+    /// Heals the fault. Also runs after `inject` or `sustain` has failed.
     ///
     /// # Errors
     ///
-    /// [`TargetFailed`](crate::testbed::TargetFailed) when the target does not come back; the run goes on,
-    /// and has not met its expectation. After any other error it ends as `environment`.
+    /// [`TargetFailed`](crate::testbed::TargetFailed) if the target does not recover; the run
+    /// continues and fails. Any other error ends the run as `environment`.
     async fn undo(&mut self, _site: &FaultContext<'_>) -> anyhow::Result<()> {
         Ok(())
     }
 
-    /// What was seen of it. Asked once, after the heal.
+    /// Returns the evidence that the fault took effect. Called once, after the heal.
     fn effect(&self, site: &FaultContext<'_>) -> Evidence;
 }
 
-/// The time a fault is in force, as its action sees it.
+/// The period during which a fault is active.
 pub struct ActivePeriod {
     over: watch::Receiver<bool>,
 }
 
 impl ActivePeriod {
-    /// Lasts until the value becomes true, or its sender is gone.
+    /// Creates a period that ends when `over` becomes true or its sender is dropped.
     pub fn until(over: watch::Receiver<bool>) -> ActivePeriod {
         ActivePeriod { over }
     }
 
-    /// Waits for the end.
+    /// Waits for the end of the period.
     pub async fn end(&mut self) {
-        // Without a sender nobody will say it any more, which is an end too.
+        // An error means that the sender was dropped, which also ends the period.
         let _ = self.over.wait_for(|over| *over).await;
     }
 
-    /// Waits so long, or for the end; whether the fault is still in force.
+    /// Sleeps for `time` or until the period ends. Returns whether the fault is still active.
     pub async fn lasts(&mut self, time: Duration) -> bool {
         tokio::time::timeout(time, self.end()).await.is_err()
     }

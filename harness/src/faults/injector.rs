@@ -1,11 +1,10 @@
-//! Carries out the faults of a plan: waits for their time or condition, injects, proves the
-//! effect, heals.
+//! Executes the faults of a plan: waits for their time or condition, injects them, heals them, and
+//! records their evidence.
 //!
-//! Every fault has a task of its own, so that a heal waits for nobody. Those of one moment begin in
-//! the order of the plan; where the plan keeps its order, as a replay does, no fault begins before
-//! one of an earlier moment has begun or was skipped. When the load is over, faults that have not
-//! begun are skipped and those in force are healed at once. What a fault *is*, how it is done,
-//! undone and seen, stands in its own file.
+//! Each fault has its own task, so that no heal waits for another fault. Faults planned for the
+//! same time start in plan order. With `in_order`, as in a replay, a fault also waits until all
+//! earlier faults have started or were skipped. When the load ends, pending faults are skipped and
+//! active faults are healed at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -20,8 +19,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{
-    Action, ActivePeriod, ClusterView, Evidence, FaultContext, ResolvedFault, Resource, Skip,
-    WAIT_AT_MOST, catch_up,
+    Action, ActivePeriod, ClusterView, Evidence, FaultContext, MAX_WAIT, ResolvedFault, Resource,
+    Skip, catch_up,
 };
 use crate::faults::schedule::{Condition, End, FaultPlan, Follow, PlannedFault, Start};
 use crate::store::GroupId;
@@ -30,37 +29,36 @@ use crate::testbed::events::EventLog;
 use crate::testbed::status::ClusterStatus;
 use crate::testbed::{TargetFailed, Testbed};
 
-/// Time between two looks at a condition that counts acknowledged writes. Roles are waited for
-/// without polling; counters have no bell.
-const LOOK: Duration = Duration::from_millis(5);
+/// How often conditions and reservations are polled. The counters of acknowledged writes send no
+/// notifications.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long a fault may take to heal once the load is over. Each wait for the target is shorter and
-/// ends as a finding about it, so that this one is reached when many nodes are slow, one after the
-/// other.
-const HEAL_BOUND: Duration = Duration::from_secs(60);
+/// How long a fault may take to heal after the load has ended. Each single wait for the target has
+/// a shorter timeout, so this one is only reached if several nodes are slow in turn.
+const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What faults act on and are judged by.
+/// Starts the faults of a run.
 pub struct Injector {
-    /// What can be done to the cluster.
+    /// The cluster.
     pub testbed: Arc<dyn Testbed>,
-    /// Who leads.
+    /// The latest status of all nodes.
     pub status: watch::Receiver<ClusterStatus>,
     /// Returns the number of writes acknowledged so far by one node, or by all for `None`.
     pub acknowledged: Box<dyn Fn(Option<NodeId>) -> u64 + Send + Sync>,
-    /// Takes every step.
+    /// The event log, which receives every step of every fault.
     pub events: Arc<EventLog>,
     /// The clock of the run.
     pub clock: Clock,
 }
 
-/// The faults of a run at work.
+/// A handle to the running fault tasks.
 pub struct Injection {
     tasks: JoinSet<(FaultRecord, anyhow::Result<()>)>,
     over: watch::Sender<bool>,
 }
 
 impl Injector {
-    /// Begins to carry out a plan; its times count from now.
+    /// Starts executing `plan`. Its times count from now.
     pub fn start(self, plan: &FaultPlan) -> Injection {
         let (over, is_over) = watch::channel(false);
         let shared = Arc::new(Shared {
@@ -78,42 +76,43 @@ impl Injector {
                     let (taken, is_taken) = watch::channel(false);
                     (turn.replace(is_taken), taken)
                 }
-                // Nobody can say when a condition will hold, so nobody waits for its fault.
+                // A condition may hold at any time or never, so no other fault waits for this one.
                 Start::When { .. } => (None, watch::Sender::new(false)),
             };
             let (rng, shared) = (plan.rng(fault.id), shared.clone());
             let reserved = Vec::new();
             let over = is_over.clone();
             let before = ClusterStatus::default();
-            tasks.spawn(Task { shared, over, fault, rng, reserved, before, after, turn }.run());
+            tasks
+                .spawn(FaultTask { shared, over, fault, rng, reserved, before, after, turn }.run());
         }
         Injection { tasks, over }
     }
 }
 
 impl Injection {
-    /// Heals everything at once and waits for it. There is a record of every fault, whatever became
-    /// of it; what the target failed to do stands there.
+    /// Heals all active faults and returns a record for every planned fault. Failures of the target
+    /// are part of the records.
     ///
-    /// The second value is an error when the machine kept a fault from being injected or healed.
+    /// The second value is an error if the environment prevented an injection or a heal.
     pub async fn finish(mut self) -> (Vec<FaultRecord>, anyhow::Result<()>) {
         self.over.send_replace(true);
-        let (mut records, mut trouble) = (Vec::new(), Ok(()));
+        let (mut records, mut result) = (Vec::new(), Ok(()));
         while let Some(joined) = self.tasks.join_next().await {
             match joined {
                 Ok((record, done)) => {
                     records.push(record);
-                    trouble = trouble.and(done);
+                    result = result.and(done);
                 }
-                Err(crashed) => trouble = trouble.and(Err(crashed.into())),
+                Err(crashed) => result = result.and(Err(crashed.into())),
             }
         }
         records.sort_by_key(|record| record.id);
-        (records, trouble)
+        (records, result)
     }
 }
 
-/// What the tasks of a run share.
+/// State shared by the fault tasks of a run.
 struct Shared {
     injector: Injector,
     began: Micros,
@@ -123,36 +122,36 @@ struct Shared {
 }
 
 impl Shared {
-    /// Resolves a fault as the cluster stands and reserves its nodes, in one step: no other fault
-    /// takes a node in between.
-    fn take(
+    /// Resolves a fault and reserves its nodes atomically, so that no other fault can take them in
+    /// between.
+    fn reserve(
         &self,
-        lane: Resource,
+        resource: Resource,
         choose: impl FnOnce(&ClusterView) -> Result<ResolvedFault, Skip>,
     ) -> Result<ResolvedFault, Skip> {
         let mut faulted = self.faulted.lock().expect("no holder of this lock panics");
-        let view = self.view(lane, &faulted);
+        let view = self.view(resource, &faulted);
         let fault = choose(&view)?;
         if let Some(node) = fault.reserves.iter().find(|node| view.faulted.contains(node)) {
             return Err(Skip::wait(format!("{node} is under another fault")));
         }
-        faulted.extend(fault.reserves.iter().map(|node| (lane, *node)));
+        faulted.extend(fault.reserves.iter().map(|node| (resource, *node)));
         Ok(fault)
     }
 
-    fn release(&self, lane: Resource, nodes: &[NodeId]) {
+    fn release(&self, resource: Resource, nodes: &[NodeId]) {
         let mut faulted = self.faulted.lock().expect("no holder of this lock panics");
         for node in nodes {
-            faulted.remove(&(lane, *node));
+            faulted.remove(&(resource, *node));
         }
     }
 
-    fn view(&self, lane: Resource, faulted: &BTreeSet<(Resource, NodeId)>) -> ClusterView {
+    fn view(&self, resource: Resource, faulted: &BTreeSet<(Resource, NodeId)>) -> ClusterView {
         let status = self.injector.status.borrow();
         let leader = status.leader(GroupId::DEFAULT);
         let nodes: Vec<NodeId> = status.nodes().collect();
         let follows = |node: &NodeId| Some(*node) != leader && status.answers(*node);
-        let faulted = faulted.iter().filter(|(other, _)| *other == lane);
+        let faulted = faulted.iter().filter(|(other, _)| *other == resource);
         ClusterView {
             followers: nodes.iter().copied().filter(follows).collect(),
             nodes,
@@ -168,59 +167,58 @@ impl Shared {
         nodes.map(|node| (self.injector.acknowledged)(Some(node))).sum()
     }
 
-    /// The nodes to which processes belong.
+    /// Returns the nodes to which `processes` belong.
     fn owners(&self, processes: &[NodeId]) -> BTreeSet<NodeId> {
         processes.iter().map(|process| self.injector.testbed.owner(*process)).collect()
     }
 }
 
-/// Acknowledged writes at the moment from which a condition counts.
+/// The counts of acknowledged writes from which a condition starts counting.
 struct Baseline {
     all: u64,
     by_victims: u64,
 }
 
-/// One fault.
-struct Task {
+/// The task that executes one fault.
+struct FaultTask {
     shared: Arc<Shared>,
     over: watch::Receiver<bool>,
     fault: PlannedFault,
     rng: Stream,
-    /// The nodes that no other fault may hit at present.
+    /// The nodes that this fault has reserved.
     reserved: Vec<NodeId>,
-    /// The status of the nodes just before it began.
+    /// The status of the nodes just before the injection.
     before: ClusterStatus,
-    /// Becomes true when the fault before this one in the plan lets others begin; gone when that
-    /// one is over.
+    /// Becomes true, or is closed, when the previous fault of the plan allows this one to start.
     after: Option<watch::Receiver<bool>>,
-    /// The same for the fault behind this one.
+    /// Set to true to allow the next fault of the plan to start.
     turn: watch::Sender<bool>,
 }
 
-/// When a fault came into force, and how many writes had been acknowledged by then.
-struct Since {
+/// The time at which a fault became active, and the writes acknowledged until then.
+struct Activation {
     instant: tokio::time::Instant,
     baseline: Baseline,
 }
 
-/// Why the time in force came to an end.
+/// The reason why an active period ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ended {
-    /// It is time to heal, or there is nothing more to do.
+enum EndReason {
+    /// It is time to heal, or the action has finished.
     Over,
-    /// Somebody else leads, and the fault is to go after them.
-    Moved,
+    /// The fault follows the leader, and the leader has changed.
+    LeaderChanged,
 }
 
-/// Why a fault does not begin.
-struct Skipped(String);
+/// The reason why a fault was skipped.
+struct SkipReason(String);
 
-impl Task {
+impl FaultTask {
     async fn run(mut self) -> (FaultRecord, anyhow::Result<()>) {
-        let mut record = self.planned();
+        let mut record = self.initial_record();
         let fault = match self.wait_and_resolve().await {
             Ok(fault) => fault,
-            Err(Skipped(reason)) => {
+            Err(SkipReason(reason)) => {
                 self.report(FaultStep::Skipped { reason: reason.clone() });
                 record.effect = Effect::Skipped(reason);
                 return (record, Ok(()));
@@ -229,20 +227,20 @@ impl Task {
         let mut over = self.over.clone();
         let too_late = async {
             over.wait_for(|over| *over).await.ok();
-            tokio::time::sleep(HEAL_BOUND).await;
+            tokio::time::sleep(HEAL_TIMEOUT).await;
         };
         let done = tokio::select! {
-            done = self.carry_out(fault, &mut record) => done,
+            done = self.execute(fault, &mut record) => done,
             () = too_late => Err(anyhow::anyhow!(
                 "fault {} ({}) could not be healed within {} s",
                 record.id.0,
                 record.kind,
-                HEAL_BOUND.as_secs()
+                HEAL_TIMEOUT.as_secs()
             )),
         };
         if record.healed.is_some() {
-            // Nodes that did not come back stay under this fault.
-            self.shared.release(self.lane(), &self.reserved);
+            // Nodes that did not recover stay reserved.
+            self.shared.release(self.resource(), &self.reserved);
         }
         let done = done.or_else(|error| {
             let name = || format!("fault {} ({})", record.id.0, record.kind);
@@ -254,12 +252,12 @@ impl Task {
         (record, done)
     }
 
-    fn planned(&self) -> FaultRecord {
+    fn initial_record(&self) -> FaultRecord {
         let PlannedFault { id, fault, start, .. } = &self.fault;
         FaultRecord {
             shape: self.fault.describe(),
-            form: fault.form().to_string(),
-            on_links: fault.on_links().unwrap_or_default(),
+            form: fault.form().unwrap_or_default().to_string(),
+            on_links: fault.needs().links.unwrap_or_default(),
             drawn: self.fault.drawn,
             planned: match start {
                 Start::At(at) => Some(micros(at.duration())),
@@ -269,11 +267,11 @@ impl Task {
         }
     }
 
-    fn lane(&self) -> Resource {
-        self.fault.fault.lane()
+    fn resource(&self) -> Resource {
+        self.fault.fault.needs().resource()
     }
 
-    async fn wait_and_resolve(&mut self) -> Result<ResolvedFault, Skipped> {
+    async fn wait_and_resolve(&mut self) -> Result<ResolvedFault, SkipReason> {
         match self.fault.start.clone() {
             Start::At(at) => {
                 self.sleep_until(at.duration()).await?;
@@ -283,8 +281,8 @@ impl Task {
                 self.sleep_until(from.duration()).await?;
                 let baseline = Baseline { all: 0, by_victims: 0 };
                 let deadline = tokio::time::Instant::now() + at_most.duration();
-                if !self.holds_by(deadline, &condition, &[], &baseline).await? {
-                    return Err(Skipped(format!(
+                if !self.wait_for_condition(deadline, &condition, &[], &baseline).await? {
+                    return Err(SkipReason(format!(
                         "the condition \"{condition}\" did not become true within {at_most}"
                     )));
                 }
@@ -293,26 +291,26 @@ impl Task {
         self.resolve().await
     }
 
-    /// Waits until the fault before this one lets it begin. That one waits with a bound.
-    async fn await_turn(&mut self) -> Result<(), Skipped> {
+    /// Waits until the previous fault allows this one to start. That fault's own wait is bounded.
+    async fn await_turn(&mut self) -> Result<(), SkipReason> {
         let Some(mut after) = self.after.take() else { return Ok(()) };
-        // An error is the end of that fault's task.
-        self.unless_over(after.wait_for(|taken| *taken)).await.map(drop)
+        // An error means that the previous fault's task has ended.
+        self.unless_load_ends(after.wait_for(|taken| *taken)).await.map(drop)
     }
 
-    /// Finds the victims and reserves them; waits, bounded, for a role that nobody plays and for
-    /// nodes that are under another fault. Where a stand-in is named, it is hit instead.
-    async fn resolve(&mut self) -> Result<ResolvedFault, Skipped> {
+    /// Chooses the victims and reserves them. Waits up to [`MAX_WAIT`] if no node has the selected
+    /// role, or if a victim is reserved by another fault.
+    async fn resolve(&mut self) -> Result<ResolvedFault, SkipReason> {
         let began = tokio::time::Instant::now();
-        let deadline = began + WAIT_AT_MOST;
+        let deadline = began + MAX_WAIT;
         let mut waited_for = None;
         loop {
             if let Some((before, limit)) = self.fault.before.zip(self.limit())
                 && tokio::time::Instant::now() >= limit
             {
-                return Err(Skipped(format!("it could not begin before {before}")));
+                return Err(SkipReason(format!("it could not begin before {before}")));
             }
-            let reason = match self.take() {
+            let reason = match self.reserve() {
                 Ok(fault) => {
                     self.reserved.clone_from(&fault.reserves);
                     if let Some(reason) = waited_for {
@@ -322,27 +320,29 @@ impl Task {
                     return Ok(fault);
                 }
                 Err(skip) if skip.wait => skip.reason,
-                Err(skip) => return Err(Skipped(skip.reason)),
+                Err(skip) => return Err(SkipReason(skip.reason)),
             };
             if tokio::time::Instant::now() >= deadline {
-                let bound = WAIT_AT_MOST.as_secs();
-                return Err(Skipped(format!("{reason}, waited {bound} s")));
+                let bound = MAX_WAIT.as_secs();
+                return Err(SkipReason(format!("{reason}, waited {bound} s")));
             }
             if !self.shared.in_order {
                 self.turn.send_replace(true);
             }
             waited_for.get_or_insert(reason);
             let mut status = self.shared.injector.status.clone();
-            self.unless_over(tokio::time::timeout(LOOK, status.changed())).await.map(drop)?;
+            self.unless_load_ends(tokio::time::timeout(POLL_INTERVAL, status.changed()))
+                .await
+                .map(drop)?;
         }
     }
 
-    /// What is to be done as the cluster stands, with its nodes reserved; by a stand-in, if one is
-    /// named, instead of waiting.
-    fn take(&mut self) -> Result<ResolvedFault, Skip> {
+    /// Tries once to choose and reserve the victims. Uses the `otherwise` node, if there is one,
+    /// instead of waiting.
+    fn reserve(&mut self) -> Result<ResolvedFault, Skip> {
         let PlannedFault { fault, otherwise, keep, .. } = &self.fault;
         let rng = &mut self.rng;
-        self.shared.take(fault.lane(), |view| {
+        self.shared.reserve(fault.needs().resource(), |view| {
             let resolved = match (fault.resolve(view, rng), otherwise) {
                 (Err(skip), Some(node)) if skip.wait => {
                     fault.resolve(&view.clone().with_stand_in(*node), rng)
@@ -359,14 +359,14 @@ impl Task {
         })
     }
 
-    async fn carry_out(
+    async fn execute(
         &mut self,
         mut fault: ResolvedFault,
         record: &mut FaultRecord,
     ) -> anyhow::Result<()> {
         let shared = self.shared.clone();
         let (testbed, clock) = (&*shared.injector.testbed, shared.injector.clock);
-        self.aimed(&fault, record);
+        self.record_victims(&fault, record);
         self.before = shared.injector.status.borrow().clone();
         let baseline = Baseline {
             all: (shared.injector.acknowledged)(None),
@@ -380,17 +380,18 @@ impl Task {
             links: record.links.clone(),
         });
         self.turn.send_replace(true);
-        let mut since = Since { instant: tokio::time::Instant::now(), baseline };
+        let mut activation = Activation { instant: tokio::time::Instant::now(), baseline };
 
         let mut effects = Vec::new();
         loop {
-            let ended = self.inject_and_hold(&mut fault, record, &mut since).await;
-            let moved = matches!(ended, Ok(Ended::Moved));
+            let ended = self.inject_and_hold(&mut fault, record, &mut activation).await;
+            let moved = matches!(ended, Ok(EndReason::LeaderChanged));
             let failed = ended.map(drop);
             if !moved {
                 self.heal_requested(record);
             }
-            // Also after an error: a part of the fault may be in force, on nodes that outlive the run.
+            // Heal after an error too: the fault may be partly active on nodes that outlive the
+            // run.
             let (action, site) = fault.on(testbed);
             let undone = action.undo(&site).await;
             if let Err(error) = &failed
@@ -398,25 +399,25 @@ impl Task {
             {
                 let why = format!("{error:#}");
                 let why = why.lines().next().unwrap_or_default().to_string();
-                self.healed(record, vec![Err(why)], undone).ok();
+                self.finish_record(record, vec![Err(why)], undone).ok();
                 return failed;
             }
             effects.push(action.effect(&site));
             if !moved || undone.is_err() {
-                return self.healed(record, effects, undone).and(failed);
+                return self.finish_record(record, effects, undone).and(failed);
             }
-            self.shared.release(self.lane(), &std::mem::take(&mut self.reserved));
+            self.shared.release(self.resource(), &std::mem::take(&mut self.reserved));
             fault = match self.resolve().await {
                 Ok(next) => next,
-                Err(Skipped(reason)) => {
+                Err(SkipReason(reason)) => {
                     self.note(format!("follows no node any more: {reason}"));
                     self.heal_requested(record);
-                    return self.healed(record, effects, Ok(()));
+                    return self.finish_record(record, effects, Ok(()));
                 }
             };
-            self.aimed(&fault, record);
-            let whom: Vec<String> = fault.victims.iter().map(NodeId::to_string).collect();
-            self.note(format!("follows the leader, now {}", whom.join(" ")));
+            self.record_victims(&fault, record);
+            let victims: Vec<String> = fault.victims.iter().map(NodeId::to_string).collect();
+            self.note(format!("follows the leader, now {}", victims.join(" ")));
         }
     }
 
@@ -425,27 +426,26 @@ impl Task {
         self.report(FaultStep::HealRequested);
     }
 
-    /// Injects a fault, and keeps at it until it is time to heal, or until the leader it is to
-    /// follow is another one.
+    /// Injects a fault and sustains it until it is time to heal or the followed leader changes.
     async fn inject_and_hold(
         &self,
         fault: &mut ResolvedFault,
         record: &mut FaultRecord,
-        since: &mut Since,
-    ) -> anyhow::Result<Ended> {
+        activation: &mut Activation,
+    ) -> anyhow::Result<EndReason> {
         let Injector { testbed, clock, .. } = &self.shared.injector;
         let (action, site) = fault.on(&**testbed);
         action.inject(&site).await?;
         if record.in_force.is_none() {
             record.in_force = Some(clock.now());
             self.report(FaultStep::InForce);
-            since.instant = tokio::time::Instant::now();
+            activation.instant = tokio::time::Instant::now();
         }
-        self.hold(action, &site, since).await
+        self.hold(action, &site, activation).await
     }
 
-    /// Adds whom a fault hits to its record.
-    fn aimed(&self, fault: &ResolvedFault, record: &mut FaultRecord) {
+    /// Adds the victims and links of `fault` to its record.
+    fn record_victims(&self, fault: &ResolvedFault, record: &mut FaultRecord) {
         let hit: BTreeSet<NodeId> = record.victims.iter().chain(&fault.victims).copied().collect();
         record.victims = hit.into_iter().collect();
         for link in fault.links.iter().map(ToString::to_string) {
@@ -459,22 +459,22 @@ impl Task {
         record.leaders = record.leaders.iter().copied().chain(hit).collect();
     }
 
-    /// Keeps at it until it is time to heal, or until the leader it is to follow is another one.
+    /// Sustains a fault until it is time to heal or the followed leader changes.
     async fn hold(
         &self,
         action: &mut dyn Action,
         site: &FaultContext<'_>,
-        since: &Since,
-    ) -> anyhow::Result<Ended> {
+        activation: &Activation,
+    ) -> anyhow::Result<EndReason> {
         let (end, is_over) = watch::channel(false);
         let mut force = ActivePeriod::until(is_over);
         let limit = self.limit();
         let mut work = action.sustain(site, &mut force);
         let (ended, done) = tokio::select! {
-            done = &mut work => (Ended::Over, Some(done)),
-            () = self.last(site.victims, since) => (Ended::Over, None),
-            () = until(limit) => (Ended::Over, None),
-            () = self.leader_moved(site.victims) => (Ended::Moved, None),
+            done = &mut work => (EndReason::Over, Some(done)),
+            () = self.wait_for_end(site.victims, activation) => (EndReason::Over, None),
+            () = until(limit) => (EndReason::Over, None),
+            () = self.leader_moved(site.victims) => (EndReason::LeaderChanged, None),
         };
         end.send_replace(true);
         match done {
@@ -484,7 +484,8 @@ impl Task {
         Ok(ended)
     }
 
-    /// Waits until a node leads that is no victim; for ever when the fault does not follow.
+    /// Waits until a node other than the victims leads. Never returns unless the fault has
+    /// `follow`.
     async fn leader_moved(&self, victims: &[NodeId]) {
         let mut status = self.shared.injector.status.clone();
         let moved = |status: &ClusterStatus| {
@@ -496,9 +497,8 @@ impl Task {
         }
     }
 
-    /// Ends the record of a fault with what was seen of it, wherever it was aimed, and with its heal if
-    /// that was done.
-    fn healed(
+    /// Completes the record of a fault with its evidence and, if it succeeded, its heal.
+    fn finish_record(
         &self,
         record: &mut FaultRecord,
         effects: Vec<Evidence>,
@@ -510,7 +510,7 @@ impl Task {
             self.report(FaultStep::Healed);
             catch_up::report(record.id, self.before.clone(), events.clone(), status.clone());
         }
-        // It may have been aimed several times: each time it must have taken hold.
+        // A fault that follows the leader is injected several times, and each must take effect.
         record.effect = match effects.into_iter().collect::<Result<Vec<String>, String>>() {
             Ok(seen) => Effect::Seen(seen.join("; then ")),
             Err(why) => Effect::None(why),
@@ -527,32 +527,34 @@ impl Task {
         self.shared.injector.events.emit(Event::Note(format!("fault {id} {kind} {what}")));
     }
 
-    /// Waits while the fault is in force: for its time, its condition or the end of the load.
-    async fn last(&self, victims: &[NodeId], since: &Since) {
+    /// Waits for the planned end of the fault, or for the end of the load.
+    async fn wait_for_end(&self, victims: &[NodeId], activation: &Activation) {
         match self.fault.end.clone() {
             End::After(time) => {
-                let healed_at = since.instant + time.duration();
-                self.unless_over(tokio::time::sleep_until(healed_at)).await.ok();
+                let healed_at = activation.instant + time.duration();
+                self.unless_load_ends(tokio::time::sleep_until(healed_at)).await.ok();
             }
             End::Until { condition, at_most } => {
-                // Met, timed out or over: in each case it is time to heal.
-                let deadline = since.instant + at_most.duration();
-                self.holds_by(deadline, &condition, victims, &since.baseline).await.ok();
+                // Heal whether the condition was met, the wait timed out or the load ended.
+                let deadline = activation.instant + at_most.duration();
+                self.wait_for_condition(deadline, &condition, victims, &activation.baseline)
+                    .await
+                    .ok();
             }
         }
     }
 
-    /// Whether a condition comes to hold by a moment.
-    async fn holds_by(
+    /// Waits until `condition` holds. Returns false if `deadline` passes first.
+    async fn wait_for_condition(
         &self,
         deadline: tokio::time::Instant,
         condition: &Condition,
         victims: &[NodeId],
         baseline: &Baseline,
-    ) -> Result<bool, Skipped> {
+    ) -> Result<bool, SkipReason> {
         while !self.holds(condition, victims, baseline) {
-            let look = tokio::time::timeout_at(deadline, tokio::time::sleep(LOOK));
-            if self.unless_over(look).await?.is_err() {
+            let poll = tokio::time::timeout_at(deadline, tokio::time::sleep(POLL_INTERVAL));
+            if self.unless_load_ends(poll).await?.is_err() {
                 return Ok(false);
             }
         }
@@ -562,10 +564,10 @@ impl Task {
     fn holds(&self, condition: &Condition, victims: &[NodeId], baseline: &Baseline) -> bool {
         let status = self.shared.injector.status.borrow();
         let Condition { leader_is, acknowledged, acknowledged_by_victim, other_leader } = condition;
-        let enough = |count: u64, since: u64, wanted: &Option<u64>| {
-            wanted.is_none_or(|wanted| count.saturating_sub(since) >= wanted)
+        let enough = |count: u64, base: u64, wanted: &Option<u64>| {
+            wanted.is_none_or(|wanted| count.saturating_sub(base) >= wanted)
         };
-        // A node that has lost its agent may still lead.
+        // A node whose agent is the victim may still be the leader.
         let hit = self.shared.owners(victims);
         let other = || status.leaders(GroupId::DEFAULT).any(|(node, _)| !hit.contains(&node));
         leader_is.is_none_or(|node| status.leader(GroupId::DEFAULT) == Some(node))
@@ -578,22 +580,22 @@ impl Task {
             && (!other_leader || other())
     }
 
-    async fn sleep_until(&mut self, at: Duration) -> Result<(), Skipped> {
+    async fn sleep_until(&mut self, at: Duration) -> Result<(), SkipReason> {
         let at = Micros(self.shared.began.0 + micros(at).0);
         let instant = self.shared.injector.clock.instant(at);
-        self.unless_over(tokio::time::sleep_until(instant.into())).await
+        self.unless_load_ends(tokio::time::sleep_until(instant.into())).await
     }
 
-    /// Waits for something, or for the end of the load.
-    async fn unless_over<T>(&self, wait: impl Future<Output = T>) -> Result<T, Skipped> {
+    /// Awaits `wait`, unless the load ends first.
+    async fn unless_load_ends<T>(&self, wait: impl Future<Output = T>) -> Result<T, SkipReason> {
         let mut over = self.over.clone();
         tokio::select! {
             done = wait => Ok(done),
-            _ = over.wait_for(|over| *over) => Err(Skipped("the load had ended".to_string())),
+            _ = over.wait_for(|over| *over) => Err(SkipReason("the load had ended".to_string())),
         }
     }
 
-    /// The moment at which the heal begins at the latest.
+    /// Returns the latest time at which the heal may start (`before`).
     fn limit(&self) -> Option<tokio::time::Instant> {
         let at = Micros(self.shared.began.0 + micros(self.fault.before?.duration()).0);
         Some(self.shared.injector.clock.instant(at).into())
@@ -604,7 +606,7 @@ impl Task {
     }
 }
 
-/// Waits for a moment; for ever where there is none.
+/// Sleeps until `limit`, or forever if there is none.
 async fn until(limit: Option<tokio::time::Instant>) {
     match limit {
         Some(limit) => tokio::time::sleep_until(limit).await,

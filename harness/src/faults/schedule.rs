@@ -79,6 +79,13 @@ pub enum Follow {
 }
 
 impl Schedule {
+    /// Returns whether the schedule depends on which node is the leader.
+    pub fn needs_leader(&self) -> bool {
+        let mut conditions = self.when.iter().chain(&self.until);
+        self.follow.is_some()
+            || conditions.any(|condition| condition.leader_is.is_some() || condition.other_leader)
+    }
+
     /// The keys that are the schedule's, whatever the fault.
     pub const KEYS: [&'static str; 13] = [
         "at",

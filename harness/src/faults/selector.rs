@@ -1,4 +1,4 @@
-//! Whom a fault is aimed at: a role, chance, everybody or a node by name.
+//! Selectors, which choose the victims of a fault by role, by name or at random.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,46 +10,50 @@ use splitbrain_workloads::seed::Stream;
 use super::{ClusterView, Problem, Skip};
 use crate::config::scalar::as_text;
 
-/// The roles, for messages.
-const ROLES: &str = "`leader`, `follower`, `random`, `minority`, `majority`, `all`";
+/// The selectors other than names, for error messages.
+const KEYWORDS: &str = "`leader`, `follower`, `random`, `minority`, `majority`, `all`";
 
-/// A target selector, written `leader`, `follower`, `random`, `minority`, `majority`, `all` or
-/// `n2`, or `region eu`.
+/// The victims of a fault: `leader`, `follower`, `random`, `minority`, `majority`, `all`, a node
+/// such as `n2`, or `region eu`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selector {
-    /// Whoever leads at the moment of injection.
+    /// The leader at the time of injection.
     Leader,
-    /// One of those who follow at the moment of injection, by chance.
+    /// A random follower at the time of injection.
     Follower,
-    /// One node by chance, drawn when the plan is made.
+    /// A random node, chosen when the plan is made.
     Random,
-    /// As many nodes as a cluster can lose and go on, by chance at the moment of injection.
+    /// A random largest minority, chosen at the time of injection.
     Minority,
-    /// More than half of the nodes, and no node more than that takes, by chance likewise.
+    /// A random smallest majority, chosen at the time of injection.
     Majority,
     /// Every node.
     All,
-    /// This node.
+    /// One node by name.
     Node(NodeId),
-    /// Every node of this region.
+    /// All nodes of a region.
     Region(String),
 }
 
 impl Selector {
-    /// Decides by chance who [`Selector::Random`] is.
+    /// The two selectors that choose a node by its role.
+    pub(super) const ROLES: [Selector; 2] = [Selector::Leader, Selector::Follower];
+
+    /// Replaces [`Selector::Random`] with a random node.
     pub fn draw(&mut self, nodes: u16, rng: &mut Stream) {
         let all: Vec<NodeId> = NodeId::first(nodes).collect();
-        // Drawn for every selector, so that another one changes nothing else in a plan.
+        // Always consume a random number, so that changing one selector does not change the rest of
+        // the plan.
         if let (Selector::Random, Some(node)) = (&*self, all.choose(rng)) {
             *self = Selector::Node(*node);
         }
     }
 
-    /// The nodes that are meant, none of them under another fault; never empty.
+    /// Returns the selected nodes: at least one, and none that another fault has reserved.
     ///
     /// # Errors
     ///
-    /// [`Skip`] when nobody plays the role, or whoever does is under another fault.
+    /// [`Skip`] if no node has the role, or the nodes are reserved.
     pub fn pick(&self, view: &ClusterView, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
         match self {
             Selector::Leader => Ok(vec![view.free_leader()?]),
@@ -67,16 +71,12 @@ impl Selector {
         }
     }
 
-    /// The node that is meant by a selector that means one.
-    ///
-    /// # Errors
-    ///
-    /// As [`pick`](Selector::pick).
+    /// Like [`pick`](Selector::pick), for a selector that selects one node.
     pub fn pick_one(&self, view: &ClusterView, rng: &mut Stream) -> Result<NodeId, Skip> {
-        self.pick(view, rng)?.first().copied().ok_or_else(|| Skip::wait("nobody"))
+        self.pick(view, rng)?.first().copied().ok_or_else(|| Skip::wait("no node is selected"))
     }
 
-    /// Whether it may mean several nodes.
+    /// Returns whether this selector can select several nodes.
     pub fn is_many(&self) -> bool {
         matches!(
             self,
@@ -84,10 +84,10 @@ impl Selector {
         )
     }
 
-    /// What makes no sense in a cluster of so many nodes; `keys` lead to the selector.
+    /// Validates the selector for a cluster of `nodes` nodes. `keys` is its path within the fault.
     pub fn problems(&self, nodes: u16, keys: &[&'static str]) -> Vec<Problem> {
         if let Selector::Node(node) = self {
-            return unknown_node(*node, nodes, keys, &format!("or name a role: {ROLES}"));
+            return unknown_node(*node, nodes, keys, &format!("or name a role: {KEYWORDS}"));
         }
         let no_follower = *self == Selector::Follower && nodes == 1;
         let no_minority = *self == Selector::Minority && nodes < 3;
@@ -103,13 +103,13 @@ impl Selector {
         ])
     }
 
-    /// What is wrong with a selector that [`is_many`](Selector::is_many), and why only one will do.
+    /// Returns the error message for a selector of several nodes where only one is allowed.
     pub(super) fn several(&self, why_one: &str) -> String {
         format!("`{self}` can select several nodes, but {why_one}")
     }
 }
 
-/// The problem of a node that a cluster does not have.
+/// Returns a problem if `node` is not among the first `nodes` nodes.
 pub(super) fn unknown_node(
     node: NodeId,
     nodes: u16,
@@ -129,12 +129,12 @@ fn one_of(nodes: &[NodeId], view: &ClusterView, rng: &mut Stream) -> Result<Vec<
     }
 }
 
-/// How many nodes of so many can be lost while a majority is left.
+/// Returns the size of the largest minority of `nodes` nodes.
 pub(super) fn minority(nodes: usize) -> usize {
     nodes.saturating_sub(1) / 2
 }
 
-/// So many of the nodes that are under no fault, by chance, sorted.
+/// Returns `count` random nodes that no other fault has reserved, sorted.
 pub(super) fn some_free(
     nodes: &[NodeId],
     count: usize,
@@ -180,10 +180,9 @@ impl FromStr for Selector {
             "all" => Ok(Selector::All),
             _ => match text.strip_prefix("region ") {
                 Some(region) => Ok(Selector::Region(region.trim().to_string())),
-                None => text
-                    .parse()
-                    .map(Selector::Node)
-                    .map_err(|_| format!("expected {ROLES} or a node such as `n2`, got `{text}`")),
+                None => text.parse().map(Selector::Node).map_err(|_| {
+                    format!("expected {KEYWORDS} or a node such as `n2`, got `{text}`")
+                }),
             },
         }
     }

@@ -7,6 +7,8 @@ use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 
+use super::process::kill::Kill;
+use super::process::pause::Pause;
 use super::*;
 
 fn view(nodes: u16, leader: Option<u16>) -> ClusterView {
@@ -104,7 +106,8 @@ fn in_a_majorities_ring_every_node_hears_a_majority_and_no_two_the_same() {
     for nodes in 3..=9_u16 {
         let mut rng = Seed(u64::from(nodes)).stream("test");
         let random = partition(serde_json::json!({ "majorities-ring": "random" }));
-        let action = random.drawn(nodes, &mut rng).resolve(&view(nodes, None), &mut rng).unwrap();
+        let action =
+            random.randomized(nodes, &mut rng).resolve(&view(nodes, None), &mut rng).unwrap();
         let mut heard = BTreeSet::new();
         for to in NodeId::first(nodes) {
             let hears = |from: &NodeId| !action.links.contains(&Link::peers(*from, to));
@@ -149,11 +152,11 @@ fn groups_are_cut_from_each_other_and_the_largest_one_has_no_victim() {
         for seed in 0..50 {
             let mut rng = Seed(seed).stream("test");
             let random = partition(serde_json::json!({ "groups": "random" }));
-            let drawn = random.drawn(nodes, &mut rng);
+            let drawn = random.randomized(nodes, &mut rng);
             assert_eq!(drawn.problems(nodes), []);
             let action = drawn.resolve(&view(nodes, None), &mut rng).unwrap();
             assert!(!action.links.is_empty() && !action.victims.is_empty());
-            assert_eq!(drawn.drawn(nodes, &mut rng), drawn, "drawing twice changes nothing");
+            assert_eq!(drawn.randomized(nodes, &mut rng), drawn, "drawing twice changes nothing");
         }
     }
 }
@@ -168,7 +171,7 @@ fn listed_links_are_cut_and_no_others() {
     for seed in 0..200 {
         let mut rng = Seed(seed).stream("test");
         let random = partition(serde_json::json!({ "links": "random" }));
-        let drawn = random.drawn(3, &mut rng);
+        let drawn = random.randomized(3, &mut rng);
         assert_eq!(drawn.problems(3), []);
         let action = drawn.resolve(&view(3, None), &mut rng).unwrap();
         assert!(action.links.iter().all(|link| !link.to_string().contains("client")));
@@ -337,7 +340,7 @@ fn random_halves_are_halves() {
         for seed in 0..50 {
             let mut rng = Seed(seed).stream("test");
             let fault = partition(serde_json::json!({ "halves": "random" }));
-            for fault in [fault.drawn(nodes, &mut rng), fault] {
+            for fault in [fault.randomized(nodes, &mut rng), fault] {
                 assert_eq!(fault.problems(nodes), []);
                 let action = fault.resolve(&view(nodes, None), &mut rng).unwrap();
                 let half = usize::from(nodes) / 2;
@@ -462,7 +465,7 @@ fn no_fault_ever_hits_a_faulted_node() {
                 "one-way": { "node": who, "direction": "inbound" }
             })),
         };
-        let fault = if rng.random_bool(0.5) { fault.drawn(nodes, &mut rng) } else { fault };
+        let fault = if rng.random_bool(0.5) { fault.randomized(nodes, &mut rng) } else { fault };
         let Ok(action) = fault.resolve(&view, &mut rng) else { continue };
         resolved += 1;
         let hit = action.victims.iter().find(|victim| view.faulted.contains(victim));

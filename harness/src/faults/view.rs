@@ -121,7 +121,7 @@ pub struct Skip {
     /// In words, for the report.
     pub reason: String,
     /// Whether waiting may help, as it does for a leader or for a heal; bounded by
-    /// [`WAIT_AT_MOST`](super::WAIT_AT_MOST).
+    /// [`MAX_WAIT`](super::MAX_WAIT).
     pub wait: bool,
 }
 

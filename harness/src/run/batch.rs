@@ -21,6 +21,8 @@ use tokio::task::JoinSet;
 use super::evaluate;
 use super::job::{Attempt, Origin};
 use super::machine;
+use crate::faults::Refusal;
+use crate::faults::schedule::Schedule;
 use crate::results::directory::SuiteDirectory;
 use crate::results::hash::hash;
 use crate::run::recording::Listener;
@@ -80,10 +82,11 @@ impl Targets {
     /// needs and that cannot be executed, and for more clients than may have connections.
     pub fn open(runs: &[PlannedRun], at_a_time: u16) -> Result<Targets, SetupError> {
         for fault in runs.iter().flat_map(|run| &run.faults) {
-            if let Some(Replacement::File(program)) = fault.fault.replacement() {
-                executable(&program)?;
+            let needs = fault.fault.needs();
+            if let Some(Replacement::File(program)) = &needs.program {
+                executable(program)?;
             }
-            for (_, line) in fault.fault.command_lines() {
+            for (_, line) in &needs.commands {
                 let help = || "set it where splitbrain is started".to_string();
                 store::template::require_environment(line)
                     .map_err(|what| SetupError { what, help: help() })?;
@@ -103,7 +106,10 @@ impl Targets {
         for run in runs {
             let (target, _) = targets.of(run);
             for fault in run.faults.iter().map(|planned| &planned.fault) {
-                if let Some(why) = target.refuses(fault.kind(), fault.form()) {
+                // The settings may have changed the description since the suite was validated.
+                if let Some(Refusal { reason: why, .. }) =
+                    fault.refusal(&Schedule::default(), target.description())
+                {
                     return Err(SetupError {
                         what: format!(
                             "{}: the target does not support {}: {why}",

@@ -4,8 +4,8 @@
 
 use std::sync::OnceLock;
 
+use crate::store::SetupError;
 use crate::store::description::{Description, Links};
-use crate::store::{SetupError, disk};
 use crate::suite::plan::PlannedRun;
 use crate::testbed::host::local::namespace::{self, Namespace};
 
@@ -20,7 +20,7 @@ pub fn forbids(run: &PlannedRun, description: &Description) -> Option<SetupError
         return Some(SetupError { what, help: namespace::HELP.to_string() });
     }
     let injected = run.faults.iter().map(|planned| &planned.fault).find_map(|fault| {
-        let why = disk::cannot_inject(fault.kind(), fault.form(), description)?;
+        let why = fault.needs().unavailable_here(description)?;
         Some(format!("{}: cannot inject {}: {why}", run.name, fault.kind()))
     });
     let help = "run splitbrain as root; a container also needs `--device /dev/fuse --cap-add SYS_ADMIN`; \

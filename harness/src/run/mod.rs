@@ -215,7 +215,7 @@ async fn begin(
             beside.try_for_each(|(process, it)| directory.call(process, &it.to_string()))
         })
         .with_context(|| format!("cannot make {}", directory.path().display()))?;
-    if plan.faults.iter().any(|fault| fault.fault.replacement() == Some(Replacement::Copy)) {
+    if plan.faults.iter().any(|fault| fault.fault.needs().program == Some(Replacement::Copy)) {
         let program = target.program();
         directory
             .copy_program(program)

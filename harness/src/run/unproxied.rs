@@ -23,7 +23,8 @@ pub struct Unproxied {
 
 /// Whether a plan relies on the proxies to change traffic.
 pub(super) fn needs_proxies(plan: &PlannedRun) -> bool {
-    plan.regions.is_some() || plan.faults.iter().any(|planned| planned.fault.on_links().is_some())
+    plan.regions.is_some()
+        || plan.faults.iter().any(|planned| planned.fault.needs().links.is_some())
 }
 
 fn links(fault: &FaultRecord) -> impl Iterator<Item = Link> {

@@ -14,17 +14,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
 
-use super::description::Description;
-
 use crate::results::nofollow::{Access, Dir};
-
-/// Why a fault cannot be injected on this machine: some need a file system of ours under the data of a store
-/// that has no layer of its own.
-pub fn cannot_inject(kind: &str, form: &str, into: &Description) -> Option<&'static str> {
-    let layered = ["disk-loss", "disk-torn", "disk-error", "disk-slow"].contains(&kind)
-        || (kind, form) == ("disk-full", "growth");
-    if layered && into.disk.is_none() { cannot_mount() } else { None }
-}
 
 /// Why no file system of ours can be put under a store's data on this machine; `None` if it can. It is
 /// tried once.

@@ -87,15 +87,6 @@ pub(super) fn words(control: &ClockControl) -> String {
     format!("{sign}{}.{:03}\n", ms / 1000, ms % 1000)
 }
 
-/// Why it cannot make a fault of this kind and form; `None` if it can, or it is no fault of clocks.
-pub(super) fn refuses(kind: &str, form: &str) -> Option<String> {
-    matches!((kind, form), ("clock-drift", _) | ("clock-jump", "steady")).then(|| {
-        "libfaketime cannot change the steady clock, because timers wait in the kernel, which uses \
-         the real time"
-            .to_string()
-    })
-}
-
 /// Why the library has no hold on the program of this file; `None` if it has.
 fn no_hold(bytes: &[u8]) -> Option<String> {
     match of_elf(bytes) {

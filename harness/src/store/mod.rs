@@ -47,6 +47,7 @@ use crate::results::secret;
 pub use catalog::{kinds, kinds_of, open};
 pub use launcher::{Child, Launcher};
 pub use status::{GroupId, NodeStatus, Position, Replica};
+pub(crate) use target::LIBFAKETIME;
 pub use target::Target;
 
 /// A target that cannot be used on this machine. The exit code is 4.

@@ -52,22 +52,8 @@ pub struct TargetKind {
     pub settings: BTreeMap<String, Setting>,
     /// The names that `set` may hold; `None` when the kind has no `set`.
     pub switches: Option<Vec<String>>,
-    /// Faults that it cannot be put under.
-    pub refuses: Vec<Refusal>,
     /// Everything else.
     pub description: Arc<Description>,
-}
-
-/// A fault that a kind of target cannot be put under: not because it would break a promise, which
-/// is what faults are for, but because it lacks what the fault needs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
-    /// The kind of the fault, such as `wipe`.
-    pub fault: String,
-    /// The one form of it that is refused, such as `growth`; all of them without.
-    pub form: Option<&'static str>,
-    /// Why, in words.
-    pub why: String,
 }
 
 impl TargetKind {
@@ -78,58 +64,9 @@ impl TargetKind {
             capabilities: description.capabilities(),
             settings: description.set.clone(),
             switches: None,
-            refuses: refusals(&description),
             description: Arc::new(description),
         }
     }
-
-    /// Why a fault of this kind and form cannot be asked for; `None` if it can.
-    pub fn refusal(&self, kind: &str, form: &str) -> Option<Refusal> {
-        let covers = |it: &&Refusal| it.fault == kind && it.form.is_none_or(|only| only == form);
-        self.refuses.iter().find(covers).cloned()
-    }
-}
-
-/// What a target cannot be asked for, since its description lacks what that needs.
-fn refusals(it: &Description) -> Vec<Refusal> {
-    let elsewhere = !it.addresses.is_empty();
-    let refusal = |fault: &str, form, why: &str| {
-        let (fault, why) = (fault.to_string(), why.to_string());
-        Refusal { fault, form, why }
-    };
-    let mut refusals: Vec<Refusal> =
-        it.refuses.iter().map(|(fault, why)| refusal(fault, None, why)).collect();
-    let started = [
-        "stop",
-        "rolling-restart",
-        "upgrade",
-        "slow",
-        "wipe",
-        "disk-full",
-        "disk-loss",
-        "disk-torn",
-        "disk-error",
-        "disk-slow",
-        "disk-flip",
-        "disk-truncate",
-        "disk-rollback",
-    ];
-    let clocks = ["clock-drift", "clock-jump"];
-    let needs: [(bool, &str, &[&str]); 8] = [
-        (it.reports_position(), "`applied` and `committed`", &["wipe"]),
-        (it.promote.is_some(), "`promote`", &["promote"]),
-        (it.spare.is_some(), "`spare`, `add` and `remove`", &["membership"]),
-        (it.clock.is_some(), "`clock`", &clocks),
-        (it.time.is_some() && it.running.is_some(), "`time` and `running`", &clocks),
-        (!elsewhere || it.kill.is_some(), "`kill` and `start`", &["kill"]),
-        (!elsewhere || it.pause.is_some(), "`pause` and `resume`", &["pause"]),
-        (!elsewhere, "`run`: this fault needs nodes that splitbrain starts", &started),
-    ];
-    for (_, keys, faults) in needs.into_iter().filter(|(is_there, ..)| !is_there) {
-        let why = format!("its description has no {keys}");
-        refusals.extend(faults.iter().map(|fault| refusal(fault, None, &why)));
-    }
-    refusals
 }
 
 impl TargetSpec {

@@ -35,7 +35,7 @@ use crate::store::spec::TargetSpec;
 const HANGS_UP: Duration = Duration::from_millis(50);
 
 /// The description's word for clocks that libfaketime makes wrong.
-const LIBFAKETIME: &str = "libfaketime";
+pub(crate) const LIBFAKETIME: &str = "libfaketime";
 
 /// The name by which the last node that said it leads is known; no store has such a one.
 const LAST_LEADER: &str = "the last leader";
@@ -336,11 +336,6 @@ impl Target {
             Some(_) => faketime::words(control),
             None => control.words(),
         }
-    }
-
-    /// Returns why a fault is not possible with the current settings.
-    pub fn refuses(&self, kind: &str, form: &str) -> Option<String> {
-        self.faketime.as_ref().and_then(|_| faketime::refuses(kind, form))
     }
 
     /// Reads a node's clocks, bypassing the proxies.

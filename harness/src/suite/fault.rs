@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 
 use crate::config::from_json;
 use crate::config::tagged::{self, text};
-use crate::faults::schedule::{Condition, Schedule};
+use crate::faults::schedule::Schedule;
 use crate::faults::{AnyFault, KINDS};
 
 /// A fault as a suite writes it.
@@ -33,13 +33,6 @@ impl FaultSpec {
     /// What is wrong with them.
     pub fn with(kind: &str, parameters: &Json) -> Result<AnyFault, String> {
         from_json(&json!({ kind: parameters })).map(|it: FaultSpec| it.fault)
-    }
-
-    /// Whether it can only be carried out where somebody is known to lead.
-    pub fn needs_a_leader(&self) -> bool {
-        let Schedule { when, until, follow, .. } = &self.schedule;
-        let asks = |it: &Condition| it.leader_is.is_some() || it.other_leader;
-        self.fault.needs_a_leader() || follow.is_some() || when.iter().chain(until).any(asks)
     }
 }
 

@@ -17,8 +17,9 @@ use splitbrain_reports::record::{Link, Party};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
+use crate::config::Problem;
 use crate::config::units::Time;
-use crate::faults::{BytesPerSecond, Problem};
+use crate::faults::BytesPerSecond;
 use crate::testbed::clock::micros;
 use crate::testbed::network::LinkProfile;
 

@@ -1,6 +1,6 @@
-//! The `command` fault: a command that breaks something, and one that heals it.
+//! The `command` fault: a user's command breaks something, and another one heals it.
 //!
-//! The commands are the user's, so a failure of one is never a finding about the store.
+//! A failure of these commands is an error of the environment, never a finding about the store.
 
 use std::time::Duration;
 
@@ -11,42 +11,49 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Needs, ResolvedFault, Selector, Skip,
+    Victims,
 };
 
-/// How long the proof may still succeed after the command `heal` has ended.
+/// How long `proof` may keep succeeding after `heal` has finished.
 const HEALED_WITHIN: Duration = Duration::from_secs(5);
 
-/// Time between two runs of the proof meanwhile.
+/// How often `proof` is run during that time.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The exit codes of a shell for a command that it cannot execute or find (POSIX, "Exit Status for
 /// Commands").
 const NOT_EXECUTED: [u16; 2] = [126, 127];
 
-/// Parameters of a `command`.
+/// Runs your own commands to break something and to heal it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Command {
-    /// Whom it hits.
+    /// The nodes for which the commands run.
     pub node: Selector,
-    /// What breaks something, for each node.
+    /// The command that injects the fault, run once for each victim.
     pub inject: String,
-    /// What heals it.
+    /// The command that heals the fault, run once for each victim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heal: Option<String>,
-    /// What succeeds only while the fault is in force.
+    /// A command that succeeds only while the fault is active.
     pub proof: String,
 }
 
 impl Fault for Command {
-    fn describe(&self) -> String {
-        format!("{} by `{}`", self.node, self.inject)
+    fn examples() -> Vec<Self> {
+        // Only the user knows which commands make sense.
+        Vec::new()
     }
 
-    fn command_lines(&self) -> Vec<(&'static str, &str)> {
-        let heal = self.heal.as_deref().map(|heal| ("heal", heal));
-        [("inject", &*self.inject), ("proof", &*self.proof)].into_iter().chain(heal).collect()
+    fn needs(&self) -> Needs {
+        let mut commands = vec![("inject", self.inject.clone()), ("proof", self.proof.clone())];
+        commands.extend(self.heal.clone().map(|heal| ("heal", heal)));
+        Needs { commands, victims: Victims::Processes, ..Needs::default() }
+    }
+
+    fn describe(&self) -> String {
+        format!("{} by `{}`", self.node, self.inject)
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
@@ -59,7 +66,7 @@ struct Commanded {
     command: Command,
     /// The victims for which `inject` was started.
     injected: Vec<NodeId>,
-    /// The first result of the proof that contradicts an effect.
+    /// The first result of `proof` that contradicts an effect.
     doubt: Option<String>,
 }
 
@@ -70,7 +77,7 @@ async fn run(site: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> an
 }
 
 impl Commanded {
-    /// Requires the proof to succeed on every victim.
+    /// Runs `proof` for every victim, and records a failure as a contradiction.
     async fn prove(&mut self, site: &FaultContext<'_>, when: &str) -> anyhow::Result<()> {
         let proof = &self.command.proof;
         for node in site.victims {
@@ -88,7 +95,7 @@ impl Commanded {
     async fn heal(&self, site: &FaultContext<'_>, node: NodeId, heal: &str) -> anyhow::Result<()> {
         run(site, node, "heal", heal).await?;
         let (proof, deadline) = (&self.command.proof, tokio::time::Instant::now() + HEALED_WITHIN);
-        // A proof that did not show the fault cannot show its end either.
+        // A proof that failed to detect the fault cannot detect its end either.
         while self.doubt.is_none() && site.probe(node, proof).await? == 0 {
             if tokio::time::Instant::now() > deadline {
                 bail!("`heal: {heal}` did not heal {node}: the proof `{proof}` still succeeds");
@@ -119,7 +126,7 @@ impl Action for Commanded {
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let Some(heal) = self.command.heal.clone() else { return Ok(()) };
-        // No error keeps a victim from being healed.
+        // Heal every victim even after an error.
         let mut healed = self.prove(site, "before the heal").await;
         for node in &self.injected {
             healed = healed.and(self.heal(site, *node, &heal).await);

@@ -1,5 +1,5 @@
-//! The `membership` fault: an operator changes which nodes are the cluster, under load, through the
-//! target's own interface.
+//! The `membership` fault: the members of the cluster are changed under load, through the target's
+//! admin interface.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,8 +13,8 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::disk::wipe::remove_data;
 use crate::faults::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
-    Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
+    ResolvedFault, Selector, Skip,
 };
 use crate::store::{GroupId, MemberChange};
 use crate::testbed::TargetFailed;
@@ -26,29 +26,28 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 /// may take; other faults are healed meanwhile.
 const BACK_BOUND: Duration = Duration::from_secs(12);
 
-/// Parameters of a `membership`.
+/// Adds, removes or replaces a member of the cluster while clients use it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Membership {
-    /// What is changed.
+    /// The kind of change.
     pub change: Change,
-    /// Who is removed, or replaced.
+    /// The member to remove or replace. With `abandon`, the member that stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
 }
 
-/// What is changed.
+/// A kind of membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Change {
-    /// A spare becomes a member.
+    /// Adds a spare node.
     Add,
-    /// A member is none any more.
+    /// Removes a member.
     Remove,
-    /// A spare becomes a member, and then a member is none any more.
+    /// Adds a spare node, then removes a member.
     Replace,
-    /// All members but one are removed, each without waiting for the one before, by asking the one
-    /// that stays.
+    /// Asks one member to remove all others at once, without waiting for each removal.
     Abandon,
 }
 
@@ -64,6 +63,19 @@ impl fmt::Display for Change {
 }
 
 impl Fault for Membership {
+    fn examples() -> Vec<Self> {
+        Selector::ROLES.map(|node| Membership { change: Change::Remove, node: Some(node) }).into()
+    }
+
+    fn needs(&self) -> Needs {
+        let features: &[Feature] = match self.change {
+            Change::Add | Change::Replace => &[Feature::Membership, Feature::SpareNode],
+            Change::Remove | Change::Abandon => &[Feature::Membership],
+        };
+        let blocks_clients = matches!(self.change, Change::Remove | Change::Replace);
+        Needs { blocks_clients, ..Needs::of(features) }
+    }
+
     fn describe(&self) -> String {
         match &self.node {
             Some(node) => format!("{} {node}", self.change),
@@ -71,24 +83,16 @@ impl Fault for Membership {
         }
     }
 
-    fn form(&self) -> &'static str {
-        match self.change {
+    fn form(&self) -> Option<&'static str> {
+        Some(match self.change {
             Change::Add => "add",
             Change::Remove => "remove",
             Change::Replace => "replace",
             Change::Abandon => "abandon",
-        }
+        })
     }
 
-    fn victim_serves(&self) -> bool {
-        matches!(self.change, Change::Add | Change::Abandon)
-    }
-
-    fn needs_spare(&self) -> bool {
-        matches!(self.change, Change::Add | Change::Replace)
-    }
-
-    fn problems(&self, nodes: u16) -> Vec<Problem> {
+    fn validate(&self, nodes: u16) -> Vec<Problem> {
         let (message, help) = match (self.change, &self.node) {
             (Change::Add, None) => return Vec::new(),
             (Change::Add, Some(_)) => {
@@ -103,7 +107,7 @@ impl Fault for Membership {
                 format!("a cluster of {nodes} is too small to lose a member"),
                 "raise `nodes` of the target to 3 or more",
             ),
-            (_, Some(node)) => return node.problems(nodes, &["node"]),
+            (_, Some(_)) => return Vec::new(),
         };
         Problem::found(&[(true, &["node"], &message, help)])
     }
@@ -114,7 +118,7 @@ impl Fault for Membership {
             Change::Add | Change::Replace => Some(view.free_spare()?),
             Change::Remove | Change::Abandon => None,
         };
-        // Whoever is added changes what a majority is, for all.
+        // Adding a member changes the majority for all nodes, so all count as victims.
         let victims = victim.map_or_else(|| view.nodes.clone(), |victim| vec![victim]);
         let (before, change) = (BTreeSet::new(), self.change);
         let changing =

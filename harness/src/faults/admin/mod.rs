@@ -1,4 +1,4 @@
-//! Actions of an operator.
+//! Faults that imitate an operator.
 
 pub(crate) mod command;
 pub(crate) mod membership;

@@ -1,4 +1,4 @@
-//! The `promote` fault: an operator tells a node to lead, through the target's own interface.
+//! The `promote` fault: a node is asked to become the leader, through the target's admin interface.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
-    Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
+    ResolvedFault, Selector, Skip,
 };
 use crate::store::{GroupId, Replica};
 use crate::testbed::status::ClusterStatus;
@@ -18,16 +18,24 @@ use crate::testbed::status::ClusterStatus;
 /// Time between two looks at who leads: a fraction of an election.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Parameters of a `promote`.
+/// Asks a node to become the leader, as an operator would.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Promote {
-    /// Who is told to lead.
+    /// The node to promote.
     pub node: Selector,
 }
 
 impl Fault for Promote {
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+    fn examples() -> Vec<Self> {
+        vec![Promote { node: Selector::Follower }]
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::of(&[Feature::Promote])
+    }
+
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let help = "name one node or a role: `follower`, `random`";
         let is_leader = self.node == Selector::Leader;
         Problem::found(&[

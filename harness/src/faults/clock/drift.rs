@@ -9,31 +9,31 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::scalar::as_text;
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
+    Selector, Skip,
 };
 use crate::store::clock::ClockReading;
-use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
 
-/// Parameters of a `clock-drift`.
+/// Makes the clocks of nodes run too slow or too fast.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClockDrift {
-    /// Whose clocks.
+    /// The nodes whose clocks drift.
     pub node: Selector,
-    /// How fast they run.
+    /// The speed of the clocks, at least 5 % away from `100%`.
     pub rate: ClockRate,
 }
 
-/// How fast a clock runs, in percent of what is right, 1 to 10000, written `25%`.
+/// The speed of a clock relative to real time, from `1%` to `10000%`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockRate(u16);
 
 impl ClockRate {
-    const RIGHT: ClockRate = ClockRate(100);
+    const REAL_TIME: ClockRate = ClockRate(100);
 
-    /// The least difference from the right rate that can be told from the noise of two readings.
-    const LEAST: u16 = 5;
+    /// The smallest drift, in percent, that exceeds the noise of two clock readings.
+    const MIN_DRIFT: u16 = 5;
 
     fn factor(self) -> f64 {
         f64::from(self.0) / 100.0
@@ -61,20 +61,27 @@ impl FromStr for ClockRate {
 as_text!(ClockRate);
 
 impl Fault for ClockDrift {
+    fn examples() -> Vec<Self> {
+        let both = |node: Selector| {
+            [20, 400].map(|rate| ClockDrift { node: node.clone(), rate: ClockRate(rate) })
+        };
+        Selector::ROLES.map(both).concat()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::of(&[Feature::WallClock, Feature::MonotonicClock])
+    }
+
     fn describe(&self) -> String {
         format!("{} at {}", self.node, self.rate)
     }
 
-    fn form(&self) -> &'static str {
-        if self.rate.0 < ClockRate::RIGHT.0 { "slow" } else { "fast" }
+    fn form(&self) -> Option<&'static str> {
+        Some(if self.rate.0 < ClockRate::REAL_TIME.0 { "slow" } else { "fast" })
     }
 
-    fn instrument(&self) -> Option<Instrument> {
-        Some(Instrument::Clock)
-    }
-
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
-        let (ClockRate(right), least) = (ClockRate::RIGHT, ClockRate::LEAST);
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
+        let (ClockRate(right), least) = (ClockRate::REAL_TIME, ClockRate::MIN_DRIFT);
         let what = format!("a clock with a rate of {} does not measurably drift", self.rate);
         let help = format!("choose at most {}% or at least {}%", right - least, right + least);
         Problem::found(&[(self.rate.0.abs_diff(right) < least, &["rate"], &what, &help)])
@@ -88,7 +95,7 @@ impl Fault for ClockDrift {
 
 struct Drifting {
     rate: ClockRate,
-    /// The clocks of the victims once they ran at the rate, and just before the heal.
+    /// The victims' clock readings just after the injection, and just before the heal.
     began: Vec<Option<ClockReading>>,
     ended: Vec<Option<ClockReading>>,
 }
@@ -117,7 +124,7 @@ impl Action for Drifting {
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.ended = self.read(site).await;
-        self.run_at(site, ClockRate::RIGHT.factor()).await
+        self.run_at(site, ClockRate::REAL_TIME.factor()).await
     }
 
     fn effect(&self, site: &FaultContext<'_>) -> Evidence {
@@ -133,7 +140,7 @@ impl Action for Drifting {
                 ));
             };
             let percent = 100.0 * rate;
-            // Half-way between right and asked is neither.
+            // The measured rate must be closer to the requested rate than to real time.
             if (rate - asked).abs() > (1.0 - asked).abs() / 2.0 {
                 return Err(format!("the clock of {node} ran at {percent:.0} %"));
             }

@@ -1,4 +1,4 @@
-//! The `clock-jump` fault: a node's clock steps ahead or back.
+//! The `clock-jump` fault: a node's clock jumps forward or back.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -7,32 +7,32 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
+    Selector, Skip,
 };
 use crate::store::clock::ClockReading;
-use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
 
-/// The shortest step that can be told from the noise of two readings on a busy machine.
+/// The smallest jump that exceeds the noise of two clock readings on a busy machine.
 const STEP_MIN: Time = Time::from_millis(200);
 
-/// Parameters of a `clock-jump`.
+/// Sets a clock of nodes forward or back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClockJump {
-    /// Whose clock.
+    /// The nodes whose clock jumps.
     pub node: Selector,
-    /// How far.
+    /// The size of the jump, at least 200ms.
     pub by: Time,
-    /// Which way.
+    /// The direction of the jump.
     #[serde(default)]
     pub to: JumpDirection,
-    /// Which clock.
+    /// The clock that jumps.
     #[serde(default)]
     pub clock: ClockKind,
 }
 
-/// Which way a clock steps.
+/// The direction of a clock jump.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum JumpDirection {
@@ -43,18 +43,35 @@ pub enum JumpDirection {
     Back,
 }
 
-/// Which clock of a node.
+/// One of the two clocks of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClockKind {
-    /// The time of day, which somebody may set.
+    /// The time of day.
     #[default]
     Wall,
-    /// The one that timers and leases run by.
+    /// The monotonic clock, which timers and leases use. It cannot go back.
     Steady,
 }
 
 impl Fault for ClockJump {
+    fn examples() -> Vec<Self> {
+        let jump =
+            |node, seconds, to, clock| ClockJump { node, by: Time::from_secs(seconds), to, clock };
+        vec![
+            jump(Selector::Leader, 2, JumpDirection::Ahead, ClockKind::Steady),
+            jump(Selector::Follower, 2, JumpDirection::Ahead, ClockKind::Steady),
+            jump(Selector::All, 60, JumpDirection::Back, ClockKind::Wall),
+        ]
+    }
+
+    fn needs(&self) -> Needs {
+        match self.clock {
+            ClockKind::Wall => Needs::of(&[Feature::WallClock]),
+            ClockKind::Steady => Needs::of(&[Feature::MonotonicClock]),
+        }
+    }
+
     fn describe(&self) -> String {
         let way = match self.to {
             JumpDirection::Ahead => "ahead",
@@ -66,19 +83,15 @@ impl Fault for ClockJump {
         }
     }
 
-    fn form(&self) -> &'static str {
-        match (self.clock, self.to) {
+    fn form(&self) -> Option<&'static str> {
+        Some(match (self.clock, self.to) {
             (ClockKind::Wall, JumpDirection::Ahead) => "ahead",
             (ClockKind::Wall, JumpDirection::Back) => "back",
             (ClockKind::Steady, _) => "steady",
-        }
+        })
     }
 
-    fn instrument(&self) -> Option<Instrument> {
-        Some(Instrument::Clock)
-    }
-
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let short = format!("a jump of {} is too short to be measured", self.by);
         let least = format!("jump by at least {STEP_MIN}");
         let back = (self.clock, self.to) == (ClockKind::Steady, JumpDirection::Back);
@@ -96,12 +109,12 @@ impl Fault for ClockJump {
 
 struct Jumping {
     fault: ClockJump,
-    /// The clocks of each victim before and after.
+    /// Each victim's clock readings before and after the jump.
     readings: Vec<(NodeId, Option<ClockReading>, Option<ClockReading>)>,
 }
 
 impl Jumping {
-    /// How far the wall clock is to be ahead.
+    /// Returns the signed size of the jump.
     fn wall_offset_ms(&self) -> i64 {
         let by = i64::from(self.fault.by.as_millis());
         match self.fault.to {

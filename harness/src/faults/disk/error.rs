@@ -7,45 +7,55 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::disk_counters::{DiskWatch, order_disks};
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
+    Skip,
 };
 use crate::store::disk::{DiskOrders, DiskReport, Fails};
-use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
 
-/// Parameters of a `disk-error`.
+/// Makes the writes or syncs of nodes fail with EIO.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskError {
-    /// Whose disk fails.
+    /// The nodes whose disk fails.
     pub node: Selector,
-    /// What fails.
+    /// The calls that fail.
     pub on: Fails,
 }
 
 impl Fault for DiskError {
-    fn describe(&self) -> String {
-        format!("{}, {} fail", self.node, self.form())
+    fn examples() -> Vec<Self> {
+        let both = |node: Selector| {
+            [Fails::Writes, Fails::Syncs].map(|on| DiskError { node: node.clone(), on })
+        };
+        Selector::ROLES.map(both).concat()
     }
 
-    fn form(&self) -> &'static str {
-        match self.on {
+    fn needs(&self) -> Needs {
+        Needs { blocks_clients: true, ..Needs::of(&[Feature::FileLayer]) }
+    }
+
+    fn describe(&self) -> String {
+        format!("{}, {}s fail", self.node, call_name(self.on))
+    }
+
+    fn form(&self) -> Option<&'static str> {
+        Some(match self.on {
             Fails::Writes => "writes",
             Fails::Syncs => "syncs",
-        }
-    }
-
-    fn instrument(&self) -> Option<Instrument> {
-        Some(Instrument::Disk)
-    }
-
-    fn victim_serves(&self) -> bool {
-        false
+        })
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let failing = Failing { on: self.on, watch: DiskWatch::default() };
         Ok(ResolvedFault::new(self.node.pick(view, rng)?, failing))
+    }
+}
+
+fn call_name(on: Fails) -> &'static str {
+    match on {
+        Fails::Writes => "write",
+        Fails::Syncs => "sync",
     }
 }
 
@@ -55,7 +65,7 @@ struct Failing {
 }
 
 impl Failing {
-    /// How many calls of a node have failed.
+    /// Returns the counter of the calls that this fault makes fail.
     fn failed(&self, now: &DiskReport) -> u64 {
         match self.on {
             Fails::Writes => now.failed_writes,
@@ -81,10 +91,7 @@ impl Action for Failing {
     }
 
     fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let what = match self.on {
-            Fails::Writes => "write",
-            Fails::Syncs => "sync",
-        };
+        let what = call_name(self.on);
         let failed = self.watch.met_by_all(site, |now| self.failed(now));
         let failed = failed.map_err(|node| format!("no {what} of {node} failed"))?;
         let told = failed.into_iter().map(|(node, calls)| {

@@ -1,4 +1,4 @@
-//! The `disk-flip` fault: a bit of a node's data has changed when it starts.
+//! The `disk-flip` fault: a node restarts with one flipped bit in its data.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
@@ -7,27 +7,35 @@ use splitbrain_workloads::seed::Stream;
 use crate::config::is_default;
 use crate::faults::support::damage::{self, Damage, Damaging};
 use crate::faults::support::stored_byte::Bytes;
-use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
-use crate::store::files::{FileRole, Files};
+use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
+use crate::store::files::Files;
 
-/// Parameters of a `disk-flip`.
+/// Kills a node, flips one bit of its data, and restarts it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskFlip {
-    /// Whose data changes.
+    /// The node whose data is damaged.
     pub node: Selector,
-    /// What decides which byte, and which bit of it; drawn where it is not said.
+    /// The seed that chooses the byte and the bit. Random by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u32>,
-    /// Which bytes it may be.
+    /// The bytes that may be chosen.
     #[serde(default, skip_serializing_if = "is_default")]
     pub of: Bytes,
-    /// The files it may be in; all by default.
+    /// The files that may be chosen. All by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
 }
 
 impl Fault for DiskFlip {
+    fn examples() -> Vec<Self> {
+        vec![DiskFlip { node: Selector::Random, seed: None, of: Bytes::Any, files: None }]
+    }
+
+    fn needs(&self) -> Needs {
+        damage::needs(self.files.as_ref())
+    }
+
     fn describe(&self) -> String {
         let of = match self.of {
             Bytes::Any => "",
@@ -36,15 +44,7 @@ impl Fault for DiskFlip {
         format!("{}{of}{}", self.node, damage::in_files(self.files.as_ref()))
     }
 
-    fn victim_serves(&self) -> bool {
-        false
-    }
-
-    fn role_of_files(&self) -> Option<FileRole> {
-        self.files.as_ref()?.role()
-    }
-
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
         damage::problems(&self.node)
     }
 

@@ -1,4 +1,4 @@
-//! The `disk-full` fault: there is no space left for a node.
+//! The `disk-full` fault: a node runs out of disk space.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -8,24 +8,41 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::disk_counters::{DiskWatch, order_disks};
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
+    Skip,
 };
 use crate::store::disk::{DiskOrders, Refuses};
-use crate::testbed::Instrument;
 use crate::testbed::interface::at_all;
 
-/// Parameters of a `disk-full`.
+/// Leaves no free space on the disks of nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskFull {
-    /// Whose disk is full.
+    /// The nodes whose disk is full.
     pub node: Selector,
-    /// What it then refuses.
+    /// The calls that fail with ENOSPC.
     #[serde(default)]
     pub refuses: Refuses,
 }
 
 impl Fault for DiskFull {
+    fn examples() -> Vec<Self> {
+        vec![
+            DiskFull { node: Selector::Leader, refuses: Refuses::Growth },
+            DiskFull { node: Selector::Leader, refuses: Refuses::Writes },
+            DiskFull { node: Selector::Follower, refuses: Refuses::Writes },
+        ]
+    }
+
+    fn needs(&self) -> Needs {
+        match self.refuses {
+            Refuses::Growth => Needs::of(&[Feature::FileLayer]),
+            Refuses::Writes => {
+                Needs { blocks_clients: true, ..Needs::of(&[Feature::FailingWrites]) }
+            }
+        }
+    }
+
     fn describe(&self) -> String {
         match self.refuses {
             Refuses::Growth => self.node.to_string(),
@@ -33,19 +50,11 @@ impl Fault for DiskFull {
         }
     }
 
-    fn form(&self) -> &'static str {
-        match self.refuses {
+    fn form(&self) -> Option<&'static str> {
+        Some(match self.refuses {
             Refuses::Growth => "growth",
             Refuses::Writes => "writes",
-        }
-    }
-
-    fn instrument(&self) -> Option<Instrument> {
-        Some(Instrument::Disk)
-    }
-
-    fn victim_serves(&self) -> bool {
-        self.refuses == Refuses::Growth
+        })
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
@@ -58,9 +67,9 @@ impl Fault for DiskFull {
 struct Filling {
     refuses: Refuses,
     watch: DiskWatch,
-    /// Whether the nodes have a file layer that can be told.
+    /// Whether the victims have a file layer. Without one, RLIMIT_FSIZE is set to 0 instead.
     layered: bool,
-    /// Those of whom the kernel said that they may write to no file.
+    /// The victims for which the kernel reported that limit.
     limited: Vec<NodeId>,
 }
 
@@ -108,8 +117,8 @@ impl Action for Filling {
 }
 
 impl Filling {
-    /// Those who may be about to end of what was refused to them. One whose disk merely cannot grow goes
-    /// on while it has room.
+    /// Returns the victims that may be about to exit because a write failed. A node that is only
+    /// denied new space usually keeps running.
     fn doomed(&self, site: &FaultContext<'_>) -> Vec<NodeId> {
         match (self.layered, self.refuses) {
             (false, _) => self.limited.clone(),

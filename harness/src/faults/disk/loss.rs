@@ -1,34 +1,41 @@
-//! The `disk-loss` fault: the power goes off, and with it everything that was not synced.
+//! The `disk-loss` fault: a power failure, which loses all unsynced data.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::power_cut::{self, Cutting};
-use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
+use crate::faults::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Selector, Skip};
 use crate::testbed::Instrument;
 
-/// Parameters of a `disk-loss`.
+/// Cuts the power of nodes, so that they lose all unsynced data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskLoss {
-    /// Whose power goes off.
+    /// The nodes that lose power.
     pub node: Selector,
-    /// How long it stays down.
-    #[serde(default = "power_cut::down")]
+    /// How long they stay down, at most 10s.
+    #[serde(default = "power_cut::default_down")]
     pub down: Time,
 }
 
 impl Fault for DiskLoss {
+    fn examples() -> Vec<Self> {
+        let down = power_cut::default_down();
+        [Selector::Leader, Selector::Follower, Selector::All]
+            .map(|node| DiskLoss { node, down })
+            .into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::of(&[Feature::FileLayer])
+    }
+
     fn describe(&self) -> String {
-        power_cut::shape(&self.node, self.down)
+        power_cut::describe(&self.node, self.down)
     }
 
-    fn instrument(&self) -> Option<Instrument> {
-        Some(Instrument::Disk)
-    }
-
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
         power_cut::problems(self.down)
     }
 

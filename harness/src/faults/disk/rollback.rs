@@ -1,48 +1,44 @@
-//! The `disk-rollback` fault: an old copy of a node's data, or of some files in it, is put back, as by
-//! a restored backup or image of a disk.
+//! The `disk-rollback` fault: a node's data, or some of its files, is replaced with an old copy, as
+//! when a backup or disk image is restored.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::damage::{self, Damage, Damaging};
-use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
-use crate::store::files::{FileRole, Files};
+use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
+use crate::store::files::Files;
 
-/// The greatest age: the end of a run waits for it.
+/// The limit on `age`, because the end of a run may have to wait that long.
 const AGE_MAX: Time = Time::from_secs(30);
 
-/// Parameters of a `disk-rollback`.
+/// Kills a node, restores an old copy of its data, and restarts it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskRollback {
-    /// Whose data is put back.
+    /// The node whose data is rolled back.
     pub node: Selector,
-    /// How old the copy is when it is put back.
+    /// The age of the copy when it is restored, at most 30s.
     pub age: Time,
-    /// Which files are put back; all by default.
+    /// The files to restore. All by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
 }
 
 impl Fault for DiskRollback {
+    fn examples() -> Vec<Self> {
+        vec![DiskRollback { node: Selector::Follower, age: Time::from_millis(500), files: None }]
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { preparation: self.age, ..damage::needs(self.files.as_ref()) }
+    }
+
     fn describe(&self) -> String {
         format!("{}, {} old{}", self.node, self.age, damage::in_files(self.files.as_ref()))
     }
 
-    fn victim_serves(&self) -> bool {
-        false
-    }
-
-    fn prepares(&self) -> Time {
-        self.age
-    }
-
-    fn role_of_files(&self) -> Option<FileRole> {
-        self.files.as_ref()?.role()
-    }
-
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let out = format!("an age of {} is out of range: 1ms to {AGE_MAX}", self.age);
         let is_out = self.age.is_zero() || self.age > AGE_MAX;
         let age = Problem::found(&[(is_out, &["age"], &out, "")]);

@@ -7,34 +7,38 @@ use splitbrain_workloads::seed::Stream;
 use crate::config::units::Time;
 use crate::faults::support::disk_counters::{DiskWatch, order_disks};
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
+    Selector, Skip,
 };
 use crate::store::disk::DiskOrders;
-use crate::testbed::Instrument;
 
-/// The longest delay that the layer takes.
+/// The longest delay that the file layer accepts.
 const DELAY_MAX: Time = Time::from_secs(10);
 
-/// Parameters of a `disk-slow`.
+/// Delays every sync of nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskSlow {
-    /// Whose disk is slow.
+    /// The nodes whose disk is slow.
     pub node: Selector,
-    /// By how much every sync is late.
+    /// The delay of each sync, 1ms to 10s.
     pub by: Time,
 }
 
 impl Fault for DiskSlow {
+    fn examples() -> Vec<Self> {
+        Selector::ROLES.map(|node| DiskSlow { node, by: Time::from_millis(60) }).into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::of(&[Feature::FileLayer])
+    }
+
     fn describe(&self) -> String {
         format!("{}, syncs {} slower", self.node, self.by)
     }
 
-    fn instrument(&self) -> Option<Instrument> {
-        Some(Instrument::Disk)
-    }
-
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let is_wrong = self.by.is_zero() || self.by > DELAY_MAX;
         let what = format!("a delay of {} is out of range: 1ms to {DELAY_MAX}", self.by);
         let help = "for a disk that never answers, use `disk-error`";

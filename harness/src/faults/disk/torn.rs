@@ -1,5 +1,5 @@
-//! The `disk-torn` fault: the power goes off while the disk is writing, so that a part of what was
-//! not synced is there, in any order.
+//! The `disk-torn` fault: a power failure in the middle of writes, which leaves a random subset of
+//! the unsynced sectors on disk.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
@@ -7,33 +7,40 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::power_cut::{self, Cutting};
-use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
+use crate::faults::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Selector, Skip};
 use crate::testbed::Instrument;
 
-/// Parameters of a `disk-torn`.
+/// Cuts the power of nodes in the middle of writes, so that only some unsynced sectors survive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskTorn {
-    /// Whose power goes off.
+    /// The nodes that lose power.
     pub node: Selector,
-    /// How long it stays down.
-    #[serde(default = "power_cut::down")]
+    /// How long they stay down, at most 10s.
+    #[serde(default = "power_cut::default_down")]
     pub down: Time,
-    /// What decides which sectors are there; drawn where it is not said.
+    /// The seed that chooses the surviving sectors. Random by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u32>,
 }
 
 impl Fault for DiskTorn {
+    fn examples() -> Vec<Self> {
+        let down = power_cut::default_down();
+        [Selector::Leader, Selector::Follower, Selector::Majority]
+            .map(|node| DiskTorn { node, down, seed: None })
+            .into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::of(&[Feature::FileLayer])
+    }
+
     fn describe(&self) -> String {
-        power_cut::shape(&self.node, self.down)
+        power_cut::describe(&self.node, self.down)
     }
 
-    fn instrument(&self) -> Option<Instrument> {
-        Some(Instrument::Disk)
-    }
-
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
         power_cut::problems(self.down)
     }
 

@@ -1,41 +1,41 @@
-//! The `disk-truncate` fault: a file of a node's data has lost its end when the node starts.
+//! The `disk-truncate` fault: a node restarts with one of its files truncated.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::damage::{self, Damage, Damaging};
-use crate::faults::{ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
-use crate::store::files::{FileRole, Files};
+use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
+use crate::store::files::Files;
 
-/// Parameters of a `disk-truncate`.
+/// Kills a node, truncates one of its files, and restarts it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskTruncate {
-    /// Whose data loses something.
+    /// The node whose data is damaged.
     pub node: Selector,
-    /// What decides where the file ends; drawn where it is not said.
+    /// The seed that chooses the new length. Random by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u32>,
-    /// The files it may be; all by default.
+    /// The files that may be chosen. All by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
 }
 
 impl Fault for DiskTruncate {
+    fn examples() -> Vec<Self> {
+        vec![DiskTruncate { node: Selector::Random, seed: None, files: None }]
+    }
+
+    fn needs(&self) -> Needs {
+        damage::needs(self.files.as_ref())
+    }
+
     fn describe(&self) -> String {
         format!("{}{}", self.node, damage::in_files(self.files.as_ref()))
     }
 
-    fn victim_serves(&self) -> bool {
-        false
-    }
-
-    fn role_of_files(&self) -> Option<FileRole> {
-        self.files.as_ref()?.role()
-    }
-
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
         damage::problems(&self.node)
     }
 

@@ -10,25 +10,30 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::replaced::Replaced;
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
+    Selector, Skip,
 };
 use crate::results::nofollow;
 use crate::testbed::DataDirectory;
 
-/// Parameters of a `wipe`.
+/// Kills a node, deletes its data, and restarts it with an empty disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Wipe {
-    /// Who loses its disk.
+    /// The node that loses its disk.
     pub node: Selector,
 }
 
 impl Fault for Wipe {
-    fn victim_serves(&self) -> bool {
-        false
+    fn examples() -> Vec<Self> {
+        vec![Wipe { node: Selector::Random }]
     }
 
-    fn own_problems(&self, nodes: u16) -> Vec<Problem> {
+    fn needs(&self) -> Needs {
+        Needs { blocks_clients: true, ..Needs::of(&[Feature::Positions, Feature::OwnProcesses]) }
+    }
+
+    fn validate(&self, nodes: u16) -> Vec<Problem> {
         let is_small = nodes < 3 && self.node.problems(nodes, &["node"]).is_empty();
         let small = format!("a cluster of {nodes} cannot lose a disk and keep a majority");
         let one = "name one node or a role: `leader`, `follower`, `random`; no store survives the \
@@ -49,7 +54,7 @@ impl Fault for Wipe {
         let node = self.node.pick_one(view, rng)?;
         let before = Replaced::default();
         let wiping = Wiping { node, before, data: None, while_down: None, outside: None };
-        // All nodes: another fault could take the majority that the wiped node is to learn from.
+        // Reserve all nodes: another fault could break the majority from which the node recovers.
         Ok(ResolvedFault { reserves: view.nodes.clone(), ..ResolvedFault::new(vec![node], wiping) })
     }
 }

@@ -1,4 +1,4 @@
-//! The `bandwidth` fault: the links of a node carry only so many bytes a second.
+//! The `bandwidth` fault: the links of a node carry a limited number of bytes per second.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,29 +9,27 @@ use splitbrain_reports::record::OnLinks;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::scalar::as_text;
-use crate::faults::support::links::Reach;
-use crate::faults::{
-    ClusterView, Direction, Evidence, Fault, Problem, ResolvedFault, Scope, Selector, Skip,
-};
+use crate::faults::support::links::{Direction, NodeLinks, Scope};
+use crate::faults::{ClusterView, Evidence, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 use crate::testbed::network::{DelayStats, LinkProfile};
 
-/// Parameters of a `bandwidth`.
+/// Limits the bytes per second on the links of nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bandwidth {
-    /// Whose links.
+    /// The nodes whose links are limited.
     pub node: Selector,
-    /// How many bytes each of them carries in a second.
+    /// The bytes per second on each link, shared by all its connections.
     pub limit: BytesPerSecond,
-    /// Which direction; both where it is not said.
+    /// The direction to limit, as seen from the victims. Both by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction: Option<Direction>,
-    /// Links to whom.
+    /// The links to limit.
     #[serde(default)]
     pub scope: Scope,
 }
 
-/// Bytes in a second, 1 kB to 1 GB, written `64kB` or `2MB`, in powers of ten.
+/// A number of bytes per second from `1kB` to `1000MB`, where 1 kB is 1000 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BytesPerSecond(u64);
 
@@ -40,7 +38,7 @@ impl BytesPerSecond {
     const MEGA: u64 = 1_000_000;
     const MAX: u64 = 1_000_000_000;
 
-    /// The number alone.
+    /// Returns the number of bytes.
     pub fn get(&self) -> u64 {
         self.0
     }
@@ -75,32 +73,38 @@ impl FromStr for BytesPerSecond {
 as_text!(BytesPerSecond);
 
 impl Bandwidth {
-    fn reach(&self) -> Reach {
-        Reach { node: self.node.clone(), direction: self.direction, scope: self.scope }
+    fn links(&self) -> NodeLinks {
+        NodeLinks { node: self.node.clone(), direction: self.direction, scope: self.scope }
     }
 }
 
 impl Fault for Bandwidth {
+    fn examples() -> Vec<Self> {
+        let limit = BytesPerSecond(10 * BytesPerSecond::KILO);
+        vec![Bandwidth { node: Selector::Leader, limit, direction: None, scope: Scope::Peers }]
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::proxies(OnLinks::Slowed)
+    }
+
     fn describe(&self) -> String {
-        format!("{}, {}/s", self.reach().describe(), self.limit)
+        format!("{}, {}/s", self.links().describe(), self.limit)
     }
 
-    fn on_links(&self) -> Option<OnLinks> {
-        Some(OnLinks::Slowed)
-    }
-
-    fn own_problems(&self, nodes: u16) -> Vec<Problem> {
+    fn validate(&self, nodes: u16) -> Vec<Problem> {
         Problem::found(&[self.scope.check(nodes)])
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let shape = LinkProfile { bytes_per_second: Some(self.limit.0), ..LinkProfile::default() };
-        self.reach().slowed(shape, effect, view, rng)
+        let profile =
+            LinkProfile { bytes_per_second: Some(self.limit.0), ..LinkProfile::default() };
+        self.links().slow_down(profile, effect, view, rng)
     }
 }
 
-/// Chunks waited for each other.
-fn effect(_shape: &LinkProfile, seen: DelayStats, lasted: Duration) -> Evidence {
+/// Requires that some chunks waited for the limit, and that none was delivered early.
+fn effect(_profile: &LinkProfile, seen: DelayStats, lasted: Duration) -> Evidence {
     if seen.early > 0 {
         return Err(format!("{} chunks of bytes did not wait for the limit", seen.early));
     }

@@ -1,9 +1,9 @@
-//! The `half-open` fault: one end of a connection is gone, and the other end is never told.
+//! The `half-open` fault: one end of a connection is reset, and the other end is not notified.
 //!
-//! RFC 793, section 3.4, calls a connection half-open whose one end has "closed or aborted the
-//! connection at its end without the knowledge of the other": a machine that lost its power and
-//! came back, a balancer that forgot its table. A one-way `partition` is another thing: there both
-//! ends have the connection, and one direction of it stands still.
+//! RFC 793, section 3.4, calls a connection half-open if one end has "closed or aborted the
+//! connection at its end without the knowledge of the other", as after a reboot or when a load
+//! balancer loses its table. This differs from a one-way `partition`, where both ends keep the
+//! connection and one direction stalls.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -11,46 +11,50 @@ use splitbrain_reports::record::OnLinks;
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::support::links::Reach;
+use crate::faults::support::links::{NodeLinks, Scope};
 use crate::faults::support::traffic::{Counters, connections, each_part};
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault, Scope, Selector,
+    Action, ClusterView, Evidence, Fault, FaultContext, Needs, Problem, ResolvedFault, Selector,
     Skip,
 };
 use crate::testbed::network::HalfOpen as Silence;
 
-/// Parameters of a `half-open`.
+/// Resets the connections of nodes at their own end only; the other ends do not notice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HalfOpen {
-    /// Who forgets its connections.
+    /// The nodes that lose their connections.
     pub node: Selector,
-    /// Those to whom.
+    /// The links whose connections are affected.
     #[serde(default)]
     pub scope: Scope,
 }
 
 impl HalfOpen {
-    fn reach(&self) -> Reach {
-        Reach { node: self.node.clone(), direction: None, scope: self.scope }
+    fn links(&self) -> NodeLinks {
+        NodeLinks { node: self.node.clone(), direction: None, scope: self.scope }
     }
 }
 
 impl Fault for HalfOpen {
+    fn examples() -> Vec<Self> {
+        Selector::ROLES.map(|node| HalfOpen { node, scope: Scope::Peers }).into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::proxies(OnLinks::Reset)
+    }
+
     fn describe(&self) -> String {
-        self.reach().describe()
+        self.links().describe()
     }
 
-    fn on_links(&self) -> Option<OnLinks> {
-        Some(OnLinks::Reset)
-    }
-
-    fn own_problems(&self, nodes: u16) -> Vec<Problem> {
+    fn validate(&self, nodes: u16) -> Vec<Problem> {
         Problem::found(&[self.scope.check(nodes)])
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let (victims, links) = self.reach().resolve(view, rng)?;
+        let (victims, links) = self.links().resolve(view, rng)?;
         Ok(ResolvedFault { links, ..ResolvedFault::new(victims, Forgetting::default()) })
     }
 }
@@ -58,7 +62,7 @@ impl Fault for HalfOpen {
 #[derive(Default)]
 struct Forgetting {
     before: Counters,
-    /// The ends that hear nothing, while the fault is in force.
+    /// Keeps the surviving ends open and silent until it is dropped.
     silence: Silence,
 }
 

@@ -1,4 +1,4 @@
-//! The `reset` fault: established connections end, as if a middlebox had forgotten them.
+//! The `reset` fault: established connections are reset, as if a middlebox had dropped them.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -7,47 +7,52 @@ use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
-use crate::faults::support::links::Reach;
+use crate::faults::support::links::{NodeLinks, Scope};
 use crate::faults::support::traffic::{Counters, connections, each_part};
 use crate::faults::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
-    Scope, Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, Problem,
+    ResolvedFault, Selector, Skip,
 };
 
-/// The shortest time between two resets: a connection must be able to carry a request.
+/// The shortest interval between resets that still lets a connection carry a request.
 const AGAIN_MIN: Time = Time::from_millis(10);
 
-/// Parameters of a `reset`.
+/// Resets the established connections of nodes, once or repeatedly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Reset {
-    /// Whose connections.
+    /// The nodes whose connections are reset.
     pub node: Selector,
-    /// Those to whom.
+    /// The links whose connections are reset.
     #[serde(default)]
     pub scope: Scope,
-    /// Time between two resets while the fault is in force; once where it is not said.
+    /// The interval at which the reset is repeated, at least 10ms. By default it happens once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub again: Option<Time>,
 }
 
 impl Reset {
-    fn reach(&self) -> Reach {
-        Reach { node: self.node.clone(), direction: None, scope: self.scope }
+    fn links(&self) -> NodeLinks {
+        NodeLinks { node: self.node.clone(), direction: None, scope: self.scope }
     }
 }
 
 impl Fault for Reset {
+    fn examples() -> Vec<Self> {
+        let again = Some(Time::from_millis(100));
+        Selector::ROLES.map(|node| Reset { node, scope: Scope::PeersAndClients, again }).into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::proxies(OnLinks::Reset)
+    }
+
     fn describe(&self) -> String {
         let again = self.again.map(|again| format!(", every {again}"));
-        format!("{}{}", self.reach().describe(), again.unwrap_or_default())
+        format!("{}{}", self.links().describe(), again.unwrap_or_default())
     }
 
-    fn on_links(&self) -> Option<OnLinks> {
-        Some(OnLinks::Reset)
-    }
-
-    fn own_problems(&self, nodes: u16) -> Vec<Problem> {
+    fn validate(&self, nodes: u16) -> Vec<Problem> {
         let is_often = self.again.is_some_and(|again| again < AGAIN_MIN);
         let often = format!("expected {AGAIN_MIN} or more between two resets");
         let help = "to block links completely, use `partition`";
@@ -55,7 +60,7 @@ impl Fault for Reset {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let (victims, links) = self.reach().resolve(view, rng)?;
+        let (victims, links) = self.links().resolve(view, rng)?;
         let resetting = Resetting { again: self.again, before: Counters::default() };
         Ok(ResolvedFault { links, ..ResolvedFault::new(victims, resetting) })
     }

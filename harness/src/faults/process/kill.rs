@@ -1,4 +1,4 @@
-//! The `kill` fault: SIGKILL, and a restart on the same data after a while.
+//! The `kill` fault: SIGKILL, then a restart on the same data.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -7,21 +7,28 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::replaced::Replaced;
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
+    Skip, Victims,
 };
 use crate::testbed::interface::at_all;
 
-/// Parameters of a `kill`.
+/// Kills nodes with SIGKILL, and restarts them on the same data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Kill {
-    /// Who is killed.
+    /// The nodes to kill.
     pub node: Selector,
 }
 
 impl Fault for Kill {
-    fn victim_serves(&self) -> bool {
-        false
+    fn examples() -> Vec<Self> {
+        [Selector::Leader, Selector::Follower, Selector::Majority, Selector::All]
+            .map(|node| Kill { node })
+            .into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { blocks_clients: true, victims: Victims::Processes, ..Needs::of(&[Feature::Kill]) }
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
@@ -32,7 +39,7 @@ impl Fault for Kill {
 #[derive(Default)]
 struct Killing {
     before: Replaced,
-    /// Processes of the victims that lived on.
+    /// Processes of the victims that survived the kill.
     left: Vec<(NodeId, u32)>,
 }
 
@@ -50,7 +57,7 @@ impl Action for Killing {
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        // All at once: a majority that waits for its second node must not wait for its first.
+        // Restart concurrently: a node may not become ready until a majority is running.
         at_all(site.victims, |node| site.restart(node)).await
     }
 

@@ -1,4 +1,4 @@
-//! The `pause` fault: SIGSTOP, and SIGCONT after a while.
+//! The `pause` fault: SIGSTOP, then SIGCONT.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -6,21 +6,26 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
+    Skip, Victims,
 };
 use crate::testbed::interface::at_all;
 
-/// Parameters of a `pause`.
+/// Freezes nodes with SIGSTOP, and resumes them with SIGCONT.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pause {
-    /// Who is paused.
+    /// The nodes to pause.
     pub node: Selector,
 }
 
 impl Fault for Pause {
-    fn victim_serves(&self) -> bool {
-        false
+    fn examples() -> Vec<Self> {
+        Selector::ROLES.map(|node| Pause { node }).into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { blocks_clients: true, victims: Victims::Processes, ..Needs::of(&[Feature::Pause]) }
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

@@ -9,31 +9,39 @@ use super::stop::stopped;
 use crate::config::units::Time;
 use crate::faults::support::replaced::Replaced;
 use crate::faults::{
-    Action, ActivePeriod, Aimed, ClusterView, Evidence, Fault, FaultContext, ResolvedFault,
-    Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, HasSelector, Needs,
+    ResolvedFault, Selector, Skip,
 };
 use crate::testbed::host::local::ExitStatus;
 
-/// Parameters of a `rolling-restart`.
+/// Restarts every node with SIGTERM, one after the other, the leader last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RollingRestart {
     /// How long each node stays down.
     pub down: Time,
-    /// How long the next one is left alone after a node answers again.
+    /// The wait between a restarted node's first answer and the stop of the next node.
     #[serde(default)]
     pub apart: Time,
 }
 
-impl Aimed for RollingRestart {}
+impl HasSelector for RollingRestart {}
 
 impl Fault for RollingRestart {
+    fn examples() -> Vec<Self> {
+        vec![RollingRestart { down: Time::from_millis(50), apart: Time::from_millis(50) }]
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::of(&[Feature::OwnProcesses])
+    }
+
     fn describe(&self) -> String {
         format!("every node, {} each", self.down)
     }
 
-    fn shortest(&self, nodes: u16) -> Time {
-        // The last one is started by the heal.
+    fn min_duration(&self, nodes: u16) -> Time {
+        // The heal starts the last node.
         (1..nodes).fold(Time::ZERO, |sum, _| sum.plus(self.down).plus(self.apart))
     }
 
@@ -48,7 +56,7 @@ struct Rolling {
     fault: RollingRestart,
     order: Vec<NodeId>,
     is_down: Option<NodeId>,
-    /// Who was rolled, the process before, and how it ended.
+    /// Each stopped node, with its old process and that process's exit status.
     rolled: Vec<(NodeId, Replaced, Option<ExitStatus>)>,
 }
 
@@ -91,7 +99,7 @@ impl Action for Rolling {
             }
             self.stop(site, next).await?;
         }
-        // The last one is started by the heal.
+        // The heal starts the last node.
         force.lasts(self.fault.down.duration()).await;
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The `slow` fault: SIGSTOP and SIGCONT by turns, so that a node lives but is late for all.
+//! The `slow` fault: alternating SIGSTOP and SIGCONT, so that a node stays alive but responds late.
 
 use std::time::{Duration, Instant};
 
@@ -9,41 +9,50 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
-    Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
+    ResolvedFault, Selector, Skip, Victims,
 };
 use crate::testbed::host::local::process_table::Entry;
 use crate::testbed::interface::at_all;
 
-/// The shortest turn: below it the signals themselves, some hundred microseconds each and
-/// milliseconds on a busy machine, would be what is measured.
+/// The shortest phase. Delivering a signal takes up to milliseconds on a busy machine, which would
+/// dominate a shorter one.
 const TURN_MIN: Time = Time::from_millis(5);
 
-/// The longest turn: beyond it `pause` says better what is meant.
+/// The longest phase. Beyond it, `pause` is the better fault.
 const TURN_MAX: Time = Time::from_secs(10);
 
-/// Parameters of a `slow`.
+/// Slows nodes down by stopping and resuming them many times a second.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Slow {
-    /// Who is slow.
+    /// The nodes to slow down.
     pub node: Selector,
-    /// How long it stands still each time.
+    /// The length of each stopped phase, 5ms to 10s.
     pub stopped: Time,
-    /// How long it runs each time.
+    /// The length of each running phase, 5ms to 10s.
     pub running: Time,
 }
 
 impl Fault for Slow {
+    fn examples() -> Vec<Self> {
+        let (stopped, running) = (Time::from_millis(60), Time::from_millis(30));
+        Selector::ROLES.map(|node| Slow { node, stopped, running }).into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { victims: Victims::Processes, ..Needs::of(&[Feature::OwnProcesses]) }
+    }
+
     fn describe(&self) -> String {
         format!("{}, {} stopped of {}", self.node, self.stopped, self.stopped.plus(self.running))
     }
 
-    fn shortest(&self, _nodes: u16) -> Time {
+    fn min_duration(&self, _nodes: u16) -> Time {
         self.stopped.plus(self.running).plus(self.stopped)
     }
 
-    fn own_problems(&self, _nodes: u16) -> Vec<Problem> {
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let turns = [("stopped", self.stopped), ("running", self.running)];
         let problems = turns.map(|(key, turn)| {
             let is_wrong = !(TURN_MIN..=TURN_MAX).contains(&turn);
@@ -65,19 +74,18 @@ struct Slowing {
     runs: Turns,
 }
 
-/// What was seen at the ends of the turns of one kind.
+/// Statistics of the stopped phases, or of the running phases.
 #[derive(Default)]
 struct Turns {
-    /// How many there were.
     count: u32,
-    /// At how many of them every victim was as it should be.
+    /// The number of phases at whose end every victim was in the expected state.
     as_asked: u32,
-    /// How long they lasted together, by our clock.
+    /// The total duration of the phases.
     lasted: Duration,
 }
 
 impl Slowing {
-    /// Lets a turn last; whether the fault is still in force then.
+    /// Waits for the end of one phase and records it. Returns whether the fault is still active.
     async fn turn(
         &mut self,
         site: &FaultContext<'_>,

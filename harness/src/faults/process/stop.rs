@@ -1,4 +1,4 @@
-//! The `stop` fault: SIGTERM, and a restart on the same data after a while.
+//! The `stop` fault: SIGTERM, then a restart on the same data.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -7,22 +7,31 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::replaced::Replaced;
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, ResolvedFault, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
+    Skip, Victims,
 };
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::interface::at_all;
 
-/// Parameters of a `stop`.
+/// Stops nodes with SIGTERM, and restarts them on the same data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Stop {
-    /// Who is stopped.
+    /// The nodes to stop.
     pub node: Selector,
 }
 
 impl Fault for Stop {
-    fn victim_serves(&self) -> bool {
-        false
+    fn examples() -> Vec<Self> {
+        Selector::ROLES.map(|node| Stop { node }).into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs {
+            blocks_clients: true,
+            victims: Victims::Processes,
+            ..Needs::of(&[Feature::OwnProcesses])
+        }
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
@@ -46,7 +55,7 @@ impl Action for Stopping {
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        // One that would not end still runs, and two processes must not share its data.
+        // Skip nodes that ignored SIGTERM: two processes must not share a data directory.
         let ended = site.victims.iter().filter(|node| site.exit(**node).is_some());
         at_all(ended, |node| site.restart(node)).await
     }
@@ -56,7 +65,8 @@ impl Action for Stopping {
     }
 }
 
-/// All of them ended by themselves, and others stand where they stood.
+/// Verifies that each node exited without SIGKILL and was restarted. Returns one line of evidence
+/// per node.
 pub(crate) fn stopped(
     ends: &[(NodeId, Option<ExitStatus>)],
     before: &Replaced,

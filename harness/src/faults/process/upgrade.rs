@@ -1,5 +1,5 @@
-//! The `upgrade` fault: nodes are stopped and started as another program on the same data, and
-//! back.
+//! The `upgrade` fault: nodes are restarted with another program on the same data, and optionally
+//! downgraded again.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -13,35 +13,35 @@ use super::stop::stopped;
 use crate::config::units::Time;
 use crate::faults::support::replaced::Replaced;
 use crate::faults::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Problem, ResolvedFault,
-    Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
+    ResolvedFault, Selector, Skip,
 };
 use crate::store::program::program_of;
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::{Program, Replacement};
 
-/// The word for a copy of the target's own program.
+/// The value of `to` that means a copy of the target's own program.
 const COPY: &str = "copy";
 
-/// How long going back may take by what is asked of it, all nodes together: the heals of a run are
-/// bounded by twice that, and a start takes time of its own.
+/// The limit on the total of `down` and `apart` during a downgrade. The injector bounds the whole
+/// heal, which also includes the time that nodes take to start.
 const BACK_MAX: Time = Time::from_secs(10);
 
-/// Parameters of an `upgrade`.
+/// Restarts nodes with another program on the same data, one after the other, the leader last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Upgrade {
-    /// Who runs the other program, one node after the other, the leader last.
+    /// The nodes to upgrade.
     pub node: Selector,
     /// The other program: a path, a name on `PATH`, or `copy` for a copy of the target's own.
     pub to: String,
-    /// Whether the heal brings the target's own program back: a downgrade.
+    /// Whether the heal downgrades the nodes to the target's own program.
     #[serde(default = "yes")]
     pub back: bool,
     /// How long each node stays down.
     #[serde(default)]
     pub down: Time,
-    /// How long the next one is left alone after a node answers again.
+    /// The wait between a restarted node's first answer and the stop of the next node.
     #[serde(default)]
     pub apart: Time,
 }
@@ -50,24 +50,35 @@ fn yes() -> bool {
     true
 }
 
+impl Upgrade {
+    fn replacement(&self) -> Replacement {
+        match self.to.as_str() {
+            COPY => Replacement::Copy,
+            // If no such file exists, search `PATH` and the directory of splitbrain.
+            program => Replacement::File(match Path::new(program).exists() {
+                true => PathBuf::from(program),
+                false => program_of(program).unwrap_or_else(|_| PathBuf::from(program)),
+            }),
+        }
+    }
+}
+
 impl Fault for Upgrade {
+    fn examples() -> Vec<Self> {
+        let (down, apart) = (Time::ZERO, Time::ZERO);
+        vec![Upgrade { node: Selector::Follower, to: COPY.to_string(), back: true, down, apart }]
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { program: Some(self.replacement()), ..Needs::of(&[Feature::OwnProcesses]) }
+    }
+
     fn describe(&self) -> String {
         let back = if self.back { " and back" } else { "" };
         format!("{} to {}{back}", self.node, self.to)
     }
 
-    fn replacement(&self) -> Option<Replacement> {
-        Some(match self.to.as_str() {
-            COPY => Replacement::Copy,
-            // By its name on PATH or beside splitbrain, if there is no such file here.
-            program => Replacement::File(match Path::new(program).exists() {
-                true => PathBuf::from(program),
-                false => program_of(program).unwrap_or_else(|_| PathBuf::from(program)),
-            }),
-        })
-    }
-
-    fn own_problems(&self, nodes: u16) -> Vec<Problem> {
+    fn validate(&self, nodes: u16) -> Vec<Problem> {
         let each = self.down.plus(self.apart);
         let all = u64::from(each.as_millis()) * u64::from(nodes);
         let is_long = all > u64::from(BACK_MAX.as_millis());
@@ -94,24 +105,24 @@ impl Fault for Upgrade {
 struct Upgrading {
     fault: Upgrade,
     order: Vec<NodeId>,
-    /// In the order in which they were begun.
+    /// The upgrades started so far, in order.
     swaps: Vec<Swap>,
 }
 
-/// One node that was stopped to be started as the other program.
+/// The upgrade of one node.
 struct Swap {
     node: NodeId,
     process: Replaced,
     end: Option<ExitStatus>,
     before: Option<Program>,
-    /// What ran as the other program, once it was started.
+    /// The program that ran after the upgrade.
     other: Option<Program>,
-    /// What runs after the way back.
+    /// The program that ran after the downgrade.
     after: Option<Program>,
 }
 
 impl Upgrading {
-    /// Stops a node and starts it as the other program.
+    /// Stops a node and restarts it with the other program.
     async fn forth(
         &mut self,
         site: &FaultContext<'_>,
@@ -126,7 +137,7 @@ impl Upgrading {
         if end.is_none() {
             return Ok(());
         }
-        site.install(node, self.fault.replacement().as_ref()).await?;
+        site.install(node, Some(&self.fault.replacement())).await?;
         force.lasts(self.fault.down.duration()).await;
         site.restart(node).await?;
         if let Some(swap) = self.swaps.last_mut() {
@@ -139,7 +150,7 @@ impl Upgrading {
 #[async_trait]
 impl Action for Upgrading {
     async fn inject(&mut self, _site: &FaultContext<'_>) -> anyhow::Result<()> {
-        // In force from the first node on; all of it is done while it lasts.
+        // All the work happens in `sustain`, so the fault counts as active from the first node on.
         Ok(())
     }
 
@@ -167,9 +178,9 @@ impl Action for Upgrading {
             site.terminate(swap.node).await?;
             site.install(swap.node, None).await?;
             tokio::time::sleep(self.fault.down.duration()).await;
-            // One that would not end still runs, and two processes must not share its data.
+            // Skip a node that ignored SIGTERM: two processes must not share a data directory.
             if site.exit(swap.node).is_some() {
-                // One that does not come back keeps no other from going back.
+                // Downgrade the remaining nodes even if this one fails to start.
                 back = back.and(site.restart(swap.node).await);
             }
             swap.after = site.program(swap.node).await;
@@ -191,7 +202,7 @@ impl Action for Upgrading {
 }
 
 impl Swap {
-    /// What one node ran, as the kernel saw it.
+    /// Returns the evidence for this node: the programs that the kernel reported for it.
     fn seen(&self, back: bool, site: &FaultContext<'_>) -> Evidence {
         let node = self.node;
         let [process] = &stopped(&[(node, self.end)], &self.process, site)?[..] else {
@@ -225,7 +236,7 @@ impl Swap {
     }
 }
 
-/// The first digits of a hash: enough to tell two builds apart.
+/// Returns a prefix of the program's hash that is long enough to tell builds apart.
 fn short(program: &Program) -> &str {
     program.sha256.get(..12).unwrap_or(&program.sha256)
 }

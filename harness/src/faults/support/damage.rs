@@ -19,7 +19,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::disk_counters::DiskWatch;
 use super::replaced::Replaced;
 use super::stored_byte::{Bytes, LEAST, StoredByte};
-use crate::faults::{Action, Evidence, FaultContext, Problem, Selector};
+use crate::faults::{Action, Evidence, FaultContext, Feature, Needs, Problem, Selector};
 use crate::results::nofollow::{self, Dir};
 use crate::results::sparse::{self, Links};
 use crate::store::files::{FilePattern, FileRole, Files, files_of};
@@ -39,6 +39,12 @@ pub(crate) enum Damage {
     Truncate(u32),
     /// Files are as they were so long before.
     Rollback(Duration),
+}
+
+/// Returns the needs of a fault that damages `files`.
+pub(crate) fn needs(files: Option<&Files>) -> Needs {
+    let files = files.and_then(Files::role);
+    Needs { files, blocks_clients: true, ..Needs::of(&[Feature::OwnProcesses]) }
 }
 
 /// Only one node may be damaged: no store can survive damage on a majority of disks.

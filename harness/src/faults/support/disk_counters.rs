@@ -1,5 +1,5 @@
-//! The evidence of faults of disks: the counters of the nodes' file layers, held against those of
-//! before, and how a process ended that did not bear it.
+//! Evidence for disk faults: the change in the file layers' counters during the fault, and the exit
+//! status of nodes that did not survive it.
 
 use std::time::Duration;
 
@@ -9,31 +9,30 @@ use crate::faults::FaultContext;
 use crate::store::disk::{DiskOrders, DiskReport};
 use crate::testbed::interface::at_all;
 
-/// How long a process that was told of a failure may take to end before it is said to have gone on.
+/// How long to wait for a node to exit after an I/O error, before reporting that it kept running.
 const END_WITHIN: Duration = Duration::from_secs(1);
 
-/// Gives the file layers of all victims the same orders, in place of those before.
+/// Replaces the orders of all victims' file layers.
 pub(crate) async fn order_disks(site: &FaultContext<'_>, orders: DiskOrders) -> anyhow::Result<()> {
     at_all(site.victims, |node| site.order_disk(node, orders.clone())).await
 }
 
-/// What the layers of some nodes had counted at a moment.
+/// A snapshot of the counters of the victims' file layers.
 #[derive(Default)]
 pub(crate) struct DiskWatch {
     before: Vec<(NodeId, DiskReport)>,
-    /// How those ended that ended by themselves since.
+    /// The victims that have exited since the snapshot, with their exit status.
     ended: Vec<(NodeId, String)>,
 }
 
 impl DiskWatch {
-    /// Looks at the counters before anything is done.
+    /// Reads the current counters.
     pub(crate) fn look(site: &FaultContext<'_>) -> DiskWatch {
         let report = |node: &NodeId| (*node, site.disk_report(*node).unwrap_or_default());
         DiskWatch { before: site.victims.iter().map(report).collect(), ended: Vec::new() }
     }
 
-    /// Waits, bounded, for the end of some of the nodes: they ran into something that should end them,
-    /// and it is on its way.
+    /// Waits briefly for `nodes` to exit. They have hit an I/O error that is likely to be fatal.
     pub(crate) async fn await_ends(&self, site: &FaultContext<'_>, nodes: &[NodeId]) {
         let deadline = tokio::time::Instant::now() + END_WITHIN;
         while nodes.iter().any(|node| site.exit(*node).is_none())
@@ -43,14 +42,14 @@ impl DiskWatch {
         }
     }
 
-    /// Remembers which of the nodes have no process any more, and how it ended.
+    /// Records which victims have exited, and how.
     pub(crate) fn note_ends(&mut self, site: &FaultContext<'_>) {
         let nodes = self.before.iter().map(|(node, _)| *node);
         let ends = nodes.filter_map(|node| Some((node, site.exit(node)?.to_string())));
         self.ended = ends.collect();
     }
 
-    /// By how much a counter has grown since, for each node.
+    /// Returns the growth of a counter since the snapshot, for each victim.
     pub(crate) fn grown<'a>(
         &'a self,
         site: &'a FaultContext<'a>,
@@ -62,12 +61,13 @@ impl DiskWatch {
         })
     }
 
-    /// By how much a counter has grown since, at all nodes together.
+    /// Returns the growth of a counter since the snapshot, summed over all victims.
     pub(crate) fn total(&self, site: &FaultContext<'_>, counter: fn(&DiskReport) -> u64) -> u64 {
         self.grown(site, counter).map(|(_, growth)| growth).sum()
     }
 
-    /// By how much a counter has grown since, for each node; or a node that did not run into the fault.
+    /// Returns the growth of a counter for each victim, or the first victim whose counter did not
+    /// grow.
     pub(crate) fn met_by_all(
         &self,
         site: &FaultContext<'_>,
@@ -77,7 +77,7 @@ impl DiskWatch {
         grown.map(|(node, calls)| if calls > 0 { Ok((node, calls)) } else { Err(node) }).collect()
     }
 
-    /// The nodes of which a counter has grown since: they ran into the fault.
+    /// Returns the victims whose counter has grown.
     pub(crate) fn met(
         &self,
         site: &FaultContext<'_>,
@@ -86,12 +86,12 @@ impl DiskWatch {
         self.grown(site, counter).filter(|(_, calls)| *calls > 0).map(|(node, _)| node).collect()
     }
 
-    /// Whether a node had ended by itself.
+    /// Returns whether `node` had exited when the exits were recorded.
     pub(crate) fn ended(&self, node: NodeId) -> bool {
         self.ended.iter().any(|(ended, _)| *ended == node)
     }
 
-    /// What became of the process of a node, in words.
+    /// Describes whether `node` exited, and how.
     pub(crate) fn fate(&self, node: NodeId) -> String {
         match self.ended.iter().find(|(ended, _)| *ended == node) {
             Some((_, how)) => format!("{node} ended with {how}"),

@@ -1,150 +1,125 @@
-//! Faults of links that are no partition: which links they reach, those of some nodes, and what
-//! is done to links to make them slow.
+//! The keys with which network faults select links: `node`, `direction` and `scope`.
 
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
+use std::fmt;
 
-use async_trait::async_trait;
-use rand_xoshiro::rand_core::Rng;
+use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use super::traffic::{Counters, each_part};
-use crate::faults::network::partition::links_of;
-use crate::faults::{
-    Action, ClusterView, Direction, Evidence, FaultContext, ResolvedFault, Scope, Selector, Skip,
-};
-use crate::testbed::network::{DelayStats, LinkProfile};
+use crate::faults::{Check, ClusterView, Selector, Skip};
+use splitbrain_reports::record::Party;
 
-/// Links of nodes, by direction and scope. Not written itself: its parts are keys of a fault.
-#[derive(Clone, Debug)]
-pub(crate) struct Reach {
-    /// Whose links.
+/// A direction of traffic, as seen from the victims.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Direction {
+    /// The traffic that the victims send.
+    Outbound,
+    /// The traffic that the victims receive.
+    Inbound,
+}
+
+impl fmt::Display for Direction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Direction::Outbound => "outbound",
+            Direction::Inbound => "inbound",
+        })
+    }
+}
+
+/// The kinds of link that a fault affects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Scope {
+    /// Links between nodes. Clients still reach the victims.
+    #[default]
+    #[serde(rename = "peers")]
+    Peers,
+    /// Links between nodes, and links between the victims and their clients.
+    #[serde(rename = "peers+clients")]
+    PeersAndClients,
+    /// Only links between the victims and their clients.
+    #[serde(rename = "clients")]
+    Clients,
+}
+
+impl Scope {
+    pub(crate) fn has_clients(self) -> bool {
+        self != Scope::Peers
+    }
+
+    /// Checks that a cluster of `nodes` nodes has links in this scope.
+    pub(crate) fn check(self, nodes: u16) -> Check<'static> {
+        let has_none = nodes < 2 && !self.has_clients();
+        (has_none, &[], "a cluster of one node has no links between nodes", "add `scope: clients`")
+    }
+
+    /// Returns the suffix that this scope adds to the description of a fault.
+    pub(crate) fn suffix(self) -> &'static str {
+        match self {
+            Scope::Peers => "",
+            Scope::PeersAndClients => ", clients too",
+            Scope::Clients => ", clients only",
+        }
+    }
+}
+
+/// All links of the selected nodes that match a direction and a scope.
+pub(crate) struct NodeLinks {
     pub(crate) node: Selector,
-    /// Which direction, as the nodes see it; both where it is not said.
+    /// `None` means both directions.
     pub(crate) direction: Option<Direction>,
-    /// To whom.
     pub(crate) scope: Scope,
 }
 
-impl Reach {
+impl NodeLinks {
     pub(crate) fn describe(&self) -> String {
         let direction = self.direction.map(|direction| format!(" {direction}"));
-        format!("{}{}{}", self.node, direction.unwrap_or_default(), self.scope.words())
+        format!("{}{}{}", self.node, direction.unwrap_or_default(), self.scope.suffix())
     }
 
-    /// The victims and their links, both sorted.
+    /// Returns the victims and their links, both sorted.
     pub(crate) fn resolve(
         &self,
         view: &ClusterView,
         rng: &mut Stream,
     ) -> Result<(Vec<NodeId>, Vec<Link>), Skip> {
         let victims = self.node.pick(view, rng)?;
-        let links = links_of(&view.nodes, &victims, self.direction, self.scope);
+        let has_victim = |from, to| victims.contains(&from) || victims.contains(&to);
+        let links = select_links(&view.nodes, &victims, self.direction, self.scope, &has_victim);
         Ok((victims, links))
     }
-
-    /// The fault that makes these links slow, and judges what was seen of it.
-    pub(crate) fn slowed(
-        &self,
-        shape: LinkProfile,
-        judge: Judge,
-        view: &ClusterView,
-        rng: &mut Stream,
-    ) -> Result<ResolvedFault, Skip> {
-        let (victims, links) = self.resolve(view, rng)?;
-        let slowing = Slowing {
-            shape: LinkProfile { seed: rng.next_u64(), ..shape },
-            judge,
-            before: Counters::default(),
-            began: Instant::now(),
-            seen: Err("nothing was measured".to_string()),
-            hit: Vec::new(),
-            lasted: Duration::ZERO,
-        };
-        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, slowing) })
-    }
 }
 
-/// Makes links slow and says what was seen of it: `delay` and `bandwidth`.
-struct Slowing {
-    shape: LinkProfile,
-    judge: Judge,
-    before: Counters,
-    began: Instant,
-    /// What all links together showed, and how many bytes passed them in all; or why that proves
-    /// nothing.
-    seen: Result<(DelayStats, u64), String>,
-    /// The links on which something was slowed.
-    hit: Vec<Link>,
-    lasted: Duration,
-}
-
-/// Bytes that may pass a link above its limit, since the proxy had read them when it began: what
-/// one read takes from each of a few connections.
-const UNDER_WAY: f64 = 256.0 * 1024.0;
-
-/// What is to be said of chunks and ends that were slowed for so long; there was at least one.
-pub(crate) type Judge = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
-
-impl Slowing {
-    fn look(&mut self, site: &FaultContext<'_>) -> Result<(DelayStats, u64), String> {
-        let mut all = DelayStats::default();
-        let mut passed = 0;
-        for (link, since) in self.before.since(site)? {
-            if let Some(limit) = self.shape.bytes_per_second
-                && since.passed as f64 > limit as f64 * self.lasted.as_secs_f64() + UNDER_WAY
-            {
-                return Err(format!("{} bytes passed on {link}, above the limit", since.passed));
-            }
-            let was_hit = match self.shape.close.is_zero() {
-                true => since.slowed.chunks > 0,
-                // Clients keep their connections for a whole run, so there may be no end to delay.
-                false => since.slowed.ends > 0 || !link.is_between_nodes() && since.passed > 0,
-            };
-            if was_hit {
-                self.hit.push(link);
-            }
-            all.add(since.slowed);
-            passed += since.passed;
-        }
-        Ok((all, passed))
+/// Returns the links that match `direction` and `scope`, sorted and unique: those between nodes
+/// that `is_affected` accepts, and those between the victims and their clients.
+pub(crate) fn select_links(
+    nodes: &[NodeId],
+    victims: &[NodeId],
+    direction: Option<Direction>,
+    scope: Scope,
+    is_affected: &dyn Fn(NodeId, NodeId) -> bool,
+) -> Vec<Link> {
+    let mut links = BTreeSet::new();
+    if scope != Scope::Clients {
+        // A victim that is not a node, such as a lock service, has links to all nodes.
+        let all: BTreeSet<NodeId> = nodes.iter().chain(victims).copied().collect();
+        let pairs = all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to)));
+        let pairs = pairs.filter(|(from, to)| from != to && is_affected(*from, *to));
+        links.extend(pairs.map(|(from, to)| Link::peers(from, to)));
     }
-}
-
-#[async_trait]
-impl Action for Slowing {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        site.shape(site.links, self.shape).await?;
-        self.before = Counters::look(site, site.links);
-        self.began = Instant::now();
-        Ok(())
+    if scope.has_clients() {
+        links.extend(
+            victims.iter().flat_map(|node| [Link::to_node(*node), Link::to_clients(*node)]),
+        );
     }
-
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.lasted = self.began.elapsed();
-        self.seen = self.look(site);
-        site.unshape(site.links, self.shape).await
-    }
-
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        match self.seen.clone()? {
-            (DelayStats { chunks: 0, ends: 0, .. }, 0) => {
-                Err("no bytes were sent on the links".to_string())
-            }
-            (DelayStats { chunks: 0, ends: 0, .. }, passed) => {
-                Err(format!("{passed} bytes passed, and none were delayed"))
-            }
-            (slowed, _) => {
-                let seen = (self.judge)(&self.shape, slowed, self.lasted)?;
-                each_part(
-                    site,
-                    site.links,
-                    |link| self.hit.contains(&link),
-                    "nothing was delayed",
-                )?;
-                Ok(seen)
-            }
-        }
-    }
+    let is_victim = |party| matches!(party, Party::Node(node) if victims.contains(&node));
+    links.retain(|link| match direction {
+        None => true,
+        Some(Direction::Outbound) => is_victim(link.from),
+        Some(Direction::Inbound) => is_victim(link.to),
+    });
+    links.into_iter().collect()
 }

@@ -5,5 +5,6 @@ pub(crate) mod disk_counters;
 pub(crate) mod links;
 pub(crate) mod power_cut;
 pub(crate) mod replaced;
+pub(crate) mod slow_links;
 pub(crate) mod stored_byte;
 pub(crate) mod traffic;

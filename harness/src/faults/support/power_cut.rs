@@ -1,13 +1,11 @@
-//! A loss of power at some nodes, whole or torn: the action of the faults `disk-loss` and
-//! `disk-torn`.
+//! The action of `disk-loss` and `disk-torn`: a simulated power failure.
 //!
-//! A process that is killed loses nothing that reached the kernel, so a kill alone is none. The
-//! node's file layer keeps apart what a real file system would not have on disk yet, and its next
-//! start undoes that.
+//! A kill alone loses nothing, because written data survives in the page cache. The node's file
+//! layer therefore tracks unsynced changes, and undoes them at the next start.
 //!
-//! A write is synced within a millisecond or two, so a cut at a random moment would mostly find
-//! nothing to take. So the disk is busy first: while the fault is in force syncs do not return, and
-//! what a store acknowledges meanwhile it acknowledges without them. Then the power goes.
+//! A write is usually synced within a few milliseconds, so a cut at a random moment would rarely
+//! lose anything. Therefore syncs are stalled while the fault is active, and the power is cut at
+//! its end. Any write that the store acknowledged in between was not synced.
 
 use std::time::Duration;
 
@@ -21,36 +19,34 @@ use crate::faults::{Action, ActivePeriod, Evidence, FaultContext, Problem, Selec
 use crate::store::disk::{DiskOrders, PowerCut};
 use crate::testbed::interface::at_all;
 
-/// How long the nodes stay down, where a suite does not say: long enough for others to notice.
+/// The default of `down`: long enough for the other nodes to notice.
 const DOWN: Time = Time::from_millis(200);
 
-/// The longest: the heal of a run waits for it.
+/// The limit on `down`, because the end of a run may have to wait that long.
 const DOWN_MAX: Time = Time::from_secs(10);
 
-/// The value of `down` where it is left out.
-pub(crate) fn down() -> Time {
+pub(crate) fn default_down() -> Time {
     DOWN
 }
 
-/// The parameters of both faults in words.
-pub(crate) fn shape(node: &Selector, down: Time) -> String {
+/// Describes the parameters that both faults share.
+pub(crate) fn describe(node: &Selector, down: Time) -> String {
     match down == DOWN {
         true => node.to_string(),
         false => format!("{node}, down {down}"),
     }
 }
 
-/// What makes no sense in the parameters of both faults.
+/// Validates the parameters that both faults share.
 pub(crate) fn problems(down: Time) -> Vec<Problem> {
     let what = format!("a `down` of {down} is out of range: 0s to {DOWN_MAX}");
     let help = "to keep a node down for longer, use `kill`";
     Problem::found(&[(down > DOWN_MAX, &["down"], &what, help)])
 }
 
-/// The action.
 pub(crate) struct Cutting {
     down: Duration,
-    /// What decides which sectors had got to the disk; without it none had.
+    /// The seed that chooses the unsynced sectors that survive. With `None`, none survives.
     torn: Option<u64>,
     before: Replaced,
     watch: DiskWatch,
@@ -82,7 +78,7 @@ impl Action for Cutting {
             let done = site.disk_report(*node).unwrap_or_default().power_cuts;
             let cut = PowerCut {
                 number: done + 1,
-                // No two nodes tear alike.
+                // Give each node its own seed.
                 torn: self.torn.map(|seed| seed.wrapping_add(u64::from(node.0))),
             };
             let orders = DiskOrders { power_cut: Some(cut), ..DiskOrders::default() };
@@ -93,7 +89,7 @@ impl Action for Cutting {
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        // All at once: a majority that waits for its second node must not wait for its first.
+        // Restart concurrently: a node may not become ready until a majority is running.
         at_all(site.victims, |node| site.restart(node)).await
     }
 
@@ -105,7 +101,7 @@ impl Action for Cutting {
                 format!("{node} was killed, but its file layer did not simulate a power failure")
             }
         })?;
-        // A node that refuses what is left on its disk has lost power as well as any other.
+        // The fault also took effect if a node refuses to start on the remaining data.
         let mut seen = replaced.unwrap_or_else(|refused| vec![refused]);
         let bytes = self.watch.total(site, |now| now.lost_bytes);
         let names = self.watch.total(site, |now| now.lost_names);

@@ -1,5 +1,4 @@
-//! The evidence of faults of links: the counters of the target's own traffic, held against those of
-//! before.
+//! Evidence for network faults: the change in the proxies' traffic counters during the fault.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +8,17 @@ use splitbrain_workloads::operation::NodeId;
 use crate::faults::FaultContext;
 use crate::testbed::network::LinkEvidence;
 
-/// What had been counted on some links at a moment.
+/// A snapshot of the counters of some links.
 #[derive(Default)]
 pub(crate) struct Counters(BTreeMap<Link, Option<LinkEvidence>>);
 
 impl Counters {
-    /// Looks at the counters before anything is done.
+    /// Reads the current counters of `links`.
     pub(crate) fn look(site: &FaultContext<'_>, links: &[Link]) -> Counters {
         Counters(links.iter().map(|link| (*link, site.traffic(*link))).collect())
     }
 
-    /// What was counted on each link since, or why that cannot be told.
+    /// Returns the growth of each link's counters since the snapshot.
     pub(crate) fn since(
         &self,
         site: &FaultContext<'_>,
@@ -33,9 +32,9 @@ impl Counters {
     }
 }
 
-/// Checks that a fault met traffic in every part of it: between nodes, and for each victim on its
-/// links to nodes and on its links to clients. `was_hit` says whether it met traffic on a link, and
-/// `nothing` begins the error, such as "no connection was reset".
+/// Verifies that a fault affected traffic in each of its parts: between nodes, and for each victim
+/// on its links to nodes and on its links to clients. `was_hit` returns whether traffic on a link
+/// was affected. `nothing` starts the error message, such as "no connection was reset".
 pub(crate) fn each_part(
     site: &FaultContext<'_>,
     links: &[Link],
@@ -63,8 +62,8 @@ pub(crate) fn each_part(
     Ok(())
 }
 
-/// Whether a node uses the proxies to reach a node that the fault leaves it. A follower that is cut
-/// off together with its leader has no reason to send anything to the other side.
+/// Returns whether `node` uses the proxies to reach a node on its own side of the fault. A follower
+/// that is cut off together with its leader has no reason to contact the other side.
 fn talks_on_its_side(site: &FaultContext<'_>, links: &[Link], node: NodeId) -> bool {
     let own = (1..).map(|other| Link::peers(node, NodeId(other)));
     let mut own = own.map_while(|link| Some((link, site.traffic(link)?)));
@@ -74,12 +73,13 @@ fn talks_on_its_side(site: &FaultContext<'_>, links: &[Link], node: NodeId) -> b
     })
 }
 
-/// Whether a link has ever carried a byte.
+/// Returns whether `link` has ever carried a byte.
 pub(crate) fn has_carried(site: &FaultContext<'_>, link: Link) -> bool {
     site.traffic(link).is_some_and(|seen| seen.passed > 0)
 }
 
-/// How many connections were counted. Each counts on both of its links.
+/// Sums a per-link count of connections. A connection counts on both of its links, but only once in
+/// the sum.
 pub(crate) fn connections(
     seen: &BTreeMap<Link, LinkEvidence>,
     count: impl Fn(&LinkEvidence) -> u64,

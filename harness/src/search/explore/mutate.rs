@@ -69,7 +69,7 @@ pub(super) fn changed(
 /// Faults by the time from which they may begin, numbered, none of them too short for its turns.
 pub(super) fn in_order(base: &PlannedRun, mut faults: Vec<PlannedFault>) -> Vec<PlannedFault> {
     for fault in &mut faults {
-        let shortest = fault.fault.shortest(base.target.nodes).min(room(base));
+        let shortest = fault.fault.min_duration(base.target.nodes).min(room(base));
         let (End::After(lasts) | End::Until { at_most: lasts, .. }) = &mut fault.end;
         if *lasts < shortest {
             *lasts = shortest;
@@ -104,7 +104,7 @@ fn fault(base: &PlannedRun, palette: &[AnyFault], rng: &mut Stream) -> PlannedFa
 
 fn one_of(base: &PlannedRun, palette: &[AnyFault], rng: &mut Stream) -> AnyFault {
     let chosen = palette.choose(rng).expect("a palette holds something");
-    chosen.drawn(base.target.nodes, rng)
+    chosen.randomized(base.target.nodes, rng)
 }
 
 /// How long there is from the first moment of a fault to the last.

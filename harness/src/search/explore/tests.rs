@@ -34,7 +34,7 @@ fn every_kind_of_fault_is_drawn() {
         // What a command does is not for chance to say.
         .filter(|name| !drawn.contains(name) && *name != "command")
         .collect();
-    assert_eq!(missing, Vec::<&str>::new(), "add them to explore/palette.rs");
+    assert_eq!(missing, Vec::<&str>::new(), "their `examples` are missing or invalid");
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub fn by_role(plan: &PlannedRun, lived: &BTreeMap<FaultId, Lived>) -> Again {
 
 /// Who is hit when nobody plays the role of a fault.
 fn stand_in(fault: &PlannedFault, victims: &[NodeId]) -> Option<NodeId> {
-    match (fault.fault.aimed_at(), victims) {
+    match (fault.fault.selector(), victims) {
         (Some(Selector::Leader | Selector::Follower), [victim]) => Some(*victim),
         _ => None,
     }

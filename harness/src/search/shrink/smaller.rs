@@ -63,7 +63,7 @@ pub fn lasting(plan: &PlannedRun, duration: Time) -> PlannedRun {
 /// The shortest load that every fault of a plan can begin in.
 pub fn shortest(plan: &PlannedRun) -> Time {
     let least = |fault: &PlannedFault| {
-        let turns = fault.fault.shortest(plan.target.nodes);
+        let turns = fault.fault.min_duration(plan.target.nodes);
         fault.start.earliest().plus(LEAST_IN_FORCE.max(turns))
     };
     let last = plan.faults.iter().map(least).max().unwrap_or(Time::ZERO);

@@ -18,7 +18,7 @@ pub(super) fn draw(mix: &Mix, nodes: u16, duration: Time, rng: &mut Stream) -> V
     for _ in 0..mix.at_most {
         let pause = rng.random_range(0..=mix.pause.as_millis().saturating_mul(2));
         let Some(FaultSpec { fault, schedule }) = chosen(mix, rng) else { break };
-        let fault = fault.drawn(nodes, rng);
+        let fault = fault.randomized(nodes, rng);
         let (at, before) =
             placed(free.plus(Time::from_millis(pause)), longest(schedule), mix.quiet);
         free = at.plus(longest(schedule));

@@ -85,7 +85,7 @@ impl PlannedRun {
             instruments: self
                 .faults
                 .iter()
-                .filter_map(|planned| planned.fault.instrument())
+                .filter_map(|planned| planned.fault.needs().instrument())
                 .collect(),
             distances: self.regions.iter().flat_map(Regions::distances).collect(),
         }
@@ -256,7 +256,7 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
     let mut faults = Vec::new();
     for FaultSpec { fault, schedule } in &run.faults {
         for start in starts(schedule, duration, rng) {
-            faults.push(PlannedFault::new(fault.drawn(nodes, rng), start, schedule));
+            faults.push(PlannedFault::new(fault.randomized(nodes, rng), start, schedule));
         }
     }
     let drawn = run.mix.iter().flat_map(|drawn| mix::draw(drawn, nodes, duration, rng));

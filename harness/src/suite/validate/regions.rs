@@ -32,7 +32,7 @@ pub(super) fn check(
         }
     }
     for (path, spec) in placed(run_path, run) {
-        let Some(Selector::Region(region)) = spec.fault.aimed_at() else { continue };
+        let Some(Selector::Region(region)) = spec.fault.selector() else { continue };
         if regions.is_none_or(|regions| !regions.nodes.contains_key(&region)) {
             let known = regions.iter().flat_map(|it| it.nodes.keys());
             let known: Vec<String> = known.map(|name| format!("`region {name}`")).collect();

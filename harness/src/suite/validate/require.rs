@@ -80,8 +80,7 @@ fn is_planned(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
     }
     let Some(form) = &required.form else { return true };
     let of_kind = run.possible_faults().filter(|spec| spec.fault.kind() == required.fault);
-    let forms: BTreeSet<&str> =
-        of_kind.map(|spec| spec.fault.form()).filter(|form| !form.is_empty()).collect();
+    let forms: BTreeSet<&str> = of_kind.filter_map(|spec| spec.fault.form()).collect();
     let known = forms.contains(form.as_str());
     if !known {
         problems
@@ -102,9 +101,9 @@ fn is_planned(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
 /// Whether a planned fault may come to count. A selector by name or by chance may hit any role.
 fn may_hit(fault: &AnyFault, required: &Requirement) -> bool {
     let is_meant = fault.kind() == required.fault
-        && required.form.as_ref().is_none_or(|form| form == fault.form());
+        && required.form.as_deref().is_none_or(|form| Some(form) == fault.form());
     is_meant
-        && match (required.hits, fault.aimed_at()) {
+        && match (required.hits, fault.selector()) {
             (Some(role), Some(Selector::Leader)) => role == VictimRole::Leader,
             (Some(role), Some(Selector::Follower)) => role != VictimRole::Leader,
             _ => true,

@@ -7,14 +7,11 @@ use splitbrain_workloads::seed::Seed;
 use crate::config::units::Time;
 use crate::config::{Path, Problems};
 use crate::faults::schedule::{Condition, Keep};
-use crate::faults::{ClusterView, Selector};
+use crate::faults::{ClusterView, Selector, Victims};
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits, plan};
-
-/// Faults that need nothing of a node but that it is a process.
-const ON_PROCESSES: [&str; 5] = ["kill", "stop", "pause", "slow", "command"];
 
 pub(super) fn check(
     problems: &mut Problems,
@@ -31,15 +28,16 @@ pub(super) fn check(
         let kind = spec.fault.kind();
         let path = run_path.key("faults").index(index).key(kind);
         // What runs beside the nodes has a number behind theirs. The links of an agent are its node's.
-        let beside = match spec.fault.aimed_at() {
+        let victims = spec.fault.needs().victims;
+        let beside = match spec.fault.selector() {
             Some(Selector::Node(node))
                 if others
                     .get(&node)
-                    .is_some_and(|it| it.of.is_none() || ON_PROCESSES.contains(&kind)) =>
+                    .is_some_and(|it| it.of.is_none() || victims == Victims::Processes) =>
             {
                 node.0
             }
-            _ if spec.fault.form() == "links" => members + description.services.len() as u16,
+            _ if victims == Victims::LinkEnds => members + description.services.len() as u16,
             _ => nodes,
         };
         check_parameters(problems, &path, spec, beside);
@@ -75,7 +73,7 @@ pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &Faul
 
 /// Only what is aimed at a leader can go after the next one.
 fn check_follow(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
-    if spec.schedule.follow.is_some() && !spec.fault.is_aimed_at_the_leader() {
+    if spec.schedule.follow.is_some() && !spec.fault.targets_leader() {
         let kind = spec.fault.kind();
         let others =
             format!("`follow` needs a fault on the leader, but this {kind} selects other nodes");
@@ -89,7 +87,7 @@ fn check_follow(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
 /// Only what is aimed at one role can have a stand-in, and it must be a node.
 fn check_otherwise(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let Some(node) = spec.schedule.otherwise else { return };
-    if !matches!(spec.fault.aimed_at(), Some(Selector::Leader | Selector::Follower)) {
+    if !matches!(spec.fault.selector(), Some(Selector::Leader | Selector::Follower)) {
         let kind = spec.fault.kind();
         let no_role = format!("`otherwise` needs a fault on a role, but this {kind} selects none");
         problems
@@ -119,7 +117,7 @@ fn check_keep(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16
     let whole = ClusterView::whole(nodes);
     let leaves_one = |trial| {
         let mut rng = Seed(trial).stream("validate");
-        let action = spec.fault.drawn(nodes, &mut rng).resolve(&whole, &mut rng);
+        let action = spec.fault.randomized(nodes, &mut rng).resolve(&whole, &mut rng);
         action.is_ok_and(|action| Keep::Majority.leaves(&whole, &action))
     };
     if spec.schedule.keep == Some(Keep::Majority) && !(0..TRIALS).any(leaves_one) {
@@ -159,7 +157,7 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
             .label("expected one of `at`, `every`, `when`")
             .help("for example `at: 2s`");
     }
-    let prepares = spec.fault.prepares();
+    let prepares = spec.fault.needs().preparation;
     if let Some(at) = schedule.at.filter(|at| at.plus(prepares) >= duration) {
         let late = match prepares {
             Time::ZERO => format!("this {kind} would begin at {at}, after the end of the run"),
@@ -214,7 +212,7 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
 
 /// Whether the fault is in force for long enough to show an effect at all.
 pub(super) fn check_length(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
-    let (longest, shortest) = (plan::longest(&spec.schedule), spec.fault.shortest(nodes));
+    let (longest, shortest) = (plan::longest(&spec.schedule), spec.fault.min_duration(nodes));
     if !longest.is_zero() && longest < shortest {
         let key = if spec.schedule.lasts.is_some() { "for" } else { "at_most" };
         let kind = spec.fault.kind();
@@ -293,7 +291,7 @@ pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &Faul
             }
         }
         let acknowledges = condition.acknowledged_by_victim.is_some() && key == "until";
-        if acknowledges && !spec.fault.victim_serves() {
+        if acknowledges && spec.fault.needs().blocks_clients {
             let kind = spec.fault.kind();
             let silent = format!("no client gets answers from the victim of this {kind}");
             problems

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::similar;
 use crate::config::{Path, Problems};
-use crate::faults::KINDS;
+use crate::faults::Feature;
 use crate::store::description::{Description, Quantity, Setting};
 use crate::store::keys::{self, Scope};
 use crate::store::problems::{self, NameChecker};
@@ -203,24 +203,11 @@ pub(super) fn placed<'r>(path: &Path, run: &'r Run) -> impl Iterator<Item = (Pat
 /// Whether the target can be put under the faults of a run.
 pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind: &TargetKind) {
     for (path, spec) in placed(path, run) {
-        let (name, form) = (spec.fault.kind(), spec.fault.form());
-        let needs_a_leader = spec.needs_a_leader() && !kind.description.reports_leader();
-        let why = match kind.refusal(name, form) {
-            Some(refusal) => refusal.why.clone(),
-            None if needs_a_leader => {
-                "nobody can tell who leads: its description has neither `leader` nor `role`"
-                    .to_string()
-            }
-            None => continue,
-        };
-        let can = KINDS.iter().map(|it| it.name).filter(|it| kind.refusal(it, "").is_none());
-        problems
-            .add(path, format!("the target `{}` does not support this {name}", kind.name))
-            .label(why)
-            .help(match needs_a_leader && kind.refusal(name, form).is_none() {
-                true => "name a node, or `random`, `minority`, `majority` or `all`".to_string(),
-                false => format!("it supports {}", can.collect::<Vec<_>>().join(", ")),
-            });
+        if let Some(refusal) = spec.fault.refusal(&spec.schedule, &kind.description) {
+            let message =
+                format!("the target `{}` does not support this {}", kind.name, spec.fault.kind());
+            problems.add(path, message).label(refusal.reason).help(refusal.help);
+        }
     }
 }
 
@@ -232,7 +219,7 @@ pub(super) fn check_commands(
     known: &NameChecker<'_>,
 ) {
     for (path, spec) in placed(path, run) {
-        for (key, line) in spec.fault.command_lines() {
+        for (key, line) in &spec.fault.needs().commands {
             for problem in known.unknown_in(line, keys::FAULT) {
                 problems.add(path.key(key), problem).help("docs/targets.md lists the names");
             }
@@ -243,7 +230,7 @@ pub(super) fn check_commands(
 /// Whether the target says where the files are that faults damage.
 pub(super) fn check_files(problems: &mut Problems, path: &Path, run: &Run, it: &Description) {
     for (path, spec) in placed(path, run) {
-        let Some(role) = spec.fault.role_of_files().filter(|role| !it.on_disk.contains_key(role))
+        let Some(role) = spec.fault.needs().files.filter(|role| !it.on_disk.contains_key(role))
         else {
             continue;
         };
@@ -265,7 +252,7 @@ pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec
         return;
     }
     for (path, FaultSpec { fault, .. }) in
-        placed(path, run).filter(|(_, it)| it.fault.needs_spare())
+        placed(path, run).filter(|(_, it)| it.fault.needs().has(Feature::SpareNode))
     {
         problems
             .add(path, format!("`{}: {}` needs a spare node", fault.kind(), fault.describe()))

@@ -1,4 +1,4 @@
-//! How a partition is read: the form is the one key of the forms that is given.
+//! The YAML keys of a partition. Exactly one of them selects its form.
 
 use serde::Deserialize;
 use splitbrain_reports::record::Link;
@@ -8,7 +8,7 @@ use super::{Direction, Flap, Members, OneWay, Partition, PartitionForm, Scope, S
 use crate::faults::Selector;
 use crate::testbed::network::DialPolicy;
 
-/// The parameters as they are written.
+/// Cuts links between nodes, or between nodes and clients.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub(super) struct Keys {

@@ -1,4 +1,4 @@
-//! Whether what a partition lists makes sense for a cluster of so many nodes.
+//! Validates the nodes, groups and links that a partition lists explicitly.
 
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
@@ -43,20 +43,20 @@ pub(super) fn link_problems(links: &[Link], nodes: u16) -> Vec<Problem> {
     let unknown = ends_of(links).flat_map(|node| unknown_node(node, nodes, &["links"], ""));
     let own = Problem::found(&[
         (links.is_empty(), &["links"], "no link is named, so nothing is cut", help),
-        (is_twice(links), &["links"], "a link is named twice", help),
+        (has_duplicates(links), &["links"], "a link is named twice", help),
     ]);
     unknown.chain(own).collect()
 }
 
-/// Nodes that the cluster does not have or that are named twice; `None` when all is well.
+/// Reports nodes that do not exist or are listed twice. Returns `None` if there are none.
 fn list_problems(listed: &[NodeId], nodes: u16, key: &'static str) -> Option<Vec<Problem>> {
     let help = "name each node once, or write `random`";
     let unknown = listed.iter().flat_map(|node| unknown_node(*node, nodes, &[key], ""));
-    let twice = Problem::found(&[(is_twice(listed), &[key], "a node is named twice", help)]);
+    let twice = Problem::found(&[(has_duplicates(listed), &[key], "a node is named twice", help)]);
     let problems: Vec<Problem> = unknown.chain(twice).collect();
     (!problems.is_empty()).then_some(problems)
 }
 
-fn is_twice<T: PartialEq>(listed: &[T]) -> bool {
-    (1..listed.len()).any(|place| listed[..place].contains(&listed[place]))
+fn has_duplicates<T: PartialEq>(listed: &[T]) -> bool {
+    (1..listed.len()).any(|index| listed[..index].contains(&listed[index]))
 }

@@ -1,16 +1,14 @@
-//! The `partition` fault: links that hold their bytes for a while.
+//! The `partition` fault: some links stop delivering bytes.
 //!
-//! Whatever its form, a partition comes down to a list of directed links. Bytes are held, never
-//! dropped: a TCP stream that lost bytes and went on would be corrupt, not cut.
+//! Every form of partition resolves to a list of directed links. Their bytes are held, never
+//! dropped, because a TCP stream with a gap would be corrupt.
 
-mod cutting;
-mod drawn;
+mod action;
 mod keys;
+mod layout;
 mod listed;
+mod members;
 mod random;
-mod topology;
-
-use std::fmt;
 
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use serde::{Deserialize, Serialize};
@@ -18,59 +16,62 @@ use splitbrain_reports::record::{Link, OnLinks, Party};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use self::cutting::{Cutting, Redraw};
+use self::action::{Cutting, Redraw};
 use self::keys::Keys;
+use self::layout::Layout;
 use self::listed::{group_problems, link_problems, ring_problems, side_problems};
 use self::random::{all_but_the_largest, ends_of, half_of, random_groups, random_links, shuffled};
-use self::topology::Layout;
 use crate::config::is_default;
 use crate::config::units::Time;
 use crate::faults::selector::{minority, some_free};
-use crate::faults::{Aimed, Check, ClusterView, Fault, Problem, ResolvedFault, Selector, Skip};
+use crate::faults::support::links::{Direction, Scope};
+use crate::faults::{
+    ClusterView, Fault, Feature, HasSelector, Needs, Problem, ResolvedFault, Selector, Skip,
+    Victims,
+};
 use crate::testbed::network::DialPolicy;
 
-pub use self::drawn::Members;
-pub(crate) use self::topology::links_of;
+pub use self::members::Members;
 
-/// Parameters of a `partition`.
+/// Cuts links between nodes, or between nodes and clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Keys")]
 pub struct Partition {
-    /// Who is cut off from whom.
+    /// The nodes that are separated.
     #[serde(flatten)]
     pub form: PartitionForm,
-    /// Which direction is cut, as the victims see it; both where it is not said.
+    /// The direction to cut, as seen from the victims. Both by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub direction: Option<Direction>,
-    /// Whether the victims' clients are cut off from them.
+    /// The links to cut.
     pub scope: Scope,
-    /// What becomes of new connections over a cut link.
+    /// What happens to new connections over a cut link.
     #[serde(skip_serializing_if = "is_default")]
     pub dials: DialPolicy,
-    /// Whether it is cut and healed by turns.
+    /// Cuts and heals the links repeatedly.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flap: Option<Flap>,
 }
 
-/// Who is cut off from whom.
+/// The way in which a partition separates the nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionForm {
-    /// Each of these nodes from every other node.
+    /// Cuts each selected node off from every other node.
     Isolate(Selector),
-    /// Some nodes from all the others.
+    /// Cuts some nodes off from the rest.
     Halves(Members),
-    /// Groups of nodes from each other.
+    /// Cuts groups of nodes off from each other.
     Groups(Members<Vec<NodeId>>),
-    /// These links and no others.
+    /// Cuts exactly these directed links.
     Links(Members<Link>),
-    /// A minority of the nodes from the majority, with the leader on this side.
+    /// Splits the nodes into a minority and a majority, with the leader on the given side.
     LeaderSide(Side),
-    /// Every node hears a majority, and no two hear the same one; the nodes in a ring.
+    /// Arranges the nodes in a ring in which each receives from a different majority.
     MajoritiesRing(Members),
-    /// The other nodes are split in two, and this one reaches both sides.
+    /// Splits the other nodes in two, while the selected node reaches both sides.
     Bridge(Selector),
-    /// What a node sends, or what it is sent.
+    /// Cuts what a node sends, or what it receives.
     OneWay(OneWay),
 }
 
@@ -88,77 +89,27 @@ pub enum Side {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OneWay {
-    /// Whose links.
+    /// The nodes whose links are cut.
     pub node: Selector,
-    /// Which of them.
+    /// The direction to cut, as seen from those nodes.
     pub direction: Direction,
 }
 
-/// A direction, as the node sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Direction {
-    /// What the node sends: it hears but is not heard.
-    Outbound,
-    /// What the node is sent: it is heard but does not hear.
-    Inbound,
-}
-
-/// How far a partition reaches.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Scope {
-    /// Links between nodes. Clients still reach the victims, and may be told lies.
-    #[default]
-    #[serde(rename = "peers")]
-    Peers,
-    /// Links between nodes, and those between the victims and their clients.
-    #[serde(rename = "peers+clients")]
-    PeersAndClients,
-    /// Links between the victims and their clients alone.
-    #[serde(rename = "clients")]
-    Clients,
-}
-
-impl Scope {
-    pub(crate) fn has_peers(self) -> bool {
-        self != Scope::Clients
-    }
-
-    pub(crate) fn has_clients(self) -> bool {
-        self != Scope::Peers
-    }
-
-    /// Whether a cluster of so many nodes has links of this scope.
-    pub(crate) fn check(self, nodes: u16) -> Check<'static> {
-        let has_none = nodes < 2 && !self.has_clients();
-        (has_none, &[], "a cluster of one node has no links between nodes", "add `scope: clients`")
-    }
-
-    /// For the end of a shape in words.
-    pub(crate) fn words(self) -> &'static str {
-        match self {
-            Scope::Peers => "",
-            Scope::PeersAndClients => ", clients too",
-            Scope::Clients => ", clients only",
-        }
-    }
-}
-
-/// A partition that comes and goes.
+/// The phases of a partition that is cut and healed repeatedly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Flap {
-    /// How long it is cut each time.
+    /// The length of each cut, at least 10ms.
     pub cut: Time,
-    /// How long it is whole each time.
+    /// The time between two cuts, at least 10ms.
     pub healed: Time,
 }
 
-/// The shortest turn of a flap: many times what a byte takes from end to end.
-const TURN_MIN: Time = Time::from_millis(10);
+/// The shortest phase of a flap. It is many times the latency of a proxy.
+const PHASE_MIN: Time = Time::from_millis(10);
 
-impl Aimed for Partition {
-    fn aimed_at(&self) -> Option<Selector> {
+impl HasSelector for Partition {
+    fn selector(&self) -> Option<Selector> {
         match &self.form {
             PartitionForm::Isolate(node) | PartitionForm::OneWay(OneWay { node, .. }) => {
                 Some(node.clone())
@@ -166,18 +117,62 @@ impl Aimed for Partition {
             _ => None,
         }
     }
+
+    // `draw` and `validate` below handle the selector, because its key depends on the form.
 }
 
 impl Fault for Partition {
+    fn examples() -> Vec<Self> {
+        let (scope, dials) = (Scope::Peers, DialPolicy::Hold);
+        let plain = |form| Partition { form, direction: None, scope, dials, flap: None };
+        let flap = Some(Flap { cut: Time::from_millis(300), healed: Time::from_millis(100) });
+        let mut examples = vec![
+            plain(PartitionForm::LeaderSide(Side::Minority)),
+            plain(PartitionForm::MajoritiesRing(Members::Random)),
+            plain(PartitionForm::Groups(Members::Random)),
+            plain(PartitionForm::Links(Members::Random)),
+            Partition { flap, ..plain(PartitionForm::Halves(Members::Redrawn)) },
+        ];
+        for node in Selector::ROLES {
+            let isolate = plain(PartitionForm::Isolate(node.clone()));
+            let one_way =
+                |direction| PartitionForm::OneWay(OneWay { node: node.clone(), direction });
+            examples.extend([
+                isolate.clone(),
+                Partition { scope: Scope::PeersAndClients, ..isolate },
+                plain(PartitionForm::Bridge(node.clone())),
+                plain(one_way(Direction::Outbound)),
+                plain(one_way(Direction::Inbound)),
+            ]);
+        }
+        examples
+    }
+
+    fn needs(&self) -> Needs {
+        let features: &[Feature] = match self.form {
+            PartitionForm::LeaderSide(_) | PartitionForm::Bridge(Selector::Leader) => {
+                &[Feature::Leader]
+            }
+            _ => &[],
+        };
+        let is_list = matches!(self.form, PartitionForm::Links(_));
+        Needs {
+            features,
+            blocks_clients: self.scope.has_clients(),
+            victims: if is_list { Victims::LinkEnds } else { Victims::Nodes },
+            ..Needs::proxies(if self.flap.is_some() { OnLinks::CutByTurns } else { OnLinks::Cut })
+        }
+    }
+
     fn describe(&self) -> String {
         let mut text = match &self.form {
             PartitionForm::Isolate(node) => format!("{node} alone"),
             PartitionForm::Halves(side @ Members::Listed(_)) => format!("{side} from the rest"),
-            PartitionForm::Halves(drawn) => format!("{drawn} halves"),
+            PartitionForm::Halves(members) => format!("{members} halves"),
             PartitionForm::Groups(groups @ Members::Listed(_)) => format!("groups {groups}"),
-            PartitionForm::Groups(drawn) => format!("{drawn} groups"),
+            PartitionForm::Groups(members) => format!("{members} groups"),
             PartitionForm::Links(links @ Members::Listed(_)) => format!("links {links}"),
-            PartitionForm::Links(drawn) => format!("{drawn} links"),
+            PartitionForm::Links(members) => format!("{members} links"),
             PartitionForm::LeaderSide(Side::Minority) => "leader in a minority".to_string(),
             PartitionForm::LeaderSide(Side::Majority) => "leader in the majority".to_string(),
             PartitionForm::MajoritiesRing(ring) => format!("majorities ring {ring}"),
@@ -187,7 +182,7 @@ impl Fault for Partition {
         if let Some(direction) = self.direction {
             text.push_str(&format!(", {direction}"));
         }
-        text.push_str(self.scope.words());
+        text.push_str(self.scope.suffix());
         if self.dials == DialPolicy::Refuse {
             text.push_str(", dials refused");
         }
@@ -197,41 +192,16 @@ impl Fault for Partition {
         text
     }
 
-    fn form(&self) -> &'static str {
-        match self.form {
-            PartitionForm::Isolate(_) => "isolate",
-            PartitionForm::Halves(_) => "halves",
-            PartitionForm::Groups(_) => "groups",
-            PartitionForm::Links(_) => "links",
-            PartitionForm::LeaderSide(_) => "leader-side",
-            PartitionForm::MajoritiesRing(_) => "majorities-ring",
-            PartitionForm::Bridge(_) => "bridge",
-            PartitionForm::OneWay(_) => "one-way",
-        }
+    fn form(&self) -> Option<&'static str> {
+        Some(self.form.key())
     }
 
-    fn on_links(&self) -> Option<OnLinks> {
-        Some(if self.flap.is_some() { OnLinks::CutByTurns } else { OnLinks::Cut })
-    }
-
-    fn is_aimed_at_the_leader(&self) -> bool {
-        let by_form = matches!(
-            self.form,
-            PartitionForm::LeaderSide(_) | PartitionForm::Bridge(Selector::Leader)
-        );
-        by_form || self.aimed_at() == Some(Selector::Leader)
-    }
-
-    fn victim_serves(&self) -> bool {
-        !self.scope.has_clients()
-    }
-
-    fn shortest(&self, _nodes: u16) -> Time {
-        // A flap counts from its second cut on.
+    fn min_duration(&self, _nodes: u16) -> Time {
+        // The evidence of a flap requires a second cut.
         self.flap.map_or(Time::ZERO, |flap| flap.cut.plus(flap.healed).plus(flap.cut))
     }
 
-    fn problems(&self, nodes: u16) -> Vec<Problem> {
+    fn validate(&self, nodes: u16) -> Vec<Problem> {
         let needed = self.form.nodes_needed();
         let few = format!(
             "a partition of this form needs at least {needed} nodes, the cluster has {nodes}"
@@ -257,12 +227,12 @@ impl Fault for Partition {
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (victims, links, redraw) = if self.form.redrawn() && self.flap.is_some() {
-            // Whatever is drawn, nobody knows beforehand whom it hits: all are victims.
+            // Any node may be hit by a later cut, so all count as victims.
             let victims = Selector::All.pick(view, rng)?;
-            let every = links_of(&view.nodes, &victims, None, self.scope);
+            let every = Layout::Isolate.links(&view.nodes, &victims, None, self.scope);
             (victims, every, Some(self.redraw(view, rng)))
         } else {
-            let (victims, links) = self.once(view, rng)?;
+            let (victims, links) = self.choose_cut(view, rng)?;
             (victims, links, None)
         };
         let cutting = Cutting::new(links.clone(), self.dials, self.flap, redraw);
@@ -271,30 +241,37 @@ impl Fault for Partition {
 }
 
 impl Partition {
-    /// The victims and the links of one cut, both sorted.
-    fn once(&self, view: &ClusterView, rng: &mut Stream) -> Result<(Vec<NodeId>, Vec<Link>), Skip> {
+    /// Returns the victims and the links of one cut, both sorted.
+    fn choose_cut(
+        &self,
+        view: &ClusterView,
+        rng: &mut Stream,
+    ) -> Result<(Vec<NodeId>, Vec<Link>), Skip> {
         let direction = match self.form {
             PartitionForm::OneWay(OneWay { direction, .. }) => Some(direction),
             _ => self.direction,
         };
-        let (mut victims, shape) = self.form.shape(view, rng)?;
+        let (mut victims, layout) = self.form.layout(view, rng)?;
         victims.sort();
-        let links = shape.links(&view.nodes, &victims, direction, self.scope);
+        let links = layout.links(&view.nodes, &victims, direction, self.scope);
         Ok((victims, links))
     }
 
-    /// Draws the links of each cut anew, in a cluster of which every node may be hit.
+    /// Returns a function that chooses new random links for each cut. All nodes must be reserved.
     fn redraw(&self, view: &ClusterView, rng: &mut Stream) -> Redraw {
         let mut rng = Stream::seed_from_u64(rng.next_u64());
         let (partition, view) = (self.clone(), view.clone());
-        Box::new(move || partition.once(&view, &mut rng).map_or_else(|_| Vec::new(), |(_, it)| it))
+        Box::new(move || {
+            partition.choose_cut(&view, &mut rng).map_or_else(|_| Vec::new(), |(_, links)| links)
+        })
     }
 
-    /// Keys that exclude each other.
+    /// Validates the combination of keys.
     fn contradictions(&self) -> Vec<Problem> {
         let directed = self.direction.is_some();
-        let is = |form: &str| self.form() == form;
-        let (ring, one_way, links) = (is("majorities-ring"), is("one-way"), is("links"));
+        let ring = matches!(self.form, PartitionForm::MajoritiesRing(_));
+        let one_way = matches!(self.form, PartitionForm::OneWay(_));
+        let links = matches!(self.form, PartitionForm::Links(_));
         let ring_is_directed = "`majorities-ring` already cuts links in one direction";
         let ring_hits_all = "`majorities-ring` has no victims whose clients could be cut off";
         let one_way_is_directed = "`one-way` already has a direction";
@@ -311,19 +288,33 @@ impl Partition {
             (links && directed, &["direction"], links_are_directed, "remove `direction`"),
             (links && self.scope != Scope::Peers, &["scope"], links_are_all, list_clients),
             (ring && self.scope.has_clients(), &["scope"], ring_hits_all, "remove `scope`"),
-            (redrawn && self.flap.is_none(), &[self.form()], one_cut, add_flap),
+            (redrawn && self.flap.is_none(), &[self.form.key()], one_cut, add_flap),
         ]);
-        for (key, turn) in self.flap.iter().flat_map(|f| [("cut", f.cut), ("healed", f.healed)]) {
-            let short = format!("a phase of {turn} is too short: expected {TURN_MIN} or more");
+        for (key, phase) in self.flap.iter().flat_map(|f| [("cut", f.cut), ("healed", f.healed)]) {
+            let short = format!("a phase of {phase} is too short: expected {PHASE_MIN} or more");
             let help = "in a shorter cut, often no byte is sent";
-            problems.extend(Problem::found(&[(turn < TURN_MIN, &["flap", key], &short, help)]));
+            problems.extend(Problem::found(&[(phase < PHASE_MIN, &["flap", key], &short, help)]));
         }
         problems
     }
 }
 
 impl PartitionForm {
-    /// Whether it is drawn anew for each cut.
+    /// Returns the YAML key that selects this form.
+    fn key(&self) -> &'static str {
+        match self {
+            PartitionForm::Isolate(_) => "isolate",
+            PartitionForm::Halves(_) => "halves",
+            PartitionForm::Groups(_) => "groups",
+            PartitionForm::Links(_) => "links",
+            PartitionForm::LeaderSide(_) => "leader-side",
+            PartitionForm::MajoritiesRing(_) => "majorities-ring",
+            PartitionForm::Bridge(_) => "bridge",
+            PartitionForm::OneWay(_) => "one-way",
+        }
+    }
+
+    /// Returns whether the form is chosen again for each cut.
     fn redrawn(&self) -> bool {
         matches!(
             self,
@@ -364,8 +355,8 @@ impl PartitionForm {
         }
     }
 
-    /// The victims, and who is cut off from whom.
-    fn shape(&self, view: &ClusterView, rng: &mut Stream) -> Result<(Vec<NodeId>, Layout), Skip> {
+    /// Returns the victims, and the layout of the cut around them.
+    fn layout(&self, view: &ClusterView, rng: &mut Stream) -> Result<(Vec<NodeId>, Layout), Skip> {
         let nodes = view.nodes.len();
         let without = |one: NodeId| -> Vec<NodeId> {
             view.nodes.iter().copied().filter(|node| *node != one).collect()
@@ -376,7 +367,7 @@ impl PartitionForm {
                 (node.pick(view, rng)?, Layout::Split)
             }
             PartitionForm::Isolate(node) | PartitionForm::OneWay(OneWay { node, .. }) => {
-                (node.pick(view, rng)?, Layout::Apart)
+                (node.pick(view, rng)?, Layout::Isolate)
             }
             PartitionForm::Halves(Members::Listed(side)) => {
                 (view.all_free(side.iter().copied())?, Layout::Split)
@@ -384,47 +375,38 @@ impl PartitionForm {
             PartitionForm::Halves(_) => {
                 (some_free(&view.nodes, nodes / 2, view, rng)?, Layout::Split)
             }
-            PartitionForm::Groups(drawn) => {
-                let groups = drawn.listed_or(|| random_groups(view.nodes.clone(), rng));
+            PartitionForm::Groups(members) => {
+                let groups = members.listed_or(|| random_groups(view.nodes.clone(), rng));
                 (view.all_free(all_but_the_largest(&groups))?, Layout::Groups(groups))
             }
-            PartitionForm::Links(drawn) => {
-                let links = drawn.listed_or(|| random_links(&view.nodes, rng));
+            PartitionForm::Links(members) => {
+                let links = members.listed_or(|| random_links(&view.nodes, rng));
                 (view.all_free(ends_of(&links))?, Layout::Links(links))
             }
             PartitionForm::LeaderSide(side) => {
                 let leader = view.free_leader()?;
                 let others = without(leader);
-                // The largest minority; for two nodes it is empty, which `problems` refuses.
+                // The largest minority. It is empty for two nodes, which validation rejects.
                 let victims = match side {
                     Side::Majority => some_free(&others, minority(nodes), view, rng)?,
                     Side::Minority => {
-                        let fellows = minority(nodes).saturating_sub(1);
-                        let mut side = some_free(&others, fellows, view, rng)?;
+                        let followers = minority(nodes).saturating_sub(1);
+                        let mut side = some_free(&others, followers, view, rng)?;
                         side.push(leader);
                         side
                     }
                 };
                 (victims, Layout::Split)
             }
-            PartitionForm::MajoritiesRing(drawn) => {
+            PartitionForm::MajoritiesRing(members) => {
                 let all = Selector::All.pick(view, rng)?;
-                let ring = drawn.listed_or(|| shuffled(all.clone(), rng));
+                let ring = members.listed_or(|| shuffled(all.clone(), rng));
                 (all, Layout::Ring(ring))
             }
             PartitionForm::Bridge(node) => {
                 let bridge = node.pick_one(view, rng)?;
                 (some_free(&without(bridge), minority(nodes), view, rng)?, Layout::Bridge(bridge))
             }
-        })
-    }
-}
-
-impl fmt::Display for Direction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Direction::Outbound => "outbound",
-            Direction::Inbound => "inbound",
         })
     }
 }

@@ -1,4 +1,4 @@
-//! What chance draws for a partition: halves, groups, rings and links.
+//! Random halves, groups, rings and links for partitions.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use splitbrain_reports::record::{Link, Party};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-/// The smaller half of the nodes, by chance, sorted.
+/// Returns a random half of the nodes, rounded down and sorted.
 pub(super) fn half_of(nodes: Vec<NodeId>, rng: &mut Stream) -> Vec<NodeId> {
     let half = nodes.len() / 2;
     let mut side = shuffled(nodes, rng);
@@ -17,14 +17,14 @@ pub(super) fn half_of(nodes: Vec<NodeId>, rng: &mut Stream) -> Vec<NodeId> {
     side
 }
 
-/// The nodes in two groups or more, by chance: the first two open a group each, every other one
-/// joins one of those that there are or opens another, with equal chances.
+/// Splits the nodes into two or more random groups. The first two nodes each start a group. Every
+/// other node joins an existing group or starts a new one, with equal probability.
 pub(super) fn random_groups(nodes: Vec<NodeId>, rng: &mut Stream) -> Vec<Vec<NodeId>> {
     let mut groups: Vec<Vec<NodeId>> = Vec::new();
     for node in shuffled(nodes, rng) {
-        let place =
+        let index =
             if groups.len() < 2 { groups.len() } else { rng.random_range(0..=groups.len()) };
-        match groups.get_mut(place) {
+        match groups.get_mut(index) {
             Some(group) => group.push(node),
             None => groups.push(vec![node]),
         }
@@ -34,17 +34,17 @@ pub(super) fn random_groups(nodes: Vec<NodeId>, rng: &mut Stream) -> Vec<Vec<Nod
     groups
 }
 
-/// Every node that is not in the largest group, the first of the largest ones, sorted.
+/// Returns the nodes outside the first largest group, sorted.
 pub(super) fn all_but_the_largest(groups: &[Vec<NodeId>]) -> Vec<NodeId> {
     let largest = groups.iter().map(Vec::len).max().unwrap_or(0);
     let kept = groups.iter().position(|group| group.len() == largest);
-    let others = groups.iter().enumerate().filter(|(place, _)| Some(*place) != kept);
+    let others = groups.iter().enumerate().filter(|(index, _)| Some(*index) != kept);
     let mut victims: Vec<NodeId> = others.flat_map(|(_, group)| group.iter().copied()).collect();
     victims.sort();
     victims
 }
 
-/// Each link between two of the nodes by an even chance; one by chance where that gives none.
+/// Chooses each directed link between the nodes with probability 1/2, and at least one.
 pub(super) fn random_links(nodes: &[NodeId], rng: &mut Stream) -> Vec<Link> {
     let every: Vec<Link> = nodes
         .iter()
@@ -52,11 +52,11 @@ pub(super) fn random_links(nodes: &[NodeId], rng: &mut Stream) -> Vec<Link> {
         .filter(|(from, to)| from != to)
         .map(|(from, to)| Link::peers(from, to))
         .collect();
-    let drawn: Vec<Link> = every.iter().copied().filter(|_| rng.random_bool(0.5)).collect();
-    if drawn.is_empty() { every.choose(rng).copied().into_iter().collect() } else { drawn }
+    let chosen: Vec<Link> = every.iter().copied().filter(|_| rng.random_bool(0.5)).collect();
+    if chosen.is_empty() { every.choose(rng).copied().into_iter().collect() } else { chosen }
 }
 
-/// The nodes at the ends of links, none twice.
+/// Returns the nodes at the ends of `links`, without duplicates.
 pub(super) fn ends_of(links: &[Link]) -> impl Iterator<Item = NodeId> {
     let ends = links.iter().flat_map(|link| [link.from, link.to]);
     let nodes: BTreeSet<NodeId> = ends

@@ -1,4 +1,4 @@
-//! What a partition cuts, listed or drawn by chance: once, or anew for each cut.
+//! The nodes, groups or links of a partition, either listed or random.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -8,26 +8,26 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 
-/// Nodes in an order, groups of nodes or links, written `random`, `redrawn` or as a list.
+/// A list of nodes, groups or links, or `random` or `redrawn` for a random one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Members<T = NodeId> {
-    /// By chance, when the plan is made.
+    /// Random, chosen when the plan is made.
     Random,
-    /// By chance, anew for each cut of a partition that flaps.
+    /// Random, chosen again for each cut of a flapping partition.
     Redrawn,
-    /// These.
+    /// An explicit list.
     Listed(Vec<T>),
 }
 
 impl<T: Clone> Members<T> {
-    /// Lists by chance what is [`Members::Random`].
+    /// Replaces [`Members::Random`] with the list that `draw` returns.
     pub(super) fn draw(&mut self, draw: impl FnOnce() -> Vec<T>) {
         if matches!(self, Members::Random) {
             *self = Members::Listed(draw());
         }
     }
 
-    /// What is listed, or drawn now.
+    /// Returns the explicit list, or else the list that `draw` returns.
     pub(super) fn listed_or(&self, draw: impl FnOnce() -> Vec<T>) -> Vec<T> {
         match self {
             Members::Listed(members) => members.clone(),
@@ -36,33 +36,29 @@ impl<T: Clone> Members<T> {
     }
 }
 
-/// What a list may hold.
+/// An element of [`Members`].
 pub trait Member: Sized + Serialize {
-    /// What may be written, for messages.
+    /// The accepted values, for error messages.
     const EXPECTED: &'static str;
-    /// What stands between two of them in words.
-    const BETWEEN: &'static str;
+    /// The separator between two elements in a description.
+    const SEPARATOR: &'static str;
 
-    /// Reads one so that an error stands at its place.
-    ///
-    /// # Errors
-    ///
-    /// Those of the deserializer.
+    /// Deserializes one element, so that an error points at that element.
     fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error>;
 
-    /// The same in words.
-    fn words(&self) -> String;
+    /// Describes the element for reports.
+    fn describe(&self) -> String;
 }
 
 impl Member for NodeId {
     const EXPECTED: &'static str = "`random`, `redrawn` or a list of nodes such as `[n1, n2]`";
-    const BETWEEN: &'static str = "+";
+    const SEPARATOR: &'static str = "+";
 
     fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
         crate::config::scalar::read(deserializer)
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         self.to_string()
     }
 }
@@ -70,29 +66,29 @@ impl Member for NodeId {
 impl Member for Vec<NodeId> {
     const EXPECTED: &'static str =
         "`random`, `redrawn` or a list of groups such as `[[n1, n2], [n3]]`";
-    const BETWEEN: &'static str = " | ";
+    const SEPARATOR: &'static str = " | ";
 
     fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NodeId>, D::Error> {
-        let group = Vec::<One<NodeId>>::deserialize(deserializer)?;
-        Ok(group.into_iter().map(|One(node)| node).collect())
+        let group = Vec::<Element<NodeId>>::deserialize(deserializer)?;
+        Ok(group.into_iter().map(|Element(node)| node).collect())
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         let names: Vec<String> = self.iter().map(NodeId::to_string).collect();
-        names.join(NodeId::BETWEEN)
+        names.join(NodeId::SEPARATOR)
     }
 }
 
 impl Member for Link {
     const EXPECTED: &'static str =
         "`random`, `redrawn` or a list of links such as `[n1->n2, client->n3]`";
-    const BETWEEN: &'static str = " ";
+    const SEPARATOR: &'static str = " ";
 
     fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Link, D::Error> {
         crate::config::scalar::read(deserializer)
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         self.to_string()
     }
 }
@@ -103,8 +99,8 @@ impl<T: Member> fmt::Display for Members<T> {
             Members::Random => f.write_str("random"),
             Members::Redrawn => f.write_str("redrawn"),
             Members::Listed(members) => {
-                let words: Vec<String> = members.iter().map(Member::words).collect();
-                f.write_str(&words.join(T::BETWEEN))
+                let parts: Vec<String> = members.iter().map(Member::describe).collect();
+                f.write_str(&parts.join(T::SEPARATOR))
             }
         }
     }
@@ -121,13 +117,13 @@ impl<T: Member> Serialize for Members<T> {
 
 impl<'de, T: Member> Deserialize<'de> for Members<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(DrawnVisitor(PhantomData))
+        deserializer.deserialize_any(MembersVisitor(PhantomData))
     }
 }
 
-struct DrawnVisitor<T>(PhantomData<T>);
+struct MembersVisitor<T>(PhantomData<T>);
 
-impl<'de, T: Member> Visitor<'de> for DrawnVisitor<T> {
+impl<'de, T: Member> Visitor<'de> for MembersVisitor<T> {
     type Value = Members<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -144,18 +140,18 @@ impl<'de, T: Member> Visitor<'de> for DrawnVisitor<T> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Members<T>, A::Error> {
         let mut members = Vec::new();
-        while let Some(One(member)) = seq.next_element()? {
+        while let Some(Element(member)) = seq.next_element()? {
             members.push(member);
         }
         Ok(Members::Listed(members))
     }
 }
 
-/// A member of a list.
-struct One<T>(T);
+/// Deserializes one element with [`Member::read`].
+struct Element<T>(T);
 
-impl<'de, T: Member> Deserialize<'de> for One<T> {
+impl<'de, T: Member> Deserialize<'de> for Element<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        T::read(deserializer).map(One)
+        T::read(deserializer).map(Element)
     }
 }

@@ -1,4 +1,5 @@
-//! Cutting and healing the links of a partition, once or by turns, and the evidence of it.
+//! The action of a partition: cuts and heals its links, once or repeatedly, and collects the
+//! evidence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,39 +12,38 @@ use crate::faults::support::traffic::{Counters, each_part, has_carried};
 use crate::faults::{Action, ActivePeriod, Evidence, FaultContext};
 use crate::testbed::network::{DialPolicy, LinkEvidence};
 
-/// Draws the links of the next cut anew.
+/// Chooses the links of the next cut at random.
 pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send>;
 
-/// A partition that was resolved.
 pub(super) struct Cutting {
-    /// Those of the cut that is or was in force last.
+    /// The links of the current or most recent cut.
     cut: Vec<Link>,
     dials: DialPolicy,
     flap: Option<Flap>,
     redraw: Option<Redraw>,
-    /// The counters once the cut was in force; `None` while the links are whole.
+    /// The counters at the start of the current cut. `None` while the links are healed.
     begun: Option<Counters>,
     seen: Seen,
 }
 
-/// What was seen in all cuts together.
+/// Statistics summed over all cuts.
 #[derive(Debug, Default)]
 struct Seen {
     cuts: u32,
     offered: u64,
     dials: u64,
     turned_away: u64,
-    /// What passed while it should not have, by link.
+    /// Bytes that passed a cut link, by link. Any entry disproves the fault.
     passed: BTreeMap<Link, u64>,
-    /// Why what was seen is not known.
+    /// The reason why the counters could not be read.
     unknown: Option<String>,
-    /// Links that were cut, and those of them that were offered something.
+    /// The links that were cut, and the subset on which a sender tried to send.
     cut: BTreeSet<Link>,
     used: BTreeSet<Link>,
 }
 
 impl Cutting {
-    /// Cuts these links: once, or by turns, drawn anew for each cut where that is asked.
+    /// Creates an action that cuts `cut`, or the links that `redraw` returns for each cut.
     pub(super) fn new(
         cut: Vec<Link>,
         dials: DialPolicy,
@@ -62,7 +62,7 @@ impl Cutting {
         Ok(())
     }
 
-    /// Heals the links if they are cut, after a look at what the cut came to.
+    /// Records the statistics of the current cut, if there is one, and heals its links.
     async fn heal(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let Some(begun) = self.begun.take() else { return Ok(()) };
         self.seen.cuts += 1;
@@ -75,7 +75,7 @@ impl Cutting {
 }
 
 impl Seen {
-    /// Adds what was seen of a link in one cut.
+    /// Adds the counters of one link for one cut.
     fn add(&mut self, link: Link, seen: LinkEvidence) {
         self.cut.insert(link);
         if seen.passed > 0 {
@@ -89,7 +89,7 @@ impl Seen {
         self.turned_away += seen.dials_turned_away;
     }
 
-    /// Every part of the cut was offered bytes, and none passed on any link.
+    /// Requires that bytes were sent on every part of the cut, and that none passed.
     fn effect(&self, site: &FaultContext<'_>, flap: Option<Flap>) -> Evidence {
         if let Some(why) = &self.unknown {
             return Err(why.clone());
@@ -100,7 +100,7 @@ impl Seen {
         if self.used.is_empty() {
             return Err("no bytes were sent on a cut link".to_string());
         }
-        // A client that waits for an answer sends nothing, which may last as long as the cut.
+        // A client that is waiting for a response may send nothing during the whole cut.
         let was_hit = |link: Link| {
             self.used.contains(&link) || !link.is_between_nodes() && has_carried(site, link)
         };

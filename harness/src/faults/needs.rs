@@ -1,0 +1,200 @@
+//! The needs of a fault as data, and the one place that decides whether a target meets them.
+
+use splitbrain_reports::record::OnLinks;
+
+use super::schedule::Schedule;
+use super::{AnyFault, KINDS, Selector};
+use crate::config::units::Time;
+use crate::store::description::Description;
+use crate::store::files::FileRole;
+use crate::store::{LIBFAKETIME, disk};
+use crate::testbed::{Instrument, Replacement};
+
+/// Everything that validation, planning and the testbed must know about a fault before it runs.
+#[derive(Clone, Debug, Default)]
+pub struct Needs {
+    /// The features that the target must have. The first missing one is reported.
+    pub features: &'static [Feature],
+    /// The effect on links, if the fault needs the traffic to pass through the proxies.
+    pub links: Option<OnLinks>,
+    /// The program that the fault starts instead of the target's own.
+    pub program: Option<Replacement>,
+    /// The role of the files that the fault damages. The target must declare it in `on-disk`.
+    pub files: Option<FileRole>,
+    /// The command lines that the fault runs, each with its key.
+    pub commands: Vec<(&'static str, String)>,
+    /// The time between the start of the fault and the moment it becomes active.
+    pub preparation: Time,
+    /// The processes that a suite may name as victims.
+    pub victims: Victims,
+    /// Whether the victims cannot acknowledge writes while the fault is active.
+    pub blocks_clients: bool,
+}
+
+/// A feature of a target on which a fault depends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// Splitbrain starts the nodes, and so controls their processes and data directories.
+    OwnProcesses,
+    /// Nodes can be killed and restarted, by Splitbrain or by the target's commands.
+    Kill,
+    /// Nodes can be paused and resumed, by Splitbrain or by the target's commands.
+    Pause,
+    /// A file layer can inject disk errors: the target's own, or our FUSE file system.
+    FileLayer,
+    /// All writes can be made to fail: by a file layer if there is one, or else by RLIMIT_FSIZE.
+    FailingWrites,
+    /// The wall clock can be changed and read.
+    WallClock,
+    /// The monotonic clock can be changed and read.
+    MonotonicClock,
+    /// The status of the nodes reveals the leader.
+    Leader,
+    /// The status of the nodes includes their log positions.
+    Positions,
+    /// A node can be asked to become the leader.
+    Promote,
+    /// Members can be added and removed.
+    Membership,
+    /// The cluster has a spare node.
+    SpareNode,
+}
+
+/// The processes that a suite may name as the victims of a fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Victims {
+    /// Nodes and services.
+    #[default]
+    Nodes,
+    /// Nodes, services and the sidecars of nodes.
+    Processes,
+    /// Anything that has its own links: nodes, spare nodes and services.
+    LinkEnds,
+}
+
+/// The part of a node that a fault holds exclusively while it is active.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Resource {
+    /// The node's processes, links and disk.
+    Node,
+    /// The node's clocks. Their evidence is independent of all other faults.
+    Clock,
+}
+
+/// The reason why a target does not support a fault.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The feature that the target lacks, or the reason that its description gives.
+    pub reason: String,
+    /// A suggested alternative.
+    pub help: String,
+}
+
+impl Needs {
+    pub(super) fn of(features: &'static [Feature]) -> Needs {
+        Needs { features, ..Needs::default() }
+    }
+
+    pub(super) fn proxies(effect: OnLinks) -> Needs {
+        Needs { links: Some(effect), ..Needs::default() }
+    }
+
+    /// Returns whether the fault needs `feature`.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    /// Returns the instrumentation with which the nodes must be started.
+    pub fn instrument(&self) -> Option<Instrument> {
+        self.features.iter().find_map(|feature| match feature {
+            Feature::FileLayer | Feature::FailingWrites => Some(Instrument::Disk),
+            Feature::WallClock | Feature::MonotonicClock => Some(Instrument::Clock),
+            _ => None,
+        })
+    }
+
+    /// Returns the part of its victims that the fault holds exclusively.
+    pub fn resource(&self) -> Resource {
+        match self.instrument() {
+            Some(Instrument::Clock) => Resource::Clock,
+            Some(Instrument::Disk) | None => Resource::Node,
+        }
+    }
+
+    /// Returns why this machine cannot meet the needs for `target`, if it cannot.
+    pub fn unavailable_here(&self, target: &Description) -> Option<&'static str> {
+        (self.has(Feature::FileLayer) && target.disk.is_none()).then(disk::cannot_mount)?
+    }
+
+    /// Returns why `target` does not meet the needs. A missing leader is reported separately,
+    /// because another selector can avoid it.
+    fn unmet_by(&self, target: &Description) -> Option<String> {
+        let mut features = self.features.iter().filter(|feature| **feature != Feature::Leader);
+        features.find_map(|feature| feature.missing_from(target))
+    }
+}
+
+impl Feature {
+    /// Returns why `target` lacks this feature, if it does.
+    fn missing_from(self, target: &Description) -> Option<String> {
+        let requires = |is_present: bool, keys: &str| {
+            (!is_present).then(|| format!("its description has no {keys}"))
+        };
+        let is_external = !target.addresses.is_empty();
+        match self {
+            Feature::OwnProcesses | Feature::FileLayer | Feature::FailingWrites => {
+                requires(!is_external, "`run`: this fault needs nodes that splitbrain starts")
+            }
+            Feature::Kill => requires(!is_external || target.kill.is_some(), "`kill` and `start`"),
+            Feature::Pause => {
+                requires(!is_external || target.pause.is_some(), "`pause` and `resume`")
+            }
+            Feature::MonotonicClock if target.clock.as_deref() == Some(LIBFAKETIME) => Some(
+                "libfaketime cannot change the steady clock, because timers wait in the kernel, \
+                 which uses the real time"
+                    .to_string(),
+            ),
+            Feature::WallClock | Feature::MonotonicClock => {
+                let is_readable = target.time.is_some() && target.running.is_some();
+                requires(target.clock.is_some(), "`clock`")
+                    .or(requires(is_readable, "`time` and `running`"))
+            }
+            Feature::Leader => {
+                requires(target.reports_leader(), "`leader` or `role`, so the leader is unknown")
+            }
+            Feature::Positions => requires(target.reports_position(), "`applied` and `committed`"),
+            Feature::Promote => requires(target.promote.is_some(), "`promote`"),
+            Feature::Membership | Feature::SpareNode => {
+                requires(target.spare.is_some(), "`spare`, `add` and `remove`")
+            }
+        }
+    }
+}
+
+impl AnyFault {
+    /// Returns why `target` does not support this fault with `schedule`, if it does not.
+    pub fn refusal(&self, schedule: &Schedule, target: &Description) -> Option<Refusal> {
+        let declared = target.refuses.get(self.kind()).cloned();
+        if let Some(reason) = declared.or_else(|| self.needs().unmet_by(target)) {
+            let help = format!("it supports {}", supported_kinds(target).join(", "));
+            return Some(Refusal { reason, help });
+        }
+        let needs_leader = self.targets_leader()
+            || self.selector() == Some(Selector::Follower)
+            || schedule.needs_leader();
+        let reason = Feature::Leader.missing_from(target).filter(|_| needs_leader)?;
+        let help = "name a node, or `random`, `minority`, `majority` or `all`".to_string();
+        Some(Refusal { reason, help })
+    }
+}
+
+/// Returns the kinds of fault that `target` supports in at least one form.
+fn supported_kinds(target: &Description) -> Vec<&'static str> {
+    let kinds = KINDS.iter().filter(|kind| {
+        let examples = (kind.examples)();
+        let is_met = |fault: &AnyFault| fault.needs().unmet_by(target).is_none();
+        !target.refuses.contains_key(kind.name)
+            && (examples.is_empty() || examples.iter().any(is_met))
+    });
+    kinds.map(|kind| kind.name).collect()
+}

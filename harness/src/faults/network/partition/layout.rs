@@ -1,0 +1,67 @@
+//! Computes the directed links that a partition cuts.
+
+use std::collections::BTreeSet;
+
+use splitbrain_workloads::operation::NodeId;
+
+use crate::faults::support::links::{Direction, Scope, select_links};
+use splitbrain_reports::record::Link;
+
+/// The pattern of links that a partition cuts, relative to its victims.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Layout {
+    /// Each victim is cut off from every other node, including the other victims.
+    Isolate,
+    /// The victims are cut off from the rest. Each side stays connected.
+    Split,
+    /// The victims are cut off from the rest, and this node reaches both sides.
+    Bridge(NodeId),
+    /// Each of these groups is cut off from every other one.
+    Groups(Vec<Vec<NodeId>>),
+    /// Exactly these links, which may include links of clients.
+    Links(Vec<Link>),
+    /// The nodes form a ring in this order. Each receives from the majority of consecutive nodes
+    /// that is centered on itself, as in Jepsen's `majorities-ring-perfect`.
+    Ring(Vec<NodeId>),
+}
+
+impl Layout {
+    /// Returns whether the link from one node to another is cut.
+    fn cuts(&self, victims: &[NodeId], from: NodeId, to: NodeId) -> bool {
+        let (near, far) = (victims.contains(&from), victims.contains(&to));
+        match self {
+            Layout::Isolate => near || far,
+            Layout::Split => near != far,
+            Layout::Bridge(bridge) => near != far && from != *bridge && to != *bridge,
+            Layout::Groups(groups) => {
+                let group = |node| groups.iter().position(|group| group.contains(&node));
+                group(from) != group(to)
+            }
+            Layout::Links(links) => links.contains(&Link::peers(from, to)),
+            Layout::Ring(ring) => {
+                let position = |node| ring.iter().position(|other| *other == node);
+                let (Some(from), Some(to)) = (position(from), position(to)) else { return false };
+                let majority = ring.len() / 2 + 1;
+                let first = to + ring.len() - majority / 2;
+                (from + 2 * ring.len() - first) % ring.len() >= majority
+            }
+        }
+    }
+
+    /// Returns the directed links that are cut, sorted and unique.
+    pub(super) fn links(
+        &self,
+        nodes: &[NodeId],
+        victims: &[NodeId],
+        direction: Option<Direction>,
+        scope: Scope,
+    ) -> Vec<Link> {
+        match self {
+            // Validation ensures that a list comes without `direction` and `scope`.
+            Layout::Links(links) => BTreeSet::from_iter(links).into_iter().copied().collect(),
+            _ => select_links(nodes, victims, direction, scope, &|from, to| {
+                self.cuts(victims, from, to)
+            }),
+        }
+    }
+}

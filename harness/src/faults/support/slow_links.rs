@@ -1,0 +1,120 @@
+//! The action of `delay`, `bandwidth` and `slow-close`: a link profile is applied to some links.
+
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use rand_xoshiro::rand_core::Rng;
+use splitbrain_workloads::seed::Stream;
+
+use super::links::NodeLinks;
+use super::traffic::{Counters, each_part};
+use crate::faults::{Action, ClusterView, Evidence, FaultContext, ResolvedFault, Skip};
+use crate::testbed::network::{DelayStats, LinkProfile};
+use splitbrain_reports::record::Link;
+
+impl NodeLinks {
+    /// Resolves to an action that applies `profile` to these links.
+    pub(crate) fn slow_down(
+        &self,
+        profile: LinkProfile,
+        judge: Judge,
+        view: &ClusterView,
+        rng: &mut Stream,
+    ) -> Result<ResolvedFault, Skip> {
+        let (victims, links) = self.resolve(view, rng)?;
+        let slowing = Slowing {
+            profile: LinkProfile { seed: rng.next_u64(), ..profile },
+            judge,
+            before: Counters::default(),
+            began: Instant::now(),
+            seen: Err("nothing was measured".to_string()),
+            hit: Vec::new(),
+            lasted: Duration::ZERO,
+        };
+        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, slowing) })
+    }
+}
+
+struct Slowing {
+    profile: LinkProfile,
+    judge: Judge,
+    before: Counters,
+    began: Instant,
+    /// The delay statistics and the bytes passed, summed over all links, or the reason why they
+    /// prove nothing.
+    seen: Result<(DelayStats, u64), String>,
+    /// The links on which traffic was delayed.
+    hit: Vec<Link>,
+    lasted: Duration,
+}
+
+/// The bytes by which a link may exceed its bandwidth limit: the proxy may have read one buffer
+/// from each of a few connections before the fault started.
+const IN_FLIGHT_BYTES: f64 = 256.0 * 1024.0;
+
+/// Judges the delay statistics of a fault that lasted for the given time. At least one chunk or
+/// close was delayed.
+pub(crate) type Judge = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
+
+impl Slowing {
+    fn measure(&mut self, site: &FaultContext<'_>) -> Result<(DelayStats, u64), String> {
+        let mut all = DelayStats::default();
+        let mut passed = 0;
+        for (link, since) in self.before.since(site)? {
+            if let Some(limit) = self.profile.bytes_per_second
+                && since.passed as f64 > limit as f64 * self.lasted.as_secs_f64() + IN_FLIGHT_BYTES
+            {
+                return Err(format!("{} bytes passed on {link}, above the limit", since.passed));
+            }
+            let was_hit = match self.profile.close.is_zero() {
+                true => since.slowed.chunks > 0,
+                // Clients keep their connections for a whole run, so there may be no close to
+                // delay.
+                false => since.slowed.ends > 0 || !link.is_between_nodes() && since.passed > 0,
+            };
+            if was_hit {
+                self.hit.push(link);
+            }
+            all.add(since.slowed);
+            passed += since.passed;
+        }
+        Ok((all, passed))
+    }
+}
+
+#[async_trait]
+impl Action for Slowing {
+    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+        site.shape(site.links, self.profile).await?;
+        self.before = Counters::look(site, site.links);
+        self.began = Instant::now();
+        Ok(())
+    }
+
+    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.lasted = self.began.elapsed();
+        self.seen = self.measure(site);
+        site.unshape(site.links, self.profile).await
+    }
+
+    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+        match self.seen.clone()? {
+            (DelayStats { chunks: 0, ends: 0, .. }, 0) => {
+                Err("no bytes were sent on the links".to_string())
+            }
+            (DelayStats { chunks: 0, ends: 0, .. }, passed) => {
+                Err(format!("{passed} bytes passed, and none were delayed"))
+            }
+            (slowed, _) => {
+                let seen = (self.judge)(&self.profile, slowed, self.lasted)?;
+                each_part(
+                    site,
+                    site.links,
+                    |link| self.hit.contains(&link),
+                    "nothing was delayed",
+                )?;
+                Ok(seen)
+            }
+        }
+    }
+}
