@@ -150,18 +150,6 @@ pub(crate) fn without_panic<T>(check: impl FnOnce() -> T) -> Result<T, String> {
 }
 
 #[cfg(test)]
-pub(crate) mod golden;
-#[cfg(test)]
-mod golden_levels;
-#[cfg(test)]
-mod golden_models;
-#[cfg(test)]
-mod golden_page;
-#[cfg(test)]
-mod golden_queue;
-#[cfg(test)]
-mod golden_searched;
-#[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;

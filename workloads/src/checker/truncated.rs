@@ -62,40 +62,10 @@ pub(crate) fn of_beginning(mut judgement: Judgement) -> Judgement {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use crate::checker::run_all as judge;
     use crate::checker::testing::{file, history};
-    use crate::history::{History, Operation, Operations, jsonl};
-    use crate::operation::{Outcome, Reason};
-    use crate::verdict::Verdict;
-
-    /// Whatever is proven of a beginning of a history must be proven of the whole. Every random history
-    /// of the checkers' tests is cut off somewhere for this; `case` says where.
-    pub(in crate::checker) fn stays_proven(history: &History, case: usize) -> Result<(), String> {
-        let fails = |history: &History| judge(history).iter().any(|it| it.verdict == Verdict::Fail);
-        let beginning = beginning(history, case % (2 * history.operations.len()));
-        match fails(&beginning) && !fails(history) {
-            true => {
-                Err(format!("only the beginning fails:\n{}{}", file(&beginning), file(history)))
-            }
-            false => Ok(()),
-        }
-    }
-
-    /// The history up to one event. What was not answered by then is open.
-    fn beginning(history: &History, last: usize) -> History {
-        let until = |operation: &Operation| {
-            let mut operation = operation.clone();
-            if operation.completed.is_some_and(|stamp| stamp.seq > last as u64) {
-                operation.completed = None;
-                operation.outcome = Outcome::Info(Reason::new("open"));
-            }
-            operation
-        };
-        let begun = history.operations.iter().filter(|it| it.invoked.seq <= last as u64);
-        let operations = Operations::new(begun.map(until).collect()).expect("a part is in order");
-        History { header: history.header.clone(), operations, complete: false }
-    }
+    use crate::history::{History, jsonl};
 
     /// The file of a history without its last lines.
     fn cut(workload: &str, lines: &str, missing: usize) -> History {

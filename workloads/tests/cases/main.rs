@@ -1,173 +1,112 @@
-//! Small histories with their right verdicts: runs every case of the `*.txt` files in this directory
-//! the way `splitbrain check` does.
+//! Runs the cases in the `*.txt` files below this directory the way `splitbrain check` does.
 //!
 //! ```text
 //! === a title
-//! flags: --consistency causal        optional
-//! expect: fail                       pass, fail, undecided or refused
-//! says: stale-read                   text that the result must contain; optional, may repeat
-//! never: phantom                     text that it must not contain; optional, may repeat
+//! # a comment
+//! expect: fail
+//! workload: register
 //! ---
-//! the history, up to the next title
+//! c1 n1 10-20 write x=1
+//! c2 n2 30-40 read x=absent
+//! --- output
+//! linearizable: fail: 1 stale-read
+//! ...
 //! ```
 //!
-//! A line `PROCESS FUNCTION VALUE => ANSWER` of a history stands for two EDN events: an invocation and its
-//! completion. `ANSWER` is a value, or `ok`, `fail` or `info`, which repeat `VALUE`.
-//! `CASE=text` runs only the cases whose file name or title contains the text, and prints their results.
+//! | key | meaning |
+//! |---|---|
+//! | `expect` | the verdict: `pass`, `fail`, `undecided`, or `refused` for an unreadable file |
+//! | `checker` | `expect` is the verdict of this checker alone |
+//! | `keeps`, `breaks` | consistency levels at which the history must pass, or fail |
+//! | `says`, `never` | a string that the output must contain, or must not; may repeat |
+//! | `flags` | options of `splitbrain check` |
+//! | `workload` | the history is of this workload and is written as in [`notation::history`] |
+//! | `show: counts` | the output includes the checkers' counts |
+//!
+//! Without `workload` the history is a file in any supported format, in which the lines of
+//! [`notation::jepsen_events`] stand for EDN events.
+//!
+//! The section `--- output` is optional. `SPLITBRAIN_UPDATE_CASES=1` fills it in; that never changes
+//! an expected verdict. `CASE=string` runs only the cases whose file name or title contains the
+//! string, and prints their output. The brute-force checker must confirm every reported anomaly.
 
-use std::fmt::Write as _;
-use std::fs;
+mod case;
+mod coverage;
+#[path = "../../src/checker/testing/notation.rs"]
+mod notation;
+mod output;
+
 use std::io::Write as _;
 
-use splitbrain_workloads::history::{self};
-use splitbrain_workloads::import::{Format, ReadOptions};
-use splitbrain_workloads::judge::{self, JudgedFile};
-use splitbrain_workloads::verdict::Verdict;
+use case::{Case, CaseFile};
+// `notation` is shared with the unit tests, and imports these through `crate::`.
+use splitbrain_workloads::{history, operation};
 
-#[derive(Default)]
-struct Case {
-    name: String,
-    flags: String,
-    expect: String,
-    says: Vec<String>,
-    never: Vec<String>,
-    history: String,
-}
-
-fn cases() -> Vec<Case> {
-    let directory = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cases")).unwrap();
-    let mut paths: Vec<_> = directory.map(|entry| entry.unwrap().path()).collect();
-    paths.retain(|path| path.extension().is_some_and(|extension| extension == "txt"));
-    paths.sort();
-    let mut cases = Vec::new();
-    for path in paths {
-        let text = format!("\n{}", fs::read_to_string(&path).unwrap());
-        let file = path.file_name().unwrap().to_string_lossy();
-        cases.extend(text.split("\n=== ").skip(1).map(|case| parse(&file, case)));
+/// Compares a case's results with its expectations, and returns the differences.
+fn differences(case: &Case, verdict: &str, output: &str) -> Vec<String> {
+    let mut differences = Vec::new();
+    if let Some(expected) = case.value("expect").filter(|expected| *expected != verdict) {
+        differences.push(format!("expected the verdict {expected}, got {verdict}"));
     }
-    cases
-}
-
-fn parse(file: &str, text: &str) -> Case {
-    let (title, rest) = text.split_once('\n').unwrap();
-    let mut case = Case { name: format!("{file}: {title}"), ..Case::default() };
-    let (head, history) = rest.split_once("\n---\n").expect(&case.name);
-    for line in head.lines() {
-        match line.split_once(": ") {
-            Some(("flags", flags)) => case.flags = flags.to_string(),
-            Some(("expect", verdict)) => case.expect = verdict.to_string(),
-            Some(("says", part)) => case.says.push(part.to_string()),
-            Some(("never", part)) => case.never.push(part.to_string()),
-            _ => panic!("{}: expected flags, expect, says or never, got {line:?}", case.name),
-        }
-    }
-    let lines = history.trim_end().lines();
-    let lines = lines.map(|line| events(line).unwrap_or_else(|| line.to_string()));
-    case.history = lines.collect::<Vec<_>>().join("\n");
-    case
-}
-
-/// The two events of a line `0 read nil => 3`; `None` for any other line.
-fn events(line: &str) -> Option<String> {
-    let (call, answer) = line.split_once(" => ")?;
-    let (process, call) = call.split_once(' ')?;
-    let (function, value) = call.split_once(' ')?;
-    let (kind, answer) = match answer {
-        "ok" | "fail" | "info" => (answer, value),
-        answer => ("ok", answer),
-    };
-    Some(format!(
-        "{{:process {process}, :type :invoke, :f :{function}, :value {value}}}\n\
-         {{:process {process}, :type :{kind}, :f :{function}, :value {answer}}}"
-    ))
-}
-
-fn check(flags: &str, history: &[u8]) -> Result<JudgedFile, history::HistoryError> {
-    let (mut reading, mut level) = (ReadOptions::default(), None);
-    let words: Vec<&str> = flags.split_whitespace().collect();
-    for flag in words.chunks(2) {
-        match *flag {
-            ["--consistency", name] => level = Some(name.parse().unwrap()),
-            ["--initial", value] => reading.initial = Some(value.to_string()),
-            ["--model", name] => reading.model = Some(name.parse().unwrap()),
-            ["--nil-read", word] => reading.nil_read = Some(word.parse().unwrap()),
-            ["--order", word] => reading.order = Some(word.parse().unwrap()),
-            ["--sessions", word] => reading.sessions = Some(word.parse().unwrap()),
-            ["--ok-false", word] => reading.ok_false = Some(word.parse().unwrap()),
-            ["--written", word] => reading.written = Some(word.parse().unwrap()),
-            ["--pairs", word] => reading.pairs = Some(word.parse().unwrap()),
-            ["--format", name] => {
-                let mut formats = Format::ALL.into_iter();
-                reading.format = Some(formats.find(|format| format.name() == name).unwrap());
+    let joined = output.split_whitespace().collect::<Vec<_>>().join(" ");
+    let missing = case.values("says").filter(|part| !joined.contains(part));
+    differences.extend(missing.map(|part| format!("expected {part:?} in the output")));
+    let unwanted = case.values("never").filter(|part| joined.contains(part));
+    differences.extend(unwanted.map(|part| format!("expected no {part:?} in the output")));
+    for (key, expected) in [("keeps", "pass"), ("breaks", "fail")] {
+        for level in case.values(key).flat_map(str::split_whitespace) {
+            let (verdict, output) = output::of(case, &case.check(&case.file(), Some(level)));
+            if verdict != expected {
+                differences.push(format!("expected {expected} at {level}, got:\n{output}"));
             }
-            _ => panic!("unknown flag: {flag:?}"),
         }
     }
-    let mut read =
-        |reading: &ReadOptions| splitbrain_workloads::import::read(&mut &*history, reading);
-    judge::file(read(&reading)?, &reading, level, &mut read)
-}
-
-/// The verdict, and everything that a report would be made of.
-fn result(flags: &str, history: &[u8]) -> (&'static str, String) {
-    let JudgedFile { file: opened, assessment: finding } = match check(flags, history) {
-        Ok(judged) => judged,
-        Err(error) => return ("refused", error.to_string()),
-    };
-    let mut text = format!("model {}\n{:?}\n", opened.history.model().name(), opened.remarks);
-    match &finding.conclusion {
-        None => {
-            for judgement in &finding.judgements {
-                writeln!(text, "{}: {}", judgement.checker, judgement.summary).unwrap();
-                for anomaly in &judgement.anomalies {
-                    writeln!(text, "{}: {}", anomaly.kind, anomaly.explanation.join(" ")).unwrap();
-                }
-            }
-            text.extend(finding.levels.iter().map(|levels| format!("levels: {levels}")));
-        }
-        Some(judge::Conclusion { sentence, explanation }) => {
-            writeln!(text, "{sentence}").unwrap();
-            text.extend(explanation.iter().map(|explanation| explanation.sentences.join(" ")));
-        }
-    }
-    let verdict = match finding.verdict {
-        Verdict::Pass => "pass",
-        Verdict::Fail => "fail",
-        Verdict::Unknown => "undecided",
-    };
-    (verdict, text)
+    differences
 }
 
 #[test]
-fn every_case_gets_its_verdict() {
-    let only = std::env::var("CASE").ok();
-    let mut cases = cases();
-    cases.retain(|case| only.as_ref().is_none_or(|only| case.name.contains(only)));
-    assert!(!cases.is_empty(), "no case was found");
-    let mut wrong = Vec::new();
-    for Case { name, flags, expect, says, never, history } in cases {
-        let (verdict, text) = result(&flags, history.as_bytes());
-        if only.is_some() {
-            writeln!(std::io::stderr(), "{name}: {verdict}\n{text}\n").unwrap();
+fn every_case_gets_its_verdict_and_output() {
+    let filter = std::env::var("CASE").ok();
+    let is_update = std::env::var_os("SPLITBRAIN_UPDATE_CASES").is_some();
+    let (mut ran, mut failures) = (0, Vec::new());
+    for mut file in CaseFile::all() {
+        let is_selected =
+            |case: &&mut Case| filter.as_ref().is_none_or(|filter| case.name.contains(filter));
+        for case in file.cases.iter_mut().filter(is_selected) {
+            ran += 1;
+            let (verdict, output) = output::of(case, &case.check(&case.file(), None));
+            if filter.is_some() {
+                writeln!(std::io::stderr(), "{}: {verdict}\n{output}", case.name).unwrap();
+            }
+            let mut differences = differences(case, verdict, &output);
+            match &mut case.output {
+                Some(expected) if is_update => expected.clone_from(&output),
+                Some(expected) if *expected != output => {
+                    differences.push(format!("expected the output:\n{expected}"));
+                }
+                _ => {}
+            }
+            if !differences.is_empty() {
+                failures.push(format!("{}\n{}\ngot:\n{output}", case.name, differences.join("\n")));
+            }
         }
-        let has = |part: &String| text.contains(part);
-        if verdict != expect || !says.iter().all(has) || never.iter().any(has) {
-            wrong.push(format!(
-                "{name}\nexpected {expect} with {says:?} and without {never:?}, got {verdict}:\n{text}"
-            ));
+        if is_update {
+            file.save();
         }
     }
-    assert!(wrong.is_empty(), "{} wrong:\n\n{}", wrong.len(), wrong.join("\n\n"));
+    assert!(ran > 0, "no case was found");
+    assert!(failures.is_empty(), "{} cases failed:\n\n{}", failures.len(), failures.join("\n"));
 }
 
 #[test]
 fn no_truncated_case_panics() {
-    for Case { name, flags, history, .. } in cases() {
-        // Every byte of the last two lines; the lines before them are of the same kind.
-        let last = history.rmatch_indices('\n').nth(1).map_or(0, |(at, _)| at);
-        for length in (last..history.len()).filter(|_| history.len() < 1000) {
-            let (_, text) = result(&flags, &history.as_bytes()[..length]);
-            assert!(!text.contains("crashed:"), "{name}, the first {length} bytes: {text}");
+    for case in CaseFile::all().iter().flat_map(|file| &file.cases) {
+        let file = case.file();
+        // Cut at every byte of the last two lines; the lines before them are of the same kind.
+        let start = file.rmatch_indices('\n').nth(1).map_or(0, |(offset, _)| offset);
+        for length in (start..file.len()).filter(|_| file.len() < 1000) {
+            let (_, output) = output::of(case, &case.check(&file.as_bytes()[..length], None));
+            assert!(!output.contains("crashed:"), "{}, cut to {length} bytes: {output}", case.name);
         }
     }
 }

@@ -10,8 +10,8 @@ mod mix;
 mod text;
 
 use rand::RngExt;
-use splitbrain_workloads::history::level::Level;
 use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Purpose, Requirement};
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::{Seed, Stream};
 use splitbrain_workloads::workload::WorkloadSpec;
 use thiserror::Error;

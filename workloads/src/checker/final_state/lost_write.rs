@@ -510,3 +510,48 @@ fn tell_element(history: &History, candidate: &Candidate<Loss>) -> Anomaly {
         explanation,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checker::testing;
+
+    #[test]
+    fn what_became_of_every_write_is_counted() {
+        let history = testing::history(
+            "register",
+            "
+            c1 n1 10-20 write r1=1
+            c1 n1 30-40 cas r1 1>2
+            c2 n2 50-60 write r1=3
+            c3 n3 61-? write r1=4
+            c4 n3 62-? write r1=5
+            c1 n1 70-80 read r1=4
+            c2 n2 90-100 final read r1=2
+            ",
+        );
+        let writes = lost_writes(&history);
+        assert_eq!(writes.lost, [OperationId(2)]);
+        assert_eq!((writes.acknowledged, writes.observed, writes.superseded), (3, 1, 1));
+        assert_eq!((writes.indeterminate_applied, writes.indeterminate_absent), (1, 1));
+    }
+
+    #[test]
+    fn what_became_of_every_element_of_a_set_is_counted() {
+        let history = testing::history(
+            "set",
+            "
+            c1 n1 10-20 write s/1=1
+            c1 n1 30-40 write s/2=2
+            c2 n2 50-60 write s/3=3
+            c3 n3 61-? write s/4=4
+            c4 n3 62-? write s/5=5
+            c2 n2 90-100 final list s/ 2,3,4
+            ",
+        );
+        let writes = lost_writes(&history);
+        assert_eq!(writes.lost, [OperationId(0)]);
+        assert_eq!((writes.acknowledged, writes.observed, writes.superseded), (3, 2, 0));
+        assert_eq!((writes.indeterminate_applied, writes.indeterminate_absent), (1, 1));
+    }
+}

@@ -334,3 +334,6 @@ impl OpenQuestions {
         .collect()
     }
 }
+
+#[cfg(test)]
+mod tests;

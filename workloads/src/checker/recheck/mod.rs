@@ -3,3 +3,5 @@
 pub mod brute_force;
 pub mod minimal;
 pub mod replay;
+#[cfg(test)]
+mod tests;

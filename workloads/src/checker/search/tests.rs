@@ -8,9 +8,9 @@ use rand::RngExt;
 
 use super::{Budget, Decision, core, decide, witness};
 use crate::checker::recheck::replay::{replay, replay_calls};
+use crate::checker::testing::stays_proven;
 use crate::checker::testing::{self, file, random};
 use crate::checker::tests::fuzz::agree;
-use crate::checker::truncated::tests::stays_proven;
 use crate::history::{History, OperationId, Operations};
 use crate::long_tests::cases;
 use crate::model::counter::{self, Counter};

@@ -342,3 +342,89 @@ fn told_stale(versions: &Versions<'_>, read: Read) -> (Vec<OperationId>, Vec<Str
     );
     (operations, vec![text])
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checker::consistency;
+    use crate::checker::testing::{self, Model, file};
+    use crate::operation::{Op, Outcome};
+    use crate::seed::Seed;
+
+    #[test]
+    fn a_proof_of_too_many_missed_writes_is_one_in_every_order() {
+        let mut stream = Seed(20_261_121).stream("k-atomicity");
+        let (mut proven, mut missed) = (0, 0);
+        for _ in 0..3000 {
+            let history = testing::random(&mut stream, Model::Registers { keys: 1 });
+            for versions in [2, 3] {
+                let is_broken = consistency::judge(
+                    &history,
+                    format!("k-atomicity={versions}").parse().unwrap(),
+                )
+                .verdict
+                    == Verdict::Fail;
+                let mut is_done = vec![false; history.operations.len()];
+                let is_possible =
+                    any_order(&history, versions as usize, &mut is_done, &mut vec![None]);
+                assert!(!(is_broken && is_possible), "{versions}: {}", file(&history));
+                proven += usize::from(is_broken);
+                missed += usize::from(!is_broken && !is_possible);
+            }
+        }
+        assert!(proven > 300, "only {proven} proven, and {missed} missed");
+    }
+
+    /// Whether some order lets each read see one of the last writes, and each swap the last one.
+    fn any_order(
+        history: &History,
+        versions: usize,
+        is_done: &mut [bool],
+        written: &mut Vec<Option<Value>>,
+    ) -> bool {
+        let open = |index: &usize| !is_done[*index];
+        let all = 0..is_done.len();
+        let must = |index: &usize| matches!(history.operations[*index].outcome, Outcome::Ok(_));
+        if !all.clone().filter(open).any(|index| must(&index)) {
+            return true;
+        }
+        let ends =
+            all.clone().filter(open).filter(must).filter_map(|it| history.operations[it].ended());
+        let first_end = ends.min().unwrap_or(u64::MAX);
+        for index in all {
+            let operation = &history.operations[index];
+            if is_done[index] || operation.invoked.seq > first_end {
+                continue;
+            }
+            let recent =
+                |seen: Option<Value>| written.iter().rev().take(versions).any(|it| *it == seen);
+            let last = written.last().copied().flatten();
+            let next = match (&operation.op, &operation.outcome) {
+                (Op::Read { .. }, Outcome::Ok(Reply::Read(seen))) => recent(*seen).then_some(None),
+                (Op::Write { value, .. }, Outcome::Ok(_) | Outcome::Info(_)) => Some(Some(*value)),
+                (
+                    Op::CompareAndSet { expect, .. },
+                    Outcome::Ok(Reply::Compared { swapped: false, observed }),
+                ) => (observed != expect && recent(*observed)).then_some(None),
+                (
+                    Op::CompareAndSet { expect, value, .. },
+                    Outcome::Ok(Reply::Compared { observed, .. }),
+                ) => (observed == expect && *expect == last).then_some(Some(*value)),
+                (Op::CompareAndSet { expect, value, .. }, Outcome::Info(_)) => {
+                    (*expect == last).then_some(Some(*value))
+                }
+                _ => None,
+            };
+            let Some(next) = next else { continue };
+            is_done[index] = true;
+            written.extend(next.map(Some));
+            let found = any_order(history, versions, is_done, written);
+            written.truncate(written.len() - usize::from(next.is_some()));
+            is_done[index] = false;
+            if found {
+                return true;
+            }
+        }
+        false
+    }
+}

@@ -8,8 +8,8 @@ use rand::RngExt;
 use super::fuzz::agree;
 use crate::checker;
 use crate::checker::run_all as judge;
-use crate::checker::testing::{self, file, header, is_possible};
-use crate::checker::truncated::tests::stays_proven;
+use crate::checker::testing::stays_proven;
+use crate::checker::testing::{self, file, header, is_possible, move_end};
 use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
 use crate::long_tests::cases;
 use crate::operation::{
@@ -189,29 +189,6 @@ fn answer(op: &Op, lists: &mut [Vec<Value>; 2], sum: &mut i64) -> Reply {
             Reply::Dequeued(first)
         }
         other => panic!("no random history does {other}"),
-    }
-}
-
-/// Moves the beginning or the end of one operation to a place that is free.
-pub(crate) fn move_end(random: &mut Stream, operations: &mut [Operation], index: usize) {
-    // The odd places are then free.
-    let place = |stamp: &mut Stamp| stamp.seq = 2 * stamp.seq + 2;
-    for operation in operations.iter_mut() {
-        place(&mut operation.invoked);
-        operation.completed.as_mut().map(place);
-    }
-    let last = operations.iter().filter_map(|it| it.completed).map(|it| it.seq).max();
-    let last = last.unwrap_or(1) + 2;
-    let operation = &mut operations[index];
-    let stamp = |seq: u64| Stamp { seq: seq | 1, at: Micros(seq * 500) };
-    match &mut operation.completed {
-        Some(completed) if random.random_range(0..2) == 0 => {
-            *completed = stamp(random.random_range(operation.invoked.seq + 1..=last));
-        }
-        completed => {
-            let before = completed.map_or(last, |completed| completed.seq);
-            operation.invoked = stamp(random.random_range(0..before));
-        }
     }
 }
 

@@ -8,8 +8,10 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::panic::catch_unwind;
 
+use super::bank::bank_case;
 use super::collections::{counter_case, list_case, queue_case, retry_case, transactions_case};
-use super::sessions::{bank_case, ids_case, old_reads_case, sessions_case};
+use super::sessions::sessions_case;
+use super::unique_ids::ids_case;
 use crate::checker::linearizable::{check_registers, check_set, witness_registers, witness_set};
 use crate::checker::lock::tests::lock_case;
 use crate::checker::recheck::replay;
@@ -18,9 +20,10 @@ use crate::checker::search::tests::{
     fifo_case, key_value_case, multi_register_case, mutex_case, removes_case, repeats_case,
     residue_case, sums_case, unordered_case,
 };
+use crate::checker::staleness::bounded::tests::old_reads_case;
 use crate::checker::support::bugs::{Bug, seed_bug};
+use crate::checker::testing::stays_proven;
 use crate::checker::testing::{Model, file, is_possible, random};
-use crate::checker::truncated::tests::stays_proven;
 use crate::import::fuzz::parser_case;
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;

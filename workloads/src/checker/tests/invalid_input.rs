@@ -1,6 +1,7 @@
 //! What somebody else's program may hand to the public entries of the checkers, and that none of it is
 //! passed. What can be held by no [`crate::history::Operations`] is tested there.
 
+use crate::checker::consistency;
 use crate::checker::final_state::{agreement, lost_write};
 use crate::checker::linearizable::{
     self, Screen, decide_registers, witness_registers, witness_set,
@@ -8,6 +9,7 @@ use crate::checker::linearizable::{
 use crate::checker::search::{self, Budget, Decision};
 use crate::checker::testing::history;
 use crate::checker::{bank, counter, list, lock, queue, sessions, transactions, unique_ids};
+use crate::history::level::Level;
 use crate::history::{History, Stamp};
 use crate::model::register::{Action, Input, Output, Register};
 use crate::model::{Call, CallOf};
@@ -137,5 +139,28 @@ fn a_list_that_is_deleted_is_undecided_and_a_delete_of_something_else_is_not() {
     }
     for judgement in lines("delete y") {
         assert_eq!(judgement.verdict, Verdict::Pass, "{judgement:?}");
+    }
+}
+
+#[test]
+fn a_checker_that_panics_is_unknown() {
+    fn panics(_: &History) -> Judgement {
+        panic!("out of range")
+    }
+    let history = history("register", "c1 n1 10-20 write r1=1");
+    let judgement = crate::checker::run(
+        &crate::checker::Checker { name: "panics", check: panics, finds: &[] },
+        &history,
+    );
+    assert_eq!(judgement.verdict, Verdict::Unknown);
+    assert_eq!(judgement.summary, "the checker crashed: out of range");
+}
+
+#[test]
+fn an_empty_history_keeps_no_level() {
+    for (level, _) in Level::all() {
+        let level = level.replace("TIME", "1s").replace('K', "2");
+        let judgement = consistency::judge(&history("register", ""), level.parse().unwrap());
+        assert_eq!(judgement.verdict, Verdict::Unknown, "{level}");
     }
 }

@@ -5,16 +5,12 @@ use std::fmt::Write as _;
 use rand::RngExt;
 
 use crate::checker::consistency::judge;
-use crate::checker::golden_levels::told;
+
 use crate::checker::search::observed;
 use crate::checker::testing;
 use crate::history::History;
 use crate::seed::Seed;
 use crate::verdict::{AnomalyKind, Verdict};
-
-fn verdict(history: &History, level: &str) -> Verdict {
-    judge(history, level.parse().unwrap()).verdict
-}
 
 #[track_caller]
 fn assert_levels(history: &History, kept: &[&str], broken: &[&str]) {
@@ -52,94 +48,6 @@ fn listed_by_client(transactions: usize, clients: usize, keys: usize) -> String 
         format!("c{client} n1 {time}0-{time}5 txn{steps}\n")
     };
     all.zip(1..).map(line).collect()
-}
-
-#[test]
-fn transactions_that_see_each_other_overwrite_their_writes_are_a_dirty_write() {
-    let lines = "
-        c1 n1 10-50 txn w:a=11 r:a=21 w:b=12
-        c2 n2 11-51 txn w:b=22 r:b=12 w:a=21
-        ";
-    insta::assert_snapshot!(told("rw-register", "read-uncommitted", lines), @"
-    fail: 1 g0
-    read-uncommitted: g0 of a, culprit 1, operations 0 1
-      T1: c1 wrote a=11, read a=21, wrote b=12 at n1, acknowledged at 0.050 s.
-      T2: c2 wrote b=22, read b=12, wrote a=21 at n2, acknowledged at 0.051 s.
-      T1 must come before T2, because T1 wrote a=11 and then read a=21, which T2 wrote.
-      T2 must come before T1, because T2 wrote b=22 and then read b=12, which T1 wrote: a contradiction.
-    ");
-    let dirty_reads = registers("c1 n1 10-50 txn w:a=1 r:b=2 \n c2 n2 11-51 txn w:b=2 r:a=1");
-    assert_levels(&dirty_reads, &["read-uncommitted"], &["read-committed"]);
-    let updates =
-        registers("c1 n1 10-50 txn w:a=1 r:b=2 w:b=3 \n c2 n2 11-51 txn w:b=2 r:a=1 w:a=4");
-    assert_eq!(verdict(&updates, "read-uncommitted"), Verdict::Unknown);
-}
-
-#[test]
-fn a_fractured_read_is_told_with_its_reader() {
-    let lines = "
-        c1 n1 10-20 txn w:a=11 w:b=12
-        c2 n2 30-40 txn w:a=21 w:b=22
-        c3 n3 50-60 txn r:a=11 r:b=22
-        ";
-    insta::assert_snapshot!(told("rw-register", "causal", lines), @"
-    fail: 1 g-single
-    causal: g-single of b, culprit 2, operations 0 1 2
-      T1: c1 wrote a=11, wrote b=12 at n1, acknowledged at 0.020 s.
-      T2: c2 wrote a=21, wrote b=22 at n2, acknowledged at 0.040 s.
-      T3: c3 read a=11, read b=22 at n3 from 0.050 s to 0.060 s.
-      T3 must see the writes of T1, because T3 read a=11, which T1 wrote.
-      T3 must see the writes of T2, because T3 read b=22, which T2 wrote.
-      T1 must come before T2, because T3 read b=22 of T2 and not b=12 of T1.
-      T2 must come before T1, because T3 read a=11 of T1 and not a=21 of T2: a contradiction.
-      This breaks both causal convergence and causal memory.
-    ");
-    assert_levels(&registers(lines), &["awdit-read-committed"], &["read-atomic"]);
-}
-
-#[test]
-fn the_levels_of_awdit_ask_for_more_than_those_with_the_same_names() {
-    let goes_back = "c1 n1 10-20 txn w:a=1 w:b=1 \n c2 n2 30-40 txn r:a=1 r:b=";
-    assert_levels(&registers(goes_back), &["read-committed"], &["awdit-read-committed"]);
-    let misses_own_write = registers("c1 n1 10-20 txn w:a=1 r:a=");
-    assert_levels(&misses_own_write, &["read-uncommitted"], &["read-committed"]);
-    let misses_session = registers("c1 n1 10-20 txn w:a=1 \n c1 n1 30-40 txn r:a=");
-    assert_levels(
-        &misses_session,
-        &["read-atomic", "awdit-read-committed"],
-        &["awdit-read-atomic"],
-    );
-}
-
-#[test]
-fn a_pass_of_causal_says_which_of_its_two_meanings_holds() {
-    // The writes of c1 reach c2 late and in order, and b=2 loses against b=9.
-    let convergent = "
-        c1 n1 10-11 txn w:a=1
-        c1 n1 12-13 txn w:b=2
-        c1 n1 14-15 txn w:c=3
-        c2 n2 20-21 txn w:b=9
-        c2 n2 22-23 txn r:a=
-        c2 n2 24-25 txn r:c=3
-        c2 n2 26-27 txn r:b=9
-        ";
-    let divergent = "
-        c3 n1 30-31 txn w:d=1
-        c4 n2 32-33 txn w:d=2
-        c3 n1 34-35 txn r:d=2
-        c4 n2 36-37 txn r:d=1
-        ";
-    assert_levels(&registers(convergent), &["causal-convergence"], &["causal-memory"]);
-    assert_levels(&registers(divergent), &["causal-memory"], &["causal-convergence"]);
-    let said = [convergent, divergent].map(|lines| told("rw-register", "causal", lines));
-    insta::assert_snapshot!(said.concat(), @"
-    pass: 7 transactions keep the level causal (causal convergence; causal-memory is a level of its own)
-    pass: 4 transactions keep the level causal (causal memory; causal-convergence is a level of its own)
-    ");
-    let neither = told("rw-register", "causal", &[convergent, divergent].concat());
-    assert!(
-        neither.contains("breaks causal convergence.") && neither.contains("breaks causal memory.")
-    );
 }
 
 #[test]
@@ -182,30 +90,6 @@ fn no_level_is_searched_or_passed_after_the_time_is_over() {
         assert_eq!(judgement.verdict, Verdict::Unknown, "{level}");
         assert!(judgement.summary.contains("the time was over"), "{level}: {}", judgement.summary);
     }
-}
-
-#[test]
-fn a_repeated_value_does_not_hide_that_a_client_went_back() {
-    let lines = "
-        c1 n1 10-11 write x=4
-        c1 n1 12-13 write x=0
-        c1 n1 14-15 write x=4
-        c1 n1 16-17 write x=2
-        c2 n2 20-21 read x=2
-        c2 n2 22-23 read x=4
-        ";
-    insta::assert_snapshot!(told("register", "sequential", lines), @"
-    fail: 1 non-linearizable
-    sequential: non-linearizable of x, culprit 5, operations 0 2 3 4 5
-      c1 wrote x=4 at n1, acknowledged at 0.011 s.
-      c1 wrote x=4 at n1, acknowledged at 0.015 s.
-      c1 wrote x=2 at n1, acknowledged at 0.017 s.
-      c2 read x=2 at n2 from 0.020 s to 0.021 s.
-      c2 read x=4 at n2 from 0.022 s to 0.023 s.
-      No order of these operations that keeps the order of each client explains the reads, whichever write of a repeated value they saw.
-    ");
-    let history = testing::history("register", lines);
-    assert_levels(&history, &[], &["causal", "causal-convergence", "pram", "monotonic-reads"]);
 }
 
 /// As ZooKeeper without `sync`: one log of writes, of which each client reads an ever longer beginning.

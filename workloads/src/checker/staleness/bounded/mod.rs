@@ -199,4 +199,4 @@ fn moved(history: &History, back: impl Fn(&Operation) -> Back) -> (History, Vec<
 }
 
 #[cfg(test)]
-mod tests;
+pub(in crate::checker) mod tests;

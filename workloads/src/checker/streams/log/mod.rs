@@ -226,6 +226,4 @@ fn push(findings: &mut Findings<Proof>, kind: AnomalyKind, culprit: OperationId,
 }
 
 #[cfg(test)]
-pub(crate) mod random;
-#[cfg(test)]
 mod tests;

@@ -1,256 +1,325 @@
-//! Tests of the checker of logs with offsets.
+//! Random small histories of a broker that is right, or has one bug, against a judge that looks at every
+//! pair of operations.
 
-use super::random::log_case;
-use crate::checker::observation::testing;
-use crate::import::ModelName;
+use rand::RngExt;
 
-fn told(text: &str) -> String {
-    testing::told(text, ModelName::Log)
+use super::*;
+use crate::checker::testing::jepsen;
+use crate::import::{ModelName, ParsedHistory};
+use crate::seed::Stream;
+
+/// The number of bugs that the broker can have; zero is none.
+const BUGS: u32 = 9;
+
+/// A broker with two logs, and what its clients saw.
+struct Broker {
+    logs: [Vec<(u64, u32)>; 2],
+    /// The bug that happens once, if any.
+    bug: u32,
+    sent: u32,
+    events: String,
 }
 
-fn all(texts: &[&str]) -> String {
-    texts.iter().map(|text| told(text)).collect::<Vec<_>>().join("\n")
+/// How a transaction will end, what it asked, and what will be answered once that is known.
+type Open = (&'static str, Vec<String>, Option<Vec<String>>);
+
+/// A client with one consumer.
+#[derive(Clone, Default)]
+struct Client {
+    process: usize,
+    /// Of each log how many messages it got, or passed when it was assigned the log.
+    positions: [Option<usize>; 2],
+    /// What it asked, and what it will be answered.
+    open: Option<Open>,
 }
 
-/// Three messages of x, acknowledged in their order.
-const SENT: &str = "
-    0 send [[:send x a]] => ok [[:send x [0 a]]]
-    0 send [[:send x b]] => ok [[:send x [1 b]]]
-    0 send [[:send x c]] => ok [[:send x [2 c]]]
-    ";
+impl Broker {
+    /// Whether the bug happens now, if it is this one.
+    fn has(&mut self, bug: u32, stream: &mut Stream) -> bool {
+        let happens = self.bug == bug && stream.random_range(0..2) == 0;
+        self.bug = if happens { 0 } else { self.bug };
+        happens
+    }
 
-fn sent_and(then: &str) -> String {
-    format!("{SENT}{then}")
+    fn event(&mut self, client: &Client, kind: &str, function: &str, steps: &[String]) {
+        let steps = steps.join(" ");
+        self.events += &format!("{} :{kind} :{function} [{steps}]\n", client.process);
+    }
+
+    /// Stores a message and gives its offset.
+    fn store(&mut self, log: usize, value: u32, stream: &mut Stream) -> u64 {
+        let last = self.logs[log].last().map_or(0, |(offset, _)| *offset);
+        let mut offset = last + stream.random_range(1..3);
+        if self.has(1, stream) && last > 0 {
+            offset = last;
+        }
+        if self.has(2, stream) && last > 1 && !self.logs[log].iter().any(|it| it.0 == last - 1) {
+            offset = last - 1;
+        }
+        self.logs[log].push((offset, value));
+        if self.has(3, stream) {
+            self.logs[log].push((offset + 1, value));
+        }
+        self.logs[log].sort_unstable();
+        offset
+    }
+
+    fn send(&mut self, step: &str, stream: &mut Stream) -> String {
+        let words: Vec<u32> = step.split([' ', ']']).filter_map(|word| word.parse().ok()).collect();
+        let offset = self.store(words[0] as usize, words[1], stream);
+        match stream.random_range(0..8) {
+            0 => step.to_string(),
+            _ => format!("[:send {} [{offset} {}]]", words[0], words[1]),
+        }
+    }
+
+    fn poll(&mut self, client: &mut Client, stream: &mut Stream) -> String {
+        let mut logs = String::new();
+        for (log, position) in client.positions.iter_mut().enumerate() {
+            let Some(position) = position else { continue };
+            if self.has(4, stream) {
+                *position += 1;
+            }
+            if self.has(5, stream) {
+                *position = position.saturating_sub(1);
+            }
+            let mut messages = String::new();
+            for _ in 0..stream.random_range(0..3) {
+                if let Some((offset, value)) = self.logs[log].get(*position) {
+                    messages += &format!("[{offset} {value}]");
+                    *position += 1;
+                }
+            }
+            logs += &format!("{log} [{messages}] ");
+        }
+        format!("[:poll {{{logs}}}]")
+    }
+
+    fn step(&mut self, client: &mut Client, stream: &mut Stream) {
+        match client.open.take() {
+            None if stream.random_range(0..10) == 0 => {
+                let log = stream.random_range(0..2_usize);
+                let from = stream.random_range(0..=self.logs[log].len());
+                let kept = client.positions[log];
+                client.positions = [None, None];
+                client.positions[log] = kept.or(Some(from));
+                self.event(client, "invoke", "assign", &[log.to_string()]);
+                self.event(client, "ok", "assign", &[log.to_string()]);
+            }
+            None => {
+                let mut steps = Vec::new();
+                for _ in 0..[1, 1, 2][stream.random_range(0..3)] {
+                    steps.push(match stream.random_range(0..2) {
+                        0 => "[:poll]".to_string(),
+                        _ => {
+                            self.sent += 1;
+                            format!("[:send {} {}]", stream.random_range(0..2), self.sent)
+                        }
+                    });
+                }
+                self.event(client, "invoke", "txn", &steps);
+                client.open = Some(("ok", steps, None));
+            }
+            Some((_, asked, None)) => {
+                let kind = ["ok", "ok", "ok", "ok", "fail", "info"][stream.random_range(0..6)];
+                let is_done = kind == "ok" || kind == "info" && stream.random_range(0..2) == 0;
+                let is_done = is_done || self.has(6, stream);
+                let kept = client.positions;
+                // A transaction sees nothing of itself.
+                let mut answers = asked.clone();
+                let is_dirty = self.has(7, stream);
+                for polls in [!is_dirty, is_dirty] {
+                    for (answer, step) in answers.iter_mut().zip(&asked) {
+                        if step.starts_with("[:poll") == polls {
+                            *answer = match polls {
+                                true => self.poll(client, stream),
+                                false if is_done => self.send(step, stream),
+                                false => step.clone(),
+                            };
+                        }
+                    }
+                }
+                if kind != "ok" {
+                    client.positions = kept;
+                }
+                if self.has(8, stream) {
+                    let log = &mut self.logs[stream.random_range(0..2)];
+                    log.pop();
+                }
+                client.open = Some((kind, asked, Some(answers)));
+            }
+            Some((kind, _, Some(answers))) => {
+                self.event(client, kind, "txn", &answers);
+                if kind == "info" {
+                    // A new client with a consumer that begins at the first message.
+                    client.process += 10;
+                    client.positions = [Some(0), Some(0)];
+                }
+            }
+        }
+    }
 }
 
-#[test]
-fn a_log_that_every_consumer_got_in_its_order_passes() {
-    let alone = "1 poll [[:poll]] => ok [[:poll {x [[0 a] [1 b]]}]]
-                 1 poll [[:poll]] => ok [[:poll {x [[2 c]], y []}]]";
-    // Transactions leave gaps, and one of unknown outcome may be there or not.
-    let gaps = "0 txn [[:send x a] [:send y a]] => ok [[:send x [0 a]] [:send y [7 a]]]
-                1 txn [[:send x b] [:send y b]] => info
-                2 txn [[:send x c] [:send y c]] => info
-                3 txn [[:poll] [:send z d]] => ok [[:poll {x [[0 a] [3 b]], y [[7 a] [9 b]]}] [:send z [0 d]]]
-                4 poll [[:poll]] => ok [[:poll {z [[0 d]]}]]";
-    // A send may not say where the message was stored.
-    let silent = "0 send [[:send x a]] => ok [[:send x [nil a]]]
-                  0 send [[:send x b]] => ok [[:send x b]]
-                  1 poll [[:poll]] => ok [[:poll {x [[4 a] [5 b]]}]]";
-    insta::assert_snapshot!(all(&[&sent_and(alone), gaps, silent]), @r"
-    pass: 3 messages in 2 logs: none lost, none twice, all in their order
-    pass: 5 messages in 3 logs: none lost, none twice, all in their order
-    pass: 2 messages in 1 log: none lost, none twice, all in their order
-    ");
-}
-
-#[test]
-fn a_consumer_may_begin_elsewhere_when_it_is_assigned_anew_and_after_a_transaction_that_failed() {
-    let elsewhere = "1 poll [[:poll]] => ok [[:poll {x [[0 a] [1 b] [2 c]]}]]
-                     1 assign [y] => ok
-                     1 assign [x] => ok
-                     1 poll [[:poll]] => ok [[:poll {x [[1 b] [2 c]]}]]
-                     2 assign [x] => ok
-                     2 poll [[:poll]] => ok [[:poll {x [[2 c]]}]]";
-    let aborted = "1 txn [[:poll]] => ok [[:poll {x [[0 a]]}]]
-                   1 txn [[:poll]] => fail [[:poll {x [[1 b] [2 c]]}]]
-                   1 txn [[:poll]] => ok [[:poll {x [[1 b] [2 c]]}]]";
-    insta::assert_snapshot!(all(&[&sent_and(elsewhere), &sent_and(aborted)]), @r"
-    pass: 3 messages in 2 logs: none lost, none twice, all in their order
-    pass: 3 messages in 1 log: none lost, none twice, all in their order
-    ");
-    // A new consumer keeps nothing.
-    let crashed = "1 poll [[:poll]] => ok [[:poll {x [[0 a] [1 b] [2 c]]}]]
-                   1 crash => ok
-                   1 poll [[:poll]] => ok [[:poll {x [[1 b] [2 c]]}]]";
-    assert!(told(&sent_and(crashed)).starts_with("pass"));
-    // It keeps its place in a log that it had before.
-    let kept = "1 poll [[:poll]] => ok [[:poll {x [[0 a] [1 b] [2 c]]}]]
-                1 assign [x y] => ok
-                1 poll [[:poll]] => ok [[:poll {x [[2 c]]}]]";
-    insta::assert_snapshot!(told(&sent_and(kept)), @r"
-    1 nonmonotonic-poll of a log, 6 operations: impossible
-        c1 poll: x [0 a] [1 b] [2 c]
-      > c1 poll: x [2 c]
-        nonmonotonic-poll: c1 got c at offset 2 of x twice in a row.
-    ");
-}
-
-#[test]
-fn each_broken_promise_of_a_log_has_its_name_and_its_few_operations() {
-    let lost = "1 poll [[:poll]] => ok [[:poll {x [[0 a]]}]]
-                1 poll [[:poll]] => ok [[:poll {x [[2 c]]}]]";
-    let lost_first = "1 assign [x] => ok
-                      2 poll [[:poll]] => ok [[:poll {x [[2 c]]}]]";
-    // That one of its messages came proves that the transaction was committed.
-    let lost_half = "0 txn [[:send x a] [:send y b]] => info [[:send x a] [:send y [0 b]]]
-                     1 send [[:send y c]] => ok [[:send y [1 c]]]
-                     2 poll [[:poll]] => ok [[:poll {x [[0 a]]}]]
-                     3 poll [[:poll]] => ok [[:poll {y [[1 c]]}]]";
-    // A consumer that had the log before gets what is sent then.
-    let lost_then =
-        format!("1 assign [x] => ok\n{SENT}\n1 poll [[:poll]] => ok [[:poll {{x [[1 b] [2 c]]}}]]");
-    let skipped = "1 poll [[:poll]] => ok [[:poll {x [[0 a] [2 c]]}]]
-                   2 poll [[:poll]] => ok [[:poll {x [[0 a] [1 b] [2 c]]}]]";
-    let one_offset = "0 send [[:send x a]] => ok [[:send x [7 a]]]
-                      1 send [[:send x b]] => ok [[:send x [7 b]]]
-                      2 poll [[:poll]] => ok [[:poll {x [[7 b]]}]]";
-    let stored_twice = "0 send [[:send x a]] => ok [[:send x [1 a]]]
-                        2 poll [[:poll]] => ok [[:poll {x [[1 a] [3 a]]}]]";
-    let again = "1 subscribe [x] => ok
-                 1 poll [[:poll]] => ok [[:poll {x [[0 a] [1 b]]}]]
-                 1 poll [[:poll]] => ok [[:poll {x [[1 b] [2 c]]}]]";
-    let back = "1 poll [[:poll]] => ok [[:poll {x [[0 a] [2 c] [1 b]]}]]";
-    let turned = "0 send [[:send x a]] => ok [[:send x [5 a]]]
-                  1 send [[:send x b]] => ok [[:send x [3 b]]]
-                  2 poll [[:poll]] => ok [[:poll {x [[3 b] [5 a]]}]]";
-    insta::assert_snapshot!(all(&[&sent_and(lost), &sent_and(lost_first), lost_half, &lost_then, &sent_and(skipped), one_offset, stored_twice]), @r"
-    1 lost-write of a log, 5 operations: impossible
-      > c0 send b to x: offset 1
-        c1 poll: x [0 a]
-        c1 poll: x [2 c]
-        lost-write: c0 sent b to x, where it got offset 1. c1 got offset 2 of x directly after 0, and nobody ever got b.
-    2 lost-write of a log, 5 operations: impossible
-      > c0 send a to x: offset 0
-        c2 poll: x [2 c]
-        lost-write: c0 sent a to x, where it got offset 0. c2 read x from the beginning and got offset 2 first, and nobody ever got a.
-      > c0 send b to x: offset 1
-        c2 poll: x [2 c]
-        lost-write: c0 sent b to x, where it got offset 1. c2 read x from the beginning and got offset 2 first, and nobody ever got b.
-    1 lost-write of a log, 4 operations: impossible
-      > c0 send a to x; send b to y: offset 0 (no answer)
-        c3 poll: y [1 c]
-        lost-write: c0 sent b to y, where it got offset 0. c3 read y from the beginning and got offset 1 first, and nobody ever got b.
-    1 lost-write of a log, 5 operations: impossible
-        c1 assign x
-      > c0 send a to x: offset 0
-        c1 poll: x [1 b] [2 c]
-        lost-write: c0 sent a to x, where it got offset 0. c1 had been given x before that, but got offset 1 first, and nobody ever got a.
-    1 poll-skip of a log, 5 operations: impossible
-      > c1 poll: x [0 a] [2 c]
-        c2 poll: x [0 a] [1 b] [2 c]
-        poll-skip: c1 got offset 2 of x directly after 0, but not b at offset 1, which c2 got.
-    1 inconsistent-offsets of a log, 3 operations: impossible
-      > c0 send a to x: offset 7
-        c2 poll: x [7 b]
-        inconsistent-offsets: Offset 7 of x holds a for c0, and b for c2: an offset has one message.
-    1 duplicate of a log, 2 operations: impossible
-      > c2 poll: x [1 a] [3 a]
-        duplicate: a was sent to x once, but is stored at the offsets 1 and 3.
-    ");
-    insta::assert_snapshot!(all(&[&sent_and(again), &sent_and(back), turned]), @r"
-    1 nonmonotonic-poll of a log, 6 operations: impossible
-        c1 poll: x [0 a] [1 b]
-      > c1 poll: x [1 b] [2 c]
-        nonmonotonic-poll: c1 got b at offset 1 of x twice in a row.
-    1 poll-skip, 1 nonmonotonic-poll of a log, 4 operations: impossible
-      > c1 poll: x [0 a] [2 c] [1 b]
-        poll-skip: c1 got offset 2 of x directly after 0. b at offset 1 it got only at another time.
-      > c1 poll: x [0 a] [2 c] [1 b]
-        nonmonotonic-poll: c1 got b at offset 1 of x after offset 2, although its consumer was not assigned anew.
-    1 out-of-order of a log, 3 operations: impossible
-        c0 send a to x: offset 5
-      > c1 send b to x: offset 3
-        out-of-order: c1 sent b to x after c0 had been told of offset 5, but it got the smaller offset 3.
-    ");
-}
-
-#[test]
-fn only_committed_messages_may_come() {
-    let never_sent = "1 poll [[:poll]] => ok [[:poll {x [[0 a] [1 b] [2 c] [3 d]]}]]";
-    let aborted = "0 txn [[:send x a] [:poll]] => fail
-                   1 poll [[:poll]] => ok [[:poll {x [[0 a]]}]]";
-    // Whoever tries again after a failure sends the same message.
-    let tried_again = "0 send [[:send x a]] => fail
-                       0 send [[:send x a]] => ok [[:send x [1 a]]]
-                       1 poll [[:poll]] => ok [[:poll {x [[1 a]]}]]";
-    let early = "1 poll [[:poll]] => ok [[:poll {x [[0 a]]}]]
-                 0 send [[:send x a]] => ok [[:send x [0 a]]]";
-    let own = "0 txn [[:send x a] [:poll]] => ok [[:send x [0 a]] [:poll {x [[0 a]]}]]";
-    let cycle = "0 :invoke :txn [[:send x a] [:poll]]
-                 1 :invoke :txn [[:send y b] [:poll]]
-                 0 :ok :txn [[:send x [0 a]] [:poll {y [[0 b]]}]]
-                 1 :ok :txn [[:send y [0 b]] [:poll {x [[0 a]]}]]";
-    // The transaction of 0 needs a message of 2, which was sent only when 1 had got that of 0.
-    let early_by_another = "0 :invoke :txn [[:send x a] [:poll]]
-                            1 poll [[:poll]] => ok [[:poll {x [[0 a]]}]]
-                            2 send [[:send y b]] => ok [[:send y [0 b]]]
-                            0 :ok :txn [[:send x [0 a]] [:poll {y [[0 b]]}]]";
-    let all =
-        all(&[&sent_and(never_sent), aborted, tried_again, early, own, cycle, early_by_another]);
-    insta::assert_snapshot!(all, @r"
-    1 phantom of a log, 4 operations: impossible
-      > c1 poll: x [0 a] [1 b] [2 c] [3 d]
-        phantom: c1 got d at offset 3 of x, but nobody ever sent it.
-    1 aborted-read of a log, 2 operations: impossible
-        c0 send a to x; poll: nothing (failed)
-      > c1 poll: x [0 a]
-        aborted-read: c1 got a at offset 0 of x, but c0 was told that its send had failed.
-    pass: 1 message in 1 log: none lost, none twice, all in their order
-    1 future-read of a log, 2 operations: impossible
-      > c1 poll: x [0 a]
-        c0 send a to x: offset 0
-        future-read: c1 got a of x before c0 began to send it.
-    1 g1c of a log, 1 operations: impossible
-      > c0 send a to x: offset 0; poll: x [0 a]
-        g1c: c0 got a of x in the same transaction that sent it, so before it was committed.
-    1 g1c of a log, 2 operations: impossible
-      > c0 send a to x: offset 0; poll: y [0 b]
-        c1 send b to y: offset 0; poll: x [0 a]
-        g1c: Each of these 2 transactions got a message of another one, in a cycle. So each was committed before itself.
-    1 future-read of a log, 3 operations: impossible
-        c0 send a to x: offset 0; poll: y [0 b]
-      > c1 poll: x [0 a]
-        c2 send b to y: offset 0
-        future-read: c1 got a of x before c0 can have committed it: that transaction depends on a message of c2, who had not begun yet.
-    ");
-}
-
-#[test]
-fn what_nobody_got_or_passed_over_is_undecided() {
-    let unread = "1 poll [[:poll]] => ok [[:poll {x [[0 a]]}]]";
-    let nothing = "1 poll [[:poll]] => ok [[:poll {}]]";
-    // A consumer that was assigned a log may have begun behind a.
-    let behind = "1 assign [x] => ok
-                  1 poll [[:poll]] => ok [[:poll {x [[1 b] [2 c]]}]]";
-    // Two that share the log may have been given it in turn.
-    let shared = "1 subscribe [x] => ok
-                  2 subscribe [x] => ok
-                  1 poll [[:poll]] => ok [[:poll {x [[0 a] [1 b]]}]]
-                  1 poll [[:poll]] => ok [[:poll {x [[1 b] [2 c]]}]]";
-    insta::assert_snapshot!(all(&[&sent_and(unread), &sent_and(nothing), &sent_and(behind), &sent_and(shared)]), @r"
-    unknown: nobody got 2 acknowledged messages, and nobody is known to have passed over them: they may be lost
-    unknown: nobody polled a message, so nothing can be checked
-    unknown: nobody got 1 acknowledged message, and nobody is known to have passed over them: they may be lost
-    unknown: consumers that share their logs got messages again, 1 time: that is allowed after a rebalance, and the file does not say when there was one
-    ");
-    // The file says whether they were.
-    let moved = |log: &str| {
-        let events = testing::events(&sent_and(shared));
-        let event = |line: &str| {
-            let words: Vec<&str> = line.splitn(4, ' ').collect();
-            let [process, kind, function, value] = words[..] else { panic!("{line}") };
-            let log = if line.contains("[[1 b] [2 c]]") { log } else { "" };
-            format!(
-                "{{:process {process}, :type {kind}, :f {function}, :value {value}, \
-                 :rebalance-log [{log}]}}\n"
-            )
+/// What a judge says who looks at every pair of operations: whether something is wrong.
+fn is_broken(history: &History) -> bool {
+    let all = &history.operations;
+    let sender = |message: Message| {
+        let sent = |it: &&Operation| {
+            it.what.sent().any(|(log, value, _)| (log, value) == (message.log, message.value))
         };
-        told(&events.lines().map(event).collect::<String>())
+        all.iter().find(sent)
     };
-    insta::assert_snapshot!([moved("{:keys [x]}"), moved("{:keys [y]}")].join("\n"), @r"
-    pass: 3 messages in 1 log: none lost, none twice, all in their order
-    1 nonmonotonic-poll of a log, 7 operations: impossible
-        c1 poll: x [0 a] [1 b]
-      > c1 poll: x [1 b] [2 c]
-        nonmonotonic-poll: c1 got b at offset 1 of x twice in a row.
-    ");
+    let is_polled = |log, value| {
+        all.iter().any(|it| it.what.polled().any(|at| (at.log, at.value) == (log, value)))
+    };
+    let is_done = |it: &Operation| {
+        it.is_done()
+            || it.is_unknown() && it.what.sent().any(|(log, value, _)| is_polled(log, value))
+    };
+    // What is known to be stored.
+    let mut stored: Vec<Message> = all.iter().flat_map(|it| it.what.polled()).collect();
+    for (log, value, offset) in all.iter().filter(|it| is_done(it)).flat_map(|it| it.what.sent()) {
+        stored.extend(offset.map(|offset| Message { log, offset, value }));
+    }
+    let is_twice =
+        |a: &Message, b: &Message| a.log == b.log && (a.offset == b.offset) != (a.value == b.value);
+    if stored.iter().any(|a| stored.iter().any(|b| is_twice(a, b))) {
+        return true;
+    }
+    // The event behind which each operation can have been committed at the earliest, and how many others
+    // must have been between the two. More than there are is a cycle.
+    let mut earliest: Vec<(u64, usize)> = all.iter().map(|it| (it.began, 0)).collect();
+    for _ in 0..=2 * all.len() {
+        let before = earliest.clone();
+        for (index, operation) in all.iter().enumerate() {
+            for message in operation.what.polled() {
+                let Some(by) = sender(message).filter(|it| !it.is_failed) else { return true };
+                let by = all.iter().position(|it| std::ptr::eq(it, by)).unwrap();
+                let (event, others) = earliest[by];
+                earliest[index] = earliest[index].max((event, others + 1));
+                if others >= all.len() || operation.ended.is_some_and(|ended| ended < event) {
+                    return true;
+                }
+            }
+        }
+        if earliest == before {
+            break;
+        }
+    }
+    let offset = |log, value| {
+        stored.iter().find(|it| (it.log, it.value) == (log, value)).map(|it| it.offset)
+    };
+    let done = all.iter().filter(|it| is_done(it));
+    let sends =
+        done.flat_map(|it| it.what.sent().zip(0..).map(move |(sent, step)| (it, step, sent)));
+    let sends: Vec<_> = sends.collect();
+    for (one, first, (log, a, _)) in &sends {
+        for (other, second, (of, b, _)) in &sends {
+            let is_before = one.is_before(other) || std::ptr::eq(*one, *other) && first < second;
+            let (a, b) = (offset(*log, *a), offset(*of, *b));
+            if log == of && is_before && a.is_some() && b.is_some() && a > b {
+                return true;
+            }
+        }
+    }
+    is_consumed_wrongly(history, &stored, is_polled)
+}
+
+/// Goes through what each consumer got, message by message.
+fn is_consumed_wrongly(
+    history: &History,
+    stored: &[Message],
+    is_polled: impl Fn(LogId, Value) -> bool,
+) -> bool {
+    let clients = history.operations.iter().map(|it| it.client);
+    // An answer that got lost may have held any messages, and consumers may go on behind them.
+    let is_empty = |step: &Step| matches!(step, Step::Poll(messages) if messages.is_empty());
+    let is_certain = !history
+        .operations
+        .iter()
+        .any(|it| it.is_unknown() && it.what.steps().iter().any(is_empty));
+    let began = |message: &Message| {
+        let is_sender = |it: &&Operation| {
+            it.what.sent().any(|(log, value, _)| (log, value) == (message.log, message.value))
+        };
+        history.operations.iter().find(is_sender).unwrap().began
+    };
+    clients.into_iter().any(|client| {
+        // The last offset that came of each log; `None` if it may begin anywhere.
+        let mut last: [Option<i64>; 2] = [Some(-1).filter(|_| is_certain); 2];
+        // What was sent from then on comes all the same.
+        let mut chosen = u64::MAX;
+        history.operations.iter().filter(|it| it.client == client).any(|operation| {
+            if let Action::Choose { logs, .. } = &operation.what {
+                for (log, last) in last.iter_mut().enumerate() {
+                    let is_kept = logs.contains(&(log as u32)) && *last != Some(-1);
+                    *last = last.filter(|_| is_kept);
+                }
+                chosen = operation.ended.filter(|_| is_certain).unwrap_or(u64::MAX);
+            }
+            let mut now = last;
+            let is_wrong = operation.what.polled().any(|at| {
+                let before = now[at.log as usize].replace(at.offset as i64);
+                let is_between = |it: &&Message| {
+                    let before = before.unwrap_or(-1);
+                    it.log == at.log && (it.offset as i64) > before && it.offset < at.offset
+                };
+                let is_missed = |it: &Message| match before {
+                    Some(0..) => true,
+                    Some(_) => !is_polled(it.log, it.value),
+                    None => !is_polled(it.log, it.value) && began(it) > chosen,
+                };
+                before >= Some(at.offset as i64) || stored.iter().filter(is_between).any(is_missed)
+            });
+            if operation.is_done() {
+                last = now;
+            }
+            is_wrong
+        })
+    })
+}
+
+/// One random history: whether it is impossible, or how the judges disagree.
+pub(in crate::checker) fn log_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+    let bug = if case.is_multiple_of(3) { 0 } else { stream.random_range(1..BUGS) };
+    let mut broker = Broker { logs: Default::default(), bug, sent: 0, events: String::new() };
+    let mut clients: Vec<Client> = (0..3)
+        .map(|process| Client { process, positions: [Some(0), Some(0)], open: None })
+        .collect();
+    for _ in 0..stream.random_range(30..90) {
+        let client = stream.random_range(0..clients.len());
+        broker.step(&mut clients[client], stream);
+    }
+    if stream.random_range(0..3) > 0 {
+        let mut last = Client { process: 9, positions: [Some(0), Some(0)], open: None };
+        for _ in 0..12 {
+            let answer = broker.poll(&mut last, stream);
+            broker.event(&last, "invoke", "poll", &["[:poll]".to_string()]);
+            broker.event(&last, "ok", "poll", &[answer]);
+        }
+    }
+    if broker.events.is_empty() {
+        return Ok(false);
+    }
+    let (recording, judgement) = jepsen::judge(&broker.events, ModelName::Log);
+    let ParsedHistory::Log(history) = &recording else { unreachable!() };
+    let is_failed = judgement.verdict == Verdict::Fail;
+    let events = &broker.events;
+    if is_failed && bug == 0 {
+        return Err(format!("a right broker fails: {judgement:#?}\n{events}"));
+    }
+    if is_failed != is_broken(history) {
+        return Err(format!(
+            "{is_failed} with bug {bug}, but not pair by pair: {judgement:#?}\n{events}"
+        ));
+    }
+    Ok(is_failed)
 }
 
 #[test]
 fn random_histories_are_judged_as_every_pair_of_operations_is() {
     let mut case = 0;
-    testing::try_all("log", |stream| {
+    jepsen::try_all("log", |stream| {
         case += 1;
         log_case(stream, case).unwrap_or_else(|why| panic!("{why}"))
     });

@@ -1,0 +1,281 @@
+//! Compares the checkers of registers and sets with the brute force, on small random histories.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use super::decide_registers;
+use crate::checker::recheck::{brute_force, minimal};
+use crate::checker::run_all as judge;
+use crate::checker::search::{Budget, Decision};
+use crate::checker::testing::{self, Model, file, random};
+use crate::checker::{Checker, run};
+use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp, jsonl};
+use crate::long_tests::cases;
+use crate::operation::{Outcome, Reason};
+use crate::seed::Seed;
+use crate::verdict::{AnomalyKind, Judgement, Verdict};
+use crate::workload::WorkloadSpec;
+
+/// Enough to meet every kind of anomaly often, in some seconds.
+static CASES: LazyLock<usize> = LazyLock::new(|| cases(40_000));
+
+fn checker(name: &str, workload: &str) -> Checker {
+    let check: fn(&History) -> Judgement = match (name, workload) {
+        ("linearizable", "register") => super::check_registers,
+        ("linearizable", "set") => super::check_set,
+        ("lost-write", "register") => crate::checker::final_state::lost_write::check_registers,
+        ("lost-write", "set") => crate::checker::final_state::lost_write::check_set,
+        other => panic!("no checker {other:?}"),
+    };
+    Checker { name: "under-test", check, finds: &[] }
+}
+
+/// Whether the brute force confirms that the first anomalies prove themselves.
+fn confirm(history: &History, judgement: &Judgement) {
+    let checker = checker(&judgement.checker, history.header.kind.name());
+    for anomaly in judgement.anomalies.iter().take(3) {
+        assert!(anomaly.operations.len() <= 6, "{anomaly:#?}\n{}", file(history));
+        assert!(anomaly.operations.contains(&anomaly.culprit), "{anomaly:#?}");
+        assert!(anomaly.operations.is_sorted(), "{anomaly:#?}");
+        assert!(!anomaly.explanation.is_empty());
+        let small = minimal::minimal(history, anomaly, &checker);
+        let text = file(&small);
+        let judged = brute_force::judge_file(&text).unwrap();
+        assert!(!judged.possible, "{anomaly:#?}\n{text}\nof\n{}", file(history));
+        let again = run(&checker, &small);
+        let same = again.found.contains_key(&anomaly.kind);
+        assert!(same || anomaly.kind == AnomalyKind::FlipFlop, "{anomaly:#?}\n{text}");
+    }
+}
+
+fn agrees_with_brute_force(name: &str, model: impl Fn(usize) -> Model) {
+    let mut stream = Seed(20_261_121).stream(name);
+    let mut kinds: BTreeMap<AnomalyKind, usize> = BTreeMap::new();
+    let (mut illegal, mut lost) = (0, 0);
+    for case in 0..*CASES {
+        let history = random(&mut stream, model(case));
+        let text = file(&history);
+        let truth = brute_force::judge_file(&text).unwrap();
+        let judgements = judge(&history);
+        let linearizable = &judgements[0];
+        let agreed = match linearizable.verdict {
+            Verdict::Pass => truth.possible,
+            Verdict::Fail => !truth.possible,
+            Verdict::Unknown => {
+                truth.possible && linearizable.summary.contains("nothing can be checked")
+            }
+        };
+        assert!(agreed, "case {case}: {linearizable:#?}, {truth:?}\n{text}");
+        confirm(&history, linearizable);
+        for kind in linearizable.found.keys() {
+            *kinds.entry(*kind).or_default() += 1;
+        }
+        illegal += usize::from(!truth.possible);
+        // With right final reads, a lost write is no less a violation; here they may be wrong, and
+        // then the history is illegal as well.
+        let lost_write = &judgements[1];
+        assert!(lost_write.verdict != Verdict::Fail || !truth.possible, "{lost_write:#?}\n{text}");
+        confirm(&history, lost_write);
+        lost += usize::from(lost_write.verdict == Verdict::Fail);
+    }
+    #[allow(clippy::print_stdout)]
+    {
+        println!("{name}: {illegal} of {} illegal, {lost} with lost writes, {kinds:?}", *CASES);
+    }
+    assert!(illegal * 3 > *CASES, "only {illegal} of {} are illegal", *CASES);
+    assert!(illegal * 5 < *CASES * 4, "{illegal} of {} are illegal", *CASES);
+    assert!(lost * 50 > *CASES, "only {lost} of {} lose writes", *CASES);
+}
+
+#[test]
+fn registers_are_judged_as_the_brute_force_judges_them() {
+    agrees_with_brute_force("register", |case| Model::Registers { keys: 1 + case % 2 });
+}
+
+#[test]
+fn sets_are_judged_as_the_brute_force_judges_them() {
+    agrees_with_brute_force("set", |_| Model::Set);
+}
+
+/// A history of a right store with three nodes, one operation open at a time or overlapping.
+fn right_history(count: usize) -> History {
+    use crate::operation::{ClientId, NodeId, Op, Outcome, Reply};
+    let spec = WorkloadSpec::Register(Default::default());
+    let mut generator = spec.generator(Seed(5));
+    let mut store = BTreeMap::new();
+    let mut operations = Vec::new();
+    let finals = spec.final_operations();
+    let all = count + finals.len();
+    for i in 0..all {
+        let client = ClientId((i % 4) as u32);
+        let is_final = i >= count;
+        let op = match is_final {
+            false => generator.next(client).unwrap(),
+            true => finals[i - count].clone(),
+        };
+        let observed = store.get(op.key()).copied();
+        let reply = match &op {
+            Op::Read { .. } => Reply::Read(observed),
+            Op::Write { key, value } => {
+                store.insert(key.clone(), *value);
+                Reply::Written
+            }
+            Op::CompareAndSet { key, expect, value } => {
+                let swapped = observed == *expect;
+                if swapped {
+                    store.insert(key.clone(), *value);
+                }
+                Reply::Compared { swapped, observed }
+            }
+            other => panic!("{other}"),
+        };
+        // Takes effect at one place and lasts around it, into that of its neighbors. The final
+        // reads come when all is quiet.
+        // Of one place the beginning comes first.
+        let at = |place: usize, is_end: bool| Stamp {
+            seq: 2 * place as u64 + u64::from(is_end),
+            at: Micros(place as u64),
+        };
+        let spread = if is_final { 2 } else { 3 + i % 10 };
+        let middle = 20 + 10 * i + if is_final { 100 } else { 0 };
+        let outcome = Outcome::Ok(reply);
+        generator.completed(client, &op, &outcome);
+        operations.push(Operation {
+            id: OperationId(i as u32),
+            client,
+            node: Some(NodeId(1 + (i % 3) as u16)),
+            op,
+            is_final,
+            waited: Micros(0),
+            invoked: at(middle - spread, false),
+            completed: Some(at(middle + spread, true)),
+            outcome,
+        });
+    }
+    let operations = Operations::new(operations).unwrap();
+    History { header: testing::header("register"), operations, complete: true }
+}
+
+#[test]
+fn one_altered_read_is_named_whichever_read_it_is() {
+    use crate::operation::{Op, Outcome, Reply, Value};
+    let history = right_history(600);
+    let right = judge(&history);
+    assert_eq!(right[0].verdict, Verdict::Pass, "{:?}", right[0]);
+    assert_eq!(right[1].verdict, Verdict::Pass, "{:?}", right[1]);
+    let mut stale = 0;
+    for read in 0..history.operations.len() {
+        let operation = &history.operations[read];
+        if !matches!(operation.outcome, Outcome::Ok(Reply::Read(_))) {
+            continue;
+        }
+        // The last but one value that was acknowledged and overwritten before the read began.
+        let acknowledged: Vec<Value> = history
+            .operations
+            .iter()
+            .filter(|it| it.op.key() == operation.op.key())
+            .filter(|it| it.completed.unwrap().seq < operation.invoked.seq)
+            .filter_map(|it| match (&it.op, it.reply()) {
+                (Op::Write { value, .. }, _) => Some(*value),
+                (Op::CompareAndSet { value, .. }, Some(Reply::Compared { swapped: true, .. })) => {
+                    Some(*value)
+                }
+                _ => None,
+            })
+            .collect();
+        let altered = |value: Value| {
+            let mut operations = history.operations.clone().into_vec();
+            operations[read].outcome = Outcome::Ok(Reply::Read(Some(value)));
+            let altered =
+                History { operations: Operations::new(operations).unwrap(), ..history.clone() };
+            judge(&altered).remove(0)
+        };
+        let phantom = altered(Value(1 << 40));
+        assert_eq!(phantom.verdict, Verdict::Fail);
+        assert_eq!(phantom.anomalies[0].kind, AnomalyKind::Phantom);
+        assert_eq!(phantom.anomalies[0].culprit, operation.id);
+        // Of the last ones one may be current: they may have been written around the same time.
+        for value in acknowledged.iter().rev().skip(2) {
+            let judgement = altered(*value);
+            assert_eq!(judgement.verdict, Verdict::Fail, "{read} {value}");
+            let first = &judgement.anomalies[0];
+            assert_eq!(first.kind, AnomalyKind::StaleRead, "{read} {value}: {first:#?}");
+            assert_eq!(first.culprit, operation.id, "{read} {value}: {first:#?}");
+            stale += 1;
+        }
+    }
+    assert!(stale > 1000, "only {stale} alterations were tried");
+}
+
+#[test]
+fn repeated_values_deletes_and_silent_refusals_are_judged_as_the_brute_force_judges_them() {
+    let mut stream = Seed(20_261_121).stream("residue");
+    let mut kinds: BTreeMap<AnomalyKind, usize> = BTreeMap::new();
+    let mut illegal = 0;
+    let checker = checker("linearizable", "register");
+    for case in 0..*CASES / 2 {
+        let history = random(&mut stream, Model::Repeats { keys: 1 + case % 2 });
+        let text = file(&history);
+        let truth = brute_force::judge_file(&text).unwrap();
+        let judgement = (checker.check)(&history);
+        let agreed = match judgement.verdict {
+            Verdict::Pass => truth.possible,
+            Verdict::Fail => !truth.possible,
+            Verdict::Unknown => {
+                truth.possible && judgement.summary.contains("nothing can be checked")
+            }
+        };
+        assert!(agreed, "case {case}: {judgement:#?}, {truth:?}\n{text}");
+        for anomaly in &judgement.anomalies {
+            *kinds.entry(anomaly.kind).or_default() += 1;
+            assert!(anomaly.operations.contains(&anomaly.culprit), "{anomaly:#?}\n{text}");
+            let small = file(&minimal::minimal(&history, anomaly, &checker));
+            let judged = brute_force::judge_file(&small).unwrap();
+            assert!(!judged.possible, "{anomaly:#?}\n{small}\nof\n{text}");
+        }
+        illegal += usize::from(!truth.possible);
+    }
+    assert!(illegal * 3 > *CASES / 2, "only {illegal} of {} are illegal", *CASES / 2);
+    assert!(kinds[&AnomalyKind::NonLinearizable] * 80 > *CASES, "{kinds:?}");
+    assert!(kinds[&AnomalyKind::StaleRead] * 80 > *CASES, "{kinds:?}");
+}
+
+#[test]
+fn what_takes_too_long_to_search_is_undecided_and_says_where() {
+    let mut lines = "c1 n1 10-20 write r1=0\nc1 n1 30-40 write r1=0\n".to_string();
+    // Every value is left as often as it is reached, so the last one is the first one again. To see that,
+    // one must not try the orders.
+    for client in 0..100 {
+        let (begin, end, old) = (100 + client, 1000 + client, client % 20);
+        let new = (old + [1, 3, 7, 9, 11][client / 20]) % 20;
+        lines += &format!("c{} n1 {begin}-{end} cas r1 {old}>{new}\n", 10 + client);
+    }
+    lines += "c200 n1 2000-3000 read r1=5\n";
+    let judgement = &judge(&testing::history("register", &lines))[0];
+    assert_eq!(judgement.verdict, Verdict::Unknown);
+    insta::assert_snapshot!(
+        judgement.summary,
+        @"1 of 1 keys with 103 operations are undecided: of r1, the search gave up between the events 203 and 205: more than 2000000 configurations in all; an order explains the first 102 of 103 answers; the others are linearizable"
+    );
+}
+
+#[test]
+fn a_refusal_that_does_not_say_what_it_saw_still_counts() {
+    let mut history =
+        testing::history("register", "c1 n1 10-20 write r=1\nc1 n1 30-40 cas r 1>2 saw 3");
+    let mut operations = std::mem::take(&mut history.operations).into_vec();
+    operations[1].outcome = Outcome::Fail(Reason::new(Reason::MISMATCH));
+    history.operations = Operations::new(operations).unwrap();
+    let decision = decide_registers(&history, Budget::default());
+    assert!(matches!(decision, Decision::Impossible(_)), "{decision:?}");
+}
+
+#[test]
+fn the_random_histories_survive_their_file() {
+    let mut stream = Seed(7).stream("files");
+    for case in 0..500 {
+        let model = if case % 2 == 0 { Model::Set } else { Model::Registers { keys: 2 } };
+        let history = random(&mut stream, model);
+        assert_eq!(jsonl::read(file(&history).as_bytes()).unwrap(), history);
+    }
+}

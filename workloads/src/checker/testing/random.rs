@@ -1,0 +1,383 @@
+//! Generates small random histories of registers and sets.
+
+use rand::RngExt;
+
+use super::{header, key};
+use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
+use crate::operation::{ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Value};
+use crate::seed::Stream;
+
+/// What a random history is made of.
+#[derive(Clone, Copy)]
+pub(crate) enum Model {
+    Registers {
+        keys: usize,
+    },
+    /// Values are written again and again, keys are deleted, and a compare-and-set may be refused
+    /// without saying what it saw.
+    Repeats {
+        keys: usize,
+    },
+    /// The same of values that are written once.
+    Residue {
+        keys: usize,
+    },
+    Set,
+}
+
+/// A random history of a store that is right but for one bug in a while, then perhaps with one
+/// event moved or one answer altered. Every operation has a client of its own.
+pub(crate) fn random(random: &mut Stream, model: Model) -> History {
+    let count = random.random_range(3..=10);
+    let mut store = Store::new(random.random_range(0..3) == 0, random.random_range(3..10));
+    let mut pending: Vec<Pending> = Vec::new();
+    let mut operations: Vec<Operation> = Vec::new();
+    let mut seq = 0;
+    let width = random.random_range(2..=4);
+    while operations.len() < count || pending.iter().any(|it| !it.done) {
+        let open: Vec<usize> = (0..pending.len()).filter(|i| !pending[*i].done).collect();
+        let may_open = operations.len() < count && open.len() < width;
+        if may_open && (open.is_empty() || random.random_range(0..3) == 0) {
+            let op = store.operation(random, model);
+            let unknown = !op.is_read() && random.random_range(0..6) == 0;
+            let invoked = Stamp { seq, at: Micros(seq * 1000) };
+            seq += 1;
+            let id = OperationId(operations.len() as u32);
+            pending.push(Pending { reply: None, done: false, unknown });
+            operations.push(Operation {
+                id,
+                client: ClientId(id.0),
+                node: Some(NodeId(1 + (id.0 % 3) as u16)),
+                op,
+                is_final: false,
+                waited: Micros(0),
+                invoked,
+                completed: None,
+                outcome: Outcome::Info(Reason::new("open")),
+            });
+            continue;
+        }
+        let index = open[random.random_range(0..open.len())];
+        let it = &mut pending[index];
+        match it.reply.take() {
+            // An unknown operation may never happen.
+            None if it.unknown && random.random_range(0..2) == 0 => it.done = true,
+            None => it.reply = Some(store.answer(random, &operations[index].op)),
+            Some(reply) => {
+                it.done = true;
+                if !it.unknown {
+                    operations[index].completed = Some(Stamp { seq, at: Micros(seq * 1000) });
+                    operations[index].outcome = Outcome::Ok(reply);
+                    seq += 1;
+                }
+            }
+        }
+    }
+    let workload = match model {
+        Model::Registers { .. } | Model::Repeats { .. } | Model::Residue { .. } => "register",
+        Model::Set => "set",
+    };
+    if random.random_range(0..2) == 0 {
+        append_final_reads(random, &mut store, &mut operations, seq, model);
+    }
+    // Values that repeat forgive more.
+    let is_silent = matches!(model, Model::Repeats { .. } | Model::Residue { .. });
+    let edits = if is_silent { 5 } else { 4 };
+    for _ in 0..random.random_range(0..edits) {
+        match random.random_range(0..2) {
+            0 => move_event(random, &mut operations),
+            _ => alter_answer(random, &mut operations, &store),
+        }
+    }
+    if is_silent {
+        silence_refusals(random, &mut operations);
+    }
+    let operations = Operations::in_order(operations);
+    History { header: header(workload), operations, complete: true }
+}
+
+/// Lets some refused compare-and-sets keep to themselves what they saw.
+fn silence_refusals(random: &mut Stream, operations: &mut [Operation]) {
+    for operation in operations {
+        let refused = matches!(operation.reply(), Some(Reply::Compared { swapped: false, .. }));
+        if refused && random.random_range(0..2) == 0 {
+            operation.outcome = Outcome::Fail(Reason::new(Reason::MISMATCH));
+        }
+    }
+}
+
+/// The keys of random registers.
+const REGISTERS: [&str; 2] = ["r0", "r1"];
+
+/// The keys of the elements of a random set, by their values.
+const ELEMENTS: [&str; 11] = [
+    "s/000", "s/001", "s/002", "s/003", "s/004", "s/005", "s/006", "s/007", "s/008", "s/009",
+    "s/010",
+];
+
+struct Pending {
+    reply: Option<Reply>,
+    done: bool,
+    unknown: bool,
+}
+
+/// A map that, if `broken`, at times loses a write or answers from an older state.
+struct Store {
+    states: Vec<Vec<(Key, Value)>>,
+    written: Vec<Value>,
+    broken: bool,
+    /// Below which of ten an operation writes; from there on it swaps.
+    writes: u32,
+}
+
+impl Store {
+    fn new(broken: bool, writes: u32) -> Self {
+        Store { states: vec![Vec::new()], written: Vec::new(), broken, writes }
+    }
+
+    fn operation(&mut self, random: &mut Stream, model: Model) -> Op {
+        let value = match model {
+            Model::Repeats { .. } => Value(random.random_range(1..=3)),
+            Model::Registers { .. } | Model::Residue { .. } | Model::Set => {
+                Value(self.written.len() as i64 + 1)
+            }
+        };
+        let consistency = Consistency::Linearizable;
+        let op = match model {
+            Model::Set if random.random_range(0..10) < 4 => {
+                Op::List { prefix: key("s/"), consistency }
+            }
+            Model::Set => Op::Write { key: key(ELEMENTS[value.0 as usize]), value },
+            Model::Repeats { keys } | Model::Residue { keys }
+                if random.random_range(0..10) == 0 =>
+            {
+                Op::Delete { key: key(REGISTERS[random.random_range(0..keys)]) }
+            }
+            Model::Registers { keys } | Model::Repeats { keys } | Model::Residue { keys } => {
+                let key = key(REGISTERS[random.random_range(0..keys)]);
+                let expect = match random.random_range(0..8) {
+                    0 => self.any_value(random),
+                    _ => self.state().iter().find(|it| it.0 == key).map(|it| it.1),
+                };
+                match random.random_range(0..10) {
+                    0..3 => Op::Read { key, consistency },
+                    draw if draw < self.writes => Op::Write { key, value },
+                    _ => Op::CompareAndSet { key, expect, value },
+                }
+            }
+        };
+        if !op.is_read() {
+            self.written.push(value);
+        }
+        op
+    }
+
+    fn state(&self) -> &Vec<(Key, Value)> {
+        self.states.last().unwrap()
+    }
+
+    /// A value that somebody sent, or now and then one that nobody did, or absence.
+    fn any_value(&self, random: &mut Stream) -> Option<Value> {
+        match random.random_range(0..12) {
+            0 => Some(Value(99)),
+            1 => None,
+            _ if self.written.is_empty() => None,
+            _ => Some(self.written[random.random_range(0..self.written.len())]),
+        }
+    }
+
+    fn answer(&mut self, random: &mut Stream, op: &Op) -> Reply {
+        let is_bug = self.broken && random.random_range(0..5) == 0;
+        let mut state = self.state().clone();
+        if is_bug {
+            state = self.states[random.random_range(0..self.states.len())].clone();
+        }
+        let held = state.iter().find(|it| it.0 == *op.key()).map(|it| it.1);
+        let mut put = |value: Value| {
+            state.retain(|it| it.0 != *op.key());
+            state.push((op.key().clone(), value));
+            state.sort();
+        };
+        let reply = match op {
+            Op::Read { .. } => return Reply::Read(held),
+            Op::List { .. } => return Reply::Listed(state.iter().map(|it| it.1).collect()),
+            Op::Write { value, .. } => {
+                put(*value);
+                Reply::Written
+            }
+            Op::CompareAndSet { expect, value, .. } => {
+                if held == *expect {
+                    put(*value);
+                }
+                Reply::Compared { swapped: held == *expect, observed: held }
+            }
+            Op::Delete { key } => {
+                state.retain(|it| it.0 != *key);
+                Reply::Deleted
+            }
+            other => panic!("no random history does \"{other}\""),
+        };
+        if !(is_bug && random.random_range(0..2) == 0) {
+            self.states.push(state);
+        }
+        reply
+    }
+}
+
+fn append_final_reads(
+    random: &mut Stream,
+    store: &mut Store,
+    operations: &mut Vec<Operation>,
+    mut seq: u64,
+    model: Model,
+) {
+    let consistency = Consistency::Linearizable;
+    let ops = match model {
+        Model::Set => vec![Op::List { prefix: key("s/"), consistency }],
+        Model::Registers { keys } | Model::Repeats { keys } | Model::Residue { keys } => {
+            REGISTERS[..keys].iter().map(|it| Op::Read { key: key(it), consistency }).collect()
+        }
+    };
+    for op in ops {
+        let id = OperationId(operations.len() as u32);
+        let reply = store.answer(random, &op);
+        operations.push(Operation {
+            id,
+            client: ClientId(id.0),
+            node: None,
+            op,
+            is_final: true,
+            waited: Micros(0),
+            invoked: Stamp { seq, at: Micros(seq * 1000) },
+            completed: Some(Stamp { seq: seq + 1, at: Micros(seq * 1000 + 1000) }),
+            outcome: Outcome::Ok(reply),
+        });
+        seq += 2;
+    }
+}
+
+/// Moves one event to another place in the order, and numbers all anew.
+fn move_event(random: &mut Stream, operations: &mut [Operation]) {
+    let mut events: Vec<(usize, bool)> = Vec::new();
+    for (index, operation) in operations.iter().enumerate() {
+        events.push((index, false));
+        events.extend(operation.completed.map(|_| (index, true)));
+    }
+    events.sort_by_key(|(index, is_end)| {
+        let operation = &operations[*index];
+        if *is_end { operation.completed.unwrap().seq } else { operation.invoked.seq }
+    });
+    let from = random.random_range(0..events.len());
+    let event = events.remove(from);
+    let partner = events.iter().position(|other| other.0 == event.0);
+    let (low, high) = match (event.1, partner) {
+        (true, Some(partner)) => (partner + 1, events.len()),
+        (false, Some(partner)) => (0, partner),
+        (_, None) => (0, events.len()),
+    };
+    events.insert(random.random_range(low..=high), event);
+    for (seq, (index, is_end)) in events.into_iter().enumerate() {
+        let stamp = Stamp { seq: seq as u64, at: Micros(seq as u64 * 1000) };
+        if is_end {
+            operations[index].completed = Some(stamp);
+        } else {
+            operations[index].invoked = stamp;
+        }
+    }
+    operations.sort_by_key(|operation| operation.invoked.seq);
+    for (index, operation) in operations.iter_mut().enumerate() {
+        operation.id = OperationId(index as u32);
+    }
+}
+
+/// Alters what one operation saw.
+fn alter_answer(random: &mut Stream, operations: &mut [Operation], store: &Store) {
+    let index = random.random_range(0..operations.len());
+    let other = store.any_value(random);
+    match &mut operations[index].outcome {
+        Outcome::Ok(Reply::Read(seen)) => *seen = other,
+        Outcome::Ok(Reply::Compared { swapped, observed }) => match random.random_range(0..3) {
+            0 => *swapped = !*swapped,
+            _ => *observed = other,
+        },
+        Outcome::Ok(Reply::Listed(values)) => match random.random_range(0..4) {
+            0 if !values.is_empty() => {
+                values.remove(random.random_range(0..values.len()));
+            }
+            1 if !values.is_empty() => values.push(values[values.len() - 1]),
+            _ => {
+                values.extend(other);
+                values.sort();
+            }
+        },
+        outcome @ Outcome::Ok(_) => {
+            *outcome = match random.random_range(0..2) {
+                0 => Outcome::Fail(Reason::new("refused")),
+                _ => Outcome::Info(Reason::new("timeout")),
+            };
+        }
+        _ => {}
+    }
+}
+
+/// Moves the beginning or the end of one operation to a place that is free.
+pub(crate) fn move_end(random: &mut Stream, operations: &mut [Operation], index: usize) {
+    // The odd places are then free.
+    let place = |stamp: &mut Stamp| stamp.seq = 2 * stamp.seq + 2;
+    for operation in operations.iter_mut() {
+        place(&mut operation.invoked);
+        operation.completed.as_mut().map(place);
+    }
+    let last = operations.iter().filter_map(|it| it.completed).map(|it| it.seq).max();
+    let last = last.unwrap_or(1) + 2;
+    let operation = &mut operations[index];
+    let stamp = |seq: u64| Stamp { seq: seq | 1, at: Micros(seq * 500) };
+    match &mut operation.completed {
+        Some(completed) if random.random_range(0..2) == 0 => {
+            *completed = stamp(random.random_range(operation.invoked.seq + 1..=last));
+        }
+        completed => {
+            let before = completed.map_or(last, |completed| completed.seq);
+            operation.invoked = stamp(random.random_range(0..before));
+        }
+    }
+}
+
+/// Operations of a few clients, each of which does one after the other.
+pub(crate) fn three_clients(
+    stream: &mut Stream,
+    mut next: impl FnMut(&mut Stream, u32) -> (Op, Outcome),
+) -> Vec<Operation> {
+    let count = stream.random_range(6..=16);
+    let mut open: Vec<Option<usize>> = vec![None; 3];
+    let mut operations: Vec<Operation> = Vec::new();
+    let mut seq = 0;
+    while operations.len() < count || open.iter().any(Option::is_some) {
+        let client = stream.random_range(0..open.len());
+        let stamp = Stamp { seq, at: Micros(seq * 1000) };
+        match open[client].take() {
+            Some(index) => {
+                let operation: &mut Operation = &mut operations[index];
+                operation.completed = Some(stamp);
+            }
+            None if operations.len() < count => {
+                let (op, outcome) = next(stream, client as u32);
+                open[client] = Some(operations.len());
+                operations.push(Operation {
+                    id: OperationId(operations.len() as u32),
+                    client: ClientId(client as u32),
+                    node: Some(NodeId(1)),
+                    op,
+                    is_final: false,
+                    waited: Micros(0),
+                    invoked: stamp,
+                    completed: None,
+                    outcome,
+                });
+            }
+            None => continue,
+        }
+        seq += 1;
+    }
+    operations
+}

@@ -1,0 +1,34 @@
+//! Compares the unique-ID checker with a comparison of all pairs, on random histories.
+
+use rand::RngExt;
+
+use super::fuzz::agree;
+use crate::checker::testing::{compare_verdict, complete, key, stays_proven, three_clients};
+use crate::checker::unique_ids;
+use crate::long_tests::cases;
+use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
+use crate::seed::Stream;
+
+#[test]
+fn ids_are_judged_as_every_pair_of_them_is() {
+    agree("unique-ids", cases(5000), ids_case);
+}
+
+pub(crate) fn ids_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+    let width = stream.random_range(6..90);
+    let operations = three_clients(stream, |stream, _| {
+        let op = Op::Increment { key: key(["a", "b"][stream.random_range(0..2)]), by: 1 };
+        let outcome = match stream.random_range(0..6) {
+            0 => Outcome::Info(Reason::new("timeout")),
+            _ => Outcome::Ok(Reply::Incremented(Value(stream.random_range(0..width)))),
+        };
+        (op, outcome)
+    });
+    let history = complete("unique-ids", operations);
+    stays_proven(&history, case)?;
+    let all: Vec<(&Key, &Reply)> =
+        history.operations.iter().filter_map(|it| Some((it.op.key(), it.reply()?))).collect();
+    let is_broken = (0..all.len()).any(|index| all[..index].contains(&all[index]));
+    let judgement = unique_ids::check(&history);
+    compare_verdict(&history, judgement.verdict, is_broken, &judgement)
+}
