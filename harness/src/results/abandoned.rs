@@ -1,4 +1,4 @@
-//! Which result directories are ours, and the clean-up after a harness that was killed.
+//! Recognizes our own result directories, and cleans up after a harness that was killed.
 //!
 //! A harness holds a lock on the file `running` in its directory, and removes the file when it ends.
 //! The kernel releases the lock however the harness ends, so a file that can be locked belongs to a
@@ -19,14 +19,14 @@ use nix::unistd::geteuid;
 use super::directory::{has_nodes, remove_data};
 use crate::results::nofollow::{self, Access, Dir};
 
-/// The name of the locked file. Its text is for people.
+/// The locked file. It holds the process id of the harness.
 const RUNNING: &str = "running";
 
-/// The name of the file that shows who created a directory.
+/// The file that marks a directory as created by Splitbrain.
 const CLAIM: &str = ".splitbrain";
 
-/// How deep below a suite's folder the folder of a run may be: the attempts of a search are two
-/// folders down.
+/// Maximum depth of a run directory below a suite directory. The runs of a search are two levels
+/// down.
 const DEPTH_MAX: usize = 4;
 
 /// The text of [`CLAIM`]. The inode number tells the original from a copy, such as a CI artifact.
@@ -53,15 +53,15 @@ pub(crate) fn is_ours(dir: &Dir) -> bool {
     let is_same = |(found, wanted): (String, String)| found == wanted;
     is_owned(dir.as_file())
         && is_owned(&claim)
-        && beginning(&claim).zip(claim_text(dir).ok()).is_some_and(is_same)
+        && read_prefix(&claim).zip(claim_text(dir).ok()).is_some_and(is_same)
 }
 
-/// The text of a small file of ours. A foreign file with its name may be of any size.
-fn beginning(file: &File) -> Option<String> {
+/// Reads the first 256 bytes only, because a foreign file with the same name may be of any size.
+fn read_prefix(file: &File) -> Option<String> {
     io::read_to_string(file.take(256)).ok()
 }
 
-/// A folder in use, for as long as this lives.
+/// Marks a directory as in use until this value is dropped.
 #[derive(Debug)]
 pub struct InUse {
     dir: Dir,
@@ -69,7 +69,8 @@ pub struct InUse {
 }
 
 impl InUse {
-    /// Marks a folder. `None` where the file system has no locks: it is then never swept.
+    /// Marks `dir`. Returns `None` if the file system has no locks; the directory is then never
+    /// swept.
     pub(crate) fn mark(dir: Dir) -> io::Result<Option<InUse>> {
         let mut lock = None;
         // Locked before it has its name, so that no sweep finds it unlocked.
@@ -88,34 +89,31 @@ impl InUse {
 
 impl Drop for InUse {
     fn drop(&mut self) {
-        // Still locked; a file that cannot be removed costs a sweep of what is left, no more.
+        // The lock is still held. If the removal fails, a later sweep removes the nodes' data.
         self.dir.remove(RUNNING).ok();
     }
 }
 
-/// Who writes in a folder, or did until it was killed.
+/// The harness that writes to a directory, or did until it was killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Writer {
-    /// Its process, as far as the file says it.
+    /// Its process id, if the file names one.
     pub process: Option<u32>,
     /// Whether it still holds its lock.
     pub alive: bool,
 }
 
-/// Who writes in a folder; `None` where its harness has come to its end.
+/// Returns the harness that writes to `folder`, or `None` if it ended normally.
 pub fn writer(folder: &Path) -> Option<Writer> {
     let file = nofollow::open(&folder.join(RUNNING), Access::Read).ok()?;
-    let process = beginning(&file)?.split_whitespace().find_map(|word| word.parse().ok());
+    let process = read_prefix(&file)?.split_whitespace().find_map(|word| word.parse().ok());
     // A shared lock that is released at once blocks no harness.
     let lock = Flock::lock(file, FlockArg::LockSharedNonblock);
     Some(Writer { process, alive: lock.is_err() })
 }
 
-/// Sweeps the folders in `out` whose harness was killed, and names them.
-///
-/// # Errors
-///
-/// When something of one cannot be removed; the file stays, and the next sweep tries again.
+/// Removes the nodes' data from the directories in `out` whose harness was killed, and returns
+/// these directories. After an error, the next sweep tries again.
 pub fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
     let mut swept = Vec::new();
     let parent = Dir::trusted(out)?;
@@ -155,7 +153,7 @@ mod tests {
 
     use super::*;
 
-    /// A suite's folder with the data of a node and a history.
+    /// Creates a suite directory with a history and the data of one node.
     fn suite(out: &Path, name: &str) -> (PathBuf, PathBuf) {
         let folder = out.join(name);
         let data = folder.join("leader-killed/nodes/n1/data");
@@ -202,10 +200,10 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_whose_harness_was_killed_loses_its_data_and_keeps_its_history() {
+    fn sweep_removes_the_data_of_a_killed_harness_and_keeps_its_history() {
         let out = tempfile::tempdir().unwrap();
         let (folder, data) = suite(out.path(), "killed");
-        // What a killed harness leaves: the file, and nobody who holds it.
+        // A killed harness leaves the file without a lock.
         fs::write(folder.join(RUNNING), "").unwrap();
         assert_eq!(sweep(out.path()).unwrap(), vec![folder.clone()]);
         assert!(!data.exists());
@@ -214,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn who_writes_in_a_folder_is_known_and_whether_it_still_does() {
+    fn writer_reports_the_process_and_whether_it_is_alive() {
         let out = tempfile::tempdir().unwrap();
         assert_eq!(writer(out.path()), None);
         let mark = InUse::mark(Dir::open(out.path()).unwrap())
@@ -229,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_in_use_and_one_that_was_finished_are_left_alone() {
+    fn sweep_skips_running_and_finished_suites() {
         let out = tempfile::tempdir().unwrap();
         let (in_use, data) = suite(out.path(), "in-use");
         let mark =

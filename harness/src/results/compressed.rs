@@ -1,5 +1,4 @@
-//! Histories that take a sixth of their space. They are most of what a run leaves; every command reads them
-//! as before.
+//! Compresses histories with gzip, to about a sixth of their size. All commands read both forms.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
@@ -11,10 +10,10 @@ use flate2::write::GzEncoder;
 
 use crate::results::nofollow::{self, Access};
 
-/// How a compressed file begins.
+/// The first bytes of a gzip file.
 const MAGIC: &[u8] = b"\x1f\x8b";
 
-/// Where a file is: under its name, or compressed beside it.
+/// Returns `path`, or `path.gz` if only that exists.
 pub fn find(path: &Path) -> PathBuf {
     let compressed = name(path);
     if !path.exists() && compressed.exists() { compressed } else { path.to_path_buf() }
@@ -26,11 +25,7 @@ fn name(path: &Path) -> PathBuf {
     name.into()
 }
 
-/// Replaces a file by a compressed one. Until that is complete both exist, and the first one counts.
-///
-/// # Errors
-///
-/// When one of them cannot be read, written or removed.
+/// Replaces `path` with `path.gz`. While both exist, readers use the uncompressed file.
 pub fn compress(path: &Path) -> io::Result<()> {
     nofollow::remove(&name(path))?;
     let file = nofollow::open(&name(path), Access::Create)?;
@@ -40,11 +35,7 @@ pub fn compress(path: &Path) -> io::Result<()> {
     fs::remove_file(path)
 }
 
-/// Opens a file, whether it is compressed or not, and also by the name that it had before.
-///
-/// # Errors
-///
-/// When it cannot be read.
+/// Opens `path` or `path.gz`, and decompresses it if necessary.
 pub fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     let mut file = BufReader::new(File::open(find(path))?);
     if file.fill_buf()?.starts_with(MAGIC) {
@@ -58,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_compressed_reads_as_before_and_is_smaller() {
+    fn a_compressed_file_is_smaller_and_reads_the_same() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("history.jsonl");
         let text = "{\"seq\":0}\n".repeat(100_000);

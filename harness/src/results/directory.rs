@@ -1,4 +1,4 @@
-//! Where a suite leaves what it saw: names of files and folders, and nothing of their contents.
+//! The layout of the results directory. This module knows the names of files, not their contents.
 //!
 //! ```text
 //! runs/20261121-095148-release/       runs/latest -> ...
@@ -15,7 +15,7 @@
 //!     programs/                                  copies that nodes were upgraded to
 //! ```
 //!
-//! It travels: everything inside is named by relative paths.
+//! All links inside are relative, so the directory can be copied to another machine.
 
 use std::fs;
 use std::io;
@@ -32,24 +32,18 @@ use super::compressed;
 use super::sparse::shrink;
 use crate::results::nofollow::{self, Dir};
 
-/// The folder of the nodes' folders in that of a run.
 const NODES: &str = "nodes";
-/// A node's data in its folder.
 const DATA: &str = "data";
-/// A copy of it.
+/// A copy of the data, taken when a run is stopped early.
 const FROZEN: &str = "frozen";
-/// What the layer below a node's files reports and is told.
+/// The control and counter files of a node's file layer.
 const DISK: &str = "disk";
 /// Copies of programs that nodes were upgraded to.
 const PROGRAMS: &str = "programs";
-/// The copy of the target's own program among them.
+/// The copy of the target's own program, in `PROGRAMS`.
 const PROGRAM_COPY: &str = "copy";
 
-/// Writes a whole file.
-///
-/// # Errors
-///
-/// When it cannot be written.
+/// Writes a whole file without following a link. The error names the path.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> anyhow::Result<()> {
     nofollow::write(path, contents).with_context(|| format!("cannot write {}", path.display()))
 }
@@ -61,7 +55,7 @@ pub fn created_at(name: &str) -> Option<NaiveDateTime> {
     time.filter(|_| rest.starts_with('-'))
 }
 
-/// A path whose first part the user named. No link is followed in the rest of it.
+/// A path that begins with a part that the user named. Links are followed only in that part.
 #[derive(Clone, Debug)]
 struct Location {
     trusted: PathBuf,
@@ -88,24 +82,20 @@ impl Location {
     }
 }
 
-/// The folder of a suite.
+/// The directory with the results of a suite.
 #[derive(Clone, Debug)]
 pub struct SuiteDirectory {
     path: PathBuf,
     location: Location,
-    /// Of a folder that was made by this harness: that it is in use.
+    /// Set if this process writes to the directory.
     _in_use: Option<Arc<InUse>>,
 }
 
 impl SuiteDirectory {
-    /// Makes a new folder under `out`, named by the time and the suite.
-    ///
-    /// # Errors
-    ///
-    /// When a folder cannot be made.
+    /// Creates a new directory in `out`, named after the time and the suite.
     pub fn create(out: &Path, stamp: &str, suite: &str) -> io::Result<SuiteDirectory> {
         fs::create_dir_all(out)?;
-        // Two harnesses may start within one second; each takes a name of its own.
+        // Two harnesses may start within the same second.
         let mut name = format!("{stamp}-{suite}");
         let mut attempt = 2;
         while let Err(error) = fs::create_dir(out.join(&name)) {
@@ -121,11 +111,7 @@ impl SuiteDirectory {
         Ok(SuiteDirectory { _in_use: InUse::mark(dir)?.map(Arc::new), ..directory })
     }
 
-    /// The folder of an earlier search that goes on.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be written.
+    /// Opens the directory of an earlier search in order to continue it.
     pub fn resume(path: &Path) -> io::Result<SuiteDirectory> {
         let in_use = InUse::mark(Dir::trusted(path)?)?.map(Arc::new);
         Ok(SuiteDirectory { _in_use: in_use, ..SuiteDirectory::at(path) })
@@ -149,7 +135,7 @@ impl SuiteDirectory {
         fresh.persist(latest).map_err(|failed| failed.error)
     }
 
-    /// The folder of a suite that was run before: it has a summary.
+    /// Opens the directory of a finished suite. Returns `None` if it has no summary.
     pub fn open(path: &Path) -> Option<SuiteDirectory> {
         let directory = SuiteDirectory::at(path);
         directory.summary().is_file().then_some(directory)
@@ -166,7 +152,7 @@ impl SuiteDirectory {
             || inner.map(|entry| entry.path()).any(is_run)
     }
 
-    /// A folder that need not be a suite's.
+    /// Treats `path` as a suite directory without checking it.
     pub fn at(path: &Path) -> SuiteDirectory {
         let location = Location::trusted(path);
         SuiteDirectory { path: path.to_path_buf(), location, _in_use: None }
@@ -178,47 +164,43 @@ impl SuiteDirectory {
         SuiteDirectory { path, location, _in_use: None }
     }
 
-    /// Removes a directory that [`SuiteDirectory::inner`] named, without following a link.
-    ///
-    /// # Errors
-    ///
-    /// When it exists and cannot be removed.
+    /// Removes a directory that [`SuiteDirectory::inner`] returned, without following a link.
     pub fn remove(&self) -> anyhow::Result<()> {
         self.location.remove()
     }
 
-    /// The folder itself.
+    /// The path of this directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The report as it was printed.
+    /// The text report.
     pub fn report(&self) -> PathBuf {
         self.path.join("report.txt")
     }
 
-    /// How a replay compares with the run that it repeats.
+    /// The comparison of a replay with the original run.
     pub fn replay(&self) -> PathBuf {
         self.path.join("replay.txt")
     }
 
-    /// What a search for plans has tried.
+    /// The directory with the runs of a search.
     pub fn attempts(&self) -> SuiteDirectory {
         self.inner("attempts")
     }
 
-    /// What CI reads.
+    /// The results as JSON.
     pub fn summary(&self) -> PathBuf {
         self.path.join("summary.json")
     }
 
-    /// The folder of a run, which need not exist.
+    /// The directory of a run, which need not exist.
     pub fn run(&self, name: &str) -> RunDirectory {
         RunDirectory { path: self.path.join(name), location: self.location.join(name) }
     }
 }
 
-/// The folder of a run.
+/// The directory with the files of one run.
 #[derive(Clone, Debug)]
 pub struct RunDirectory {
     path: PathBuf,
@@ -226,30 +208,26 @@ pub struct RunDirectory {
 }
 
 impl RunDirectory {
-    /// The folder of a run that was run before: it has a history.
+    /// Opens the directory of an earlier run. Returns `None` if it has no history.
     pub fn open(path: &Path) -> Option<RunDirectory> {
         let directory =
             RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
         directory.history().is_file().then_some(directory)
     }
 
-    /// The folder of a run that got at least as far as to have nodes.
+    /// Like [`RunDirectory::open`], but also accepts a run that failed before it had a history.
     pub fn with_nodes(path: &Path) -> Option<RunDirectory> {
         let directory =
             RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
         path.join(NODES).is_dir().then_some(directory)
     }
 
-    /// The folder itself.
+    /// The path of this directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Makes the folder and those of all nodes.
-    ///
-    /// # Errors
-    ///
-    /// When a folder cannot be made.
+    /// Creates the directory, and one subdirectory for each node.
     pub fn create(&self, nodes: u16) -> io::Result<()> {
         fs::create_dir_all(&self.location.trusted)?;
         let run = Dir::trusted(&self.location.trusted)?.create_dir_all(&self.location.below)?;
@@ -260,10 +238,6 @@ impl RunDirectory {
     }
 
     /// Removes the whole directory, without following a link.
-    ///
-    /// # Errors
-    ///
-    /// When it exists and cannot be removed.
     pub fn remove(&self) -> anyhow::Result<()> {
         self.location.remove()
     }
@@ -273,18 +247,14 @@ impl RunDirectory {
         self.location.join(NODES).join(&node.to_string()).open()
     }
 
-    /// Gives the folder of a process that is no node a second name.
-    ///
-    /// # Errors
-    ///
-    /// When a link cannot be made.
+    /// Creates the link `name` to the directory of a sidecar or service.
     pub fn call(&self, process: NodeId, name: &str) -> io::Result<()> {
         let entry = self.location.join(NODES).open()?.entry(name)?;
         let link = entry.path();
         if link.is_symlink() { Ok(()) } else { symlink(process.to_string(), link) }
     }
 
-    /// Overwrites secrets in all files with text of the store, its commands and its driver.
+    /// Overwrites secrets in all files that the store, its commands or its driver wrote.
     pub(crate) fn erase_secrets(&self) -> io::Result<()> {
         crate::results::secret::erase(self.path(), &[NODES, "after.log", "driver.log"])
     }
@@ -294,54 +264,53 @@ impl RunDirectory {
         self.path.join("plan.yaml")
     }
 
-    /// The operations. They are compressed once the run has ended.
+    /// The history, which is compressed once the run has ended.
     pub fn history(&self) -> PathBuf {
         compressed::find(&self.path.join("history.jsonl"))
     }
 
-    /// Phases, processes, roles and faults.
+    /// The event log: phases, processes, roles and faults.
     pub fn events(&self) -> PathBuf {
         self.path.join("events.jsonl")
     }
 
-    /// The first anomaly, for people.
+    /// The explanation of the first anomaly.
     pub fn counterexample(&self) -> PathBuf {
         self.path.join("counterexample.txt")
     }
 
-    /// The operations of the first anomaly alone, a history that can be checked.
+    /// A history with only the operations that prove the first anomaly.
     pub fn minimal(&self) -> PathBuf {
         self.path.join("minimal.jsonl")
     }
 
-    /// The folder of a node: its logs, and its data until the run is known to have met its
+    /// The directory with a node's logs and data. The data is removed if the run meets its
     /// expectation.
     pub fn node(&self, node: NodeId) -> PathBuf {
         self.path.join(NODES).join(node.to_string())
     }
 
-    /// The data of a node.
+    /// The data directory of a node.
     pub fn data(&self, node: NodeId) -> PathBuf {
         self.node(node).join(DATA)
     }
 
-    /// A copy of it, as it was when the run was stopped early; there is none in any other run.
+    /// The copy of a node's data that is taken when a run is stopped early.
     pub fn frozen(&self, node: NodeId) -> PathBuf {
         self.node(node).join(FROZEN)
     }
 
-    /// The folder through which a node's disk is told to fail.
+    /// The directory with the control and counter files of a node's file layer.
     pub fn disk(&self, node: NodeId) -> PathBuf {
         self.node(node).join(DISK)
     }
 
-    /// The file that says how wrong a node's clocks are.
+    /// The file that sets the offset and rate of a node's clocks.
     pub fn clock(&self, node: NodeId) -> PathBuf {
         self.node(node).join("clock")
     }
 
-    /// Programs that nodes ran beside the target's own; there is none unless a fault asked for a
-    /// copy.
+    /// The directory with programs that an `upgrade` fault copied.
     pub fn programs(&self) -> PathBuf {
         self.path.join(PROGRAMS)
     }
@@ -351,12 +320,8 @@ impl RunDirectory {
         self.programs().join(PROGRAM_COPY)
     }
 
-    /// Makes that copy, and waits until the disk has it: what is written back while a store waits
-    /// for the same disk is a fault that nobody asked for.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be read or written.
+    /// Copies the target's program and syncs the copy. A later write-back would slow the store's
+    /// disk, which would be an unplanned fault.
     pub fn copy_program(&self, program: &Path) -> io::Result<()> {
         let programs = self.location.open()?.create_dir_all(Path::new(PROGRAMS))?;
         let mut source = fs::File::open(program)?;
@@ -367,21 +332,13 @@ impl RunDirectory {
         })
     }
 
-    /// Removes the data of every node there is, copies of it, and copies of programs. Logs stay.
-    ///
-    /// # Errors
-    ///
-    /// When a folder that exists cannot be removed.
+    /// Removes the nodes' data, its copies, and copies of programs. Logs stay.
     pub fn remove_data(&self) -> io::Result<()> {
         remove_data(&self.location.open()?)
     }
 
-    /// Makes the same small that [`RunDirectory::remove_data`] removes: a copy of a program is no
-    /// evidence, and neither is space that a node has only reserved.
-    ///
-    /// # Errors
-    ///
-    /// When something cannot be read or removed, or when the file system cannot do this.
+    /// Keeps the nodes' data but frees its preallocated space, and removes copies of programs.
+    /// Fails if the file system cannot punch holes.
     pub fn shrink_data(&self) -> io::Result<()> {
         let run = self.location.open()?;
         run.remove(PROGRAMS)?;
@@ -417,7 +374,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_data_of_spares_is_removed_with_that_of_all_others_and_logs_stay() {
+    fn remove_data_covers_spare_nodes_and_keeps_logs() {
         let folder = tempfile::tempdir().unwrap();
         let run = SuiteDirectory::at(folder.path()).run("it");
         run.create(4).unwrap();

@@ -52,7 +52,7 @@ impl Dir {
             let name = match component {
                 Component::Normal(name) => Path::new(name),
                 Component::CurDir => continue,
-                _ => return Err(leaves(below.as_ref())),
+                _ => return Err(outside_error(below.as_ref())),
             };
             dir = Dir(dir.open_entry(name, OFlags::RDONLY | OFlags::DIRECTORY)?);
         }
@@ -221,10 +221,10 @@ pub(crate) fn stays_below(path: &Path) -> bool {
 
 fn split(path: &Path) -> io::Result<(&Path, &Path)> {
     let parts = path.parent().zip(path.file_name().map(Path::new));
-    parts.ok_or_else(|| leaves(path))
+    parts.ok_or_else(|| outside_error(path))
 }
 
-fn leaves(path: &Path) -> io::Error {
+fn outside_error(path: &Path) -> io::Error {
     let what = format!("`{}` does not name anything inside the directory", path.display());
     io::Error::new(io::ErrorKind::InvalidInput, what)
 }
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_changed_through_a_link_or_outside_of_the_directory() {
+    fn nothing_is_changed_through_a_link_or_outside_the_directory() {
         let (_root, ours, file) = linked();
         for path in ["dir/file", "soft", "hard", "../theirs/file", file.to_str().unwrap()] {
             for access in [Access::Update, Access::Append, Access::Create] {

@@ -23,7 +23,7 @@ const LENGTH_MIN: usize = 4;
 /// Bytes of a file that are searched at a time.
 const CHUNK: usize = 1 << 20;
 
-/// Every spelling of every value that this process has read, and the name of its variable.
+/// Maps each encoding of each value that this process has read to the name of its variable.
 static SPELLINGS: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
 
 /// Reads an environment variable, and masks its value from now on.
@@ -61,7 +61,7 @@ fn remember(name: &str, value: &str) {
     SPELLINGS.write().expect("no writer panics").extend(named);
 }
 
-/// The longest first, because one value can be a part of another.
+/// Returns the encodings, longest first, because one value can be a part of another.
 fn spellings() -> Vec<(String, String)> {
     let mut all: Vec<_> = SPELLINGS.read().expect("no writer panics").clone().into_iter().collect();
     all.sort_by_key(|(spelling, _)| std::cmp::Reverse(spelling.len()));

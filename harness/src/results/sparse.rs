@@ -1,8 +1,7 @@
-//! Files that take no space on disk where they hold only zeros. Stores reserve files of many megabytes
-//! for a few entries: what is kept of a node's data after a run would fill disks with nothing.
+//! Copies and shrinks data directories as sparse files.
 //!
-//! `attempt` gives the space of kept data back. `freeze`, `splitbrain merge` and the faults that damage
-//! files copy folders.
+//! Stores preallocate files of many megabytes for a few entries. Kept as they are, the data of
+//! failed runs would fill the disk with zeros.
 
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -15,10 +14,10 @@ use rustix::io::Errno;
 
 use crate::results::nofollow::{Access, Dir};
 
-/// How much of a file is looked at at a time: several blocks of any file system.
+/// Bytes that are read at a time: several blocks of any file system.
 const BLOCK: usize = 64 << 10;
 
-/// In what the kernel counts the space of a file, whatever the file system.
+/// The unit of `st_blocks`, on every file system.
 const BLOCK_UNIT: u64 = 512;
 
 /// What a copy does with symbolic links. They are never followed.
@@ -30,11 +29,8 @@ pub enum Links {
     Skip,
 }
 
-/// Copies a directory to one that must not exist yet. Sockets, FIFOs and devices are left out.
-///
-/// # Errors
-///
-/// When something cannot be read or written, when `from` is a link, and when `to` exists.
+/// Copies a directory. Sockets, FIFOs and devices are left out. Fails if `from` is a link or `to`
+/// exists.
 pub fn copy(from: &Path, to: &Path, links: Links) -> anyhow::Result<()> {
     let copied = Dir::open(from).and_then(|source| {
         fs::create_dir(to)?;
@@ -78,7 +74,7 @@ pub(crate) fn open_unshared(dir: &Dir, file: &Path) -> io::Result<File> {
 
 fn copy_file(source: &File, copy: &File) -> io::Result<()> {
     copy.set_len(source.metadata()?.len())?;
-    written(source, |place, bytes| copy.write_all_at(bytes, place))?;
+    for_each_data_block(source, |offset, bytes| copy.write_all_at(bytes, offset))?;
     copy_attributes(source, copy)
 }
 
@@ -103,11 +99,11 @@ pub(crate) fn shrink(dir: &Dir) -> io::Result<()> {
     Ok(())
 }
 
-/// The space that a folder takes on disk. What cannot be read counts as nothing.
+/// Returns the bytes that a directory takes on disk. Unreadable entries are not counted.
 pub fn on_disk(folder: &Path) -> u64 {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let space = entries.filter_map(|entry| {
-        // Of a link, the link itself.
+        // This does not follow links.
         let metadata = entry.metadata().ok()?;
         let inner = if metadata.is_dir() { on_disk(&entry.path()) } else { 0 };
         Some(metadata.blocks() * BLOCK_UNIT + inner)
@@ -116,7 +112,7 @@ pub fn on_disk(folder: &Path) -> u64 {
 }
 
 fn shrink_file(file: &File) -> io::Result<()> {
-    let give_back = |from: u64, to: u64| match from < to {
+    let punch_hole = |from: u64, to: u64| match from < to {
         true => {
             let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
             Ok(fallocate(file, flags, from, to - from)?)
@@ -124,32 +120,32 @@ fn shrink_file(file: &File) -> io::Result<()> {
         false => Ok(()),
     };
     let mut end = 0;
-    written(file, |place, bytes| {
-        give_back(end, place)?;
-        end = place + bytes.len() as u64;
+    for_each_data_block(file, |offset, bytes| {
+        punch_hole(end, offset)?;
+        end = offset + bytes.len() as u64;
         Ok(())
     })?;
-    give_back(end, file.metadata()?.len())
+    punch_hole(end, file.metadata()?.len())
 }
 
-/// Hands over every block of a file that holds more than zeros, with its place in the file.
-fn written(file: &File, mut take: impl FnMut(u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
+/// Calls `take` with the offset and bytes of every block that is not all zeros.
+fn for_each_data_block(file: &File, mut take: impl FnMut(u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
     let mut block = vec![0; BLOCK];
-    let mut place = 0;
+    let mut offset = 0;
     loop {
-        // What was never written need not be read: some stores reserve a terabyte.
-        place = match seek(file, SeekFrom::Data(place)) {
+        // Skip holes: some stores preallocate a terabyte.
+        offset = match seek(file, SeekFrom::Data(offset)) {
             Err(Errno::NXIO) => return Ok(()),
-            place => place?,
+            offset => offset?,
         };
-        let length = file.read_at(&mut block, place)?;
+        let length = file.read_at(&mut block, offset)?;
         if length == 0 {
             return Ok(());
         }
         if block[..length].iter().any(|byte| *byte != 0) {
-            take(place, &block[..length])?;
+            take(offset, &block[..length])?;
         }
-        place += length as u64;
+        offset += length as u64;
     }
 }
 
@@ -161,7 +157,7 @@ mod tests {
 
     const LENGTH: usize = 8 << 20;
 
-    /// A folder with a file of zeros, between which something stands.
+    /// Creates a directory with a file that is almost all zeros.
     fn reserved(folder: &Path) -> (PathBuf, Vec<u8>) {
         let mut bytes = vec![0; LENGTH];
         bytes[..5].copy_from_slice(b"first");
@@ -182,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_holds_the_same_without_space_for_zeros() {
+    fn a_copy_has_the_same_contents_and_is_sparse() {
         let folder = tempfile::tempdir().unwrap();
         let (from, bytes) = reserved(folder.path());
         let to = folder.path().join("to");
@@ -192,10 +188,10 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_gives_the_space_of_its_zeros_back_and_holds_the_same() {
+    fn shrink_frees_zeros_and_keeps_the_contents() {
         let folder = tempfile::tempdir().unwrap();
         let (from, bytes) = reserved(folder.path());
-        // Reserved and never written, as other stores do it.
+        // Preallocated and never written.
         let more = File::create(from.join("log/2")).unwrap();
         fallocate(&more, FallocateFlags::empty(), 0, LENGTH as u64).unwrap();
         shrink(&Dir::open(&from).unwrap()).unwrap();

@@ -1,8 +1,7 @@
-//! A file that is written behind its writers: they add to memory, and a thread of its own hands that
-//! to the operating system.
+//! A file whose writes go to a buffer, which a background thread writes to disk.
 //!
-//! A disk that stalls must not pass for a slow store, and whoever waits for the harness's own disk
-//! sends or reads late. The history and the events of a run are written this way.
+//! The history and the events are written this way. If clients waited for the harness's own disk, a
+//! stall of that disk would look like a slow store.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -12,58 +11,53 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-/// Time between two hand-overs to the operating system: what a killed harness loses at most, and how
-/// late the live check sees what happened.
+/// Time between two writes to disk. It bounds what a killed harness loses, and the delay of the
+/// live check.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// How much may wait to be written: ten seconds of the greatest rate that a suite may ask for. A disk
-/// that stalls for longer is a broken one.
+/// Limit of the buffer in bytes: ten seconds at the highest rate that a suite may set.
 const WAITING_MAX: usize = 256 << 20;
 
-/// A file that takes what is written to it without waiting for the disk. Cheap to clone.
+/// A writer that never waits for the disk. Clones share the file.
 ///
-/// A write fails once the disk has refused an earlier one, and nothing is written after that.
+/// After one write to disk has failed, all further writes fail.
 #[derive(Clone, Debug)]
 pub(crate) struct WriteBehind {
-    file: Arc<Behind>,
+    file: Arc<Shared>,
     thread: Thread,
 }
 
 #[derive(Debug)]
-struct Behind {
-    waiting: Mutex<Waiting>,
-    /// Locked before `waiting`, and while the disk works.
+struct Shared {
+    waiting: Mutex<Buffer>,
+    /// Locked before `waiting`, and held during a write to disk.
     disk: Mutex<Disk>,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Buffer {
     bytes: Vec<u8>,
-    /// Why the disk takes no more.
-    refused: Option<io::Error>,
+    /// The first error of a write to disk.
+    failure: Option<io::Error>,
 }
 
 #[derive(Debug)]
 struct Disk {
     file: File,
-    /// What is being written. Its room is used again for what waits next.
+    /// The bytes being written. Swapped with the buffer, to reuse the allocation.
     bytes: Vec<u8>,
 }
 
 impl WriteBehind {
-    /// Opens a file for writing.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be created.
+    /// Creates or truncates the file, without following a link.
     pub(crate) fn create(path: &Path) -> io::Result<WriteBehind> {
         let mut options = File::options();
         options.write(true).create(true).truncate(true).custom_flags(nix::libc::O_NOFOLLOW);
         let disk = Disk { file: options.open(path)?, bytes: Vec::new() };
-        let file = Arc::new(Behind { waiting: Mutex::default(), disk: Mutex::new(disk) });
+        let file = Arc::new(Shared { waiting: Mutex::default(), disk: Mutex::new(disk) });
         let written = Arc::downgrade(&file);
         let writer = thread::Builder::new().name("write-behind".to_string()).spawn(move || {
-            // It ends when nobody can write any more.
+            // The thread ends when the last writer is dropped.
             while let Some(file) = written.upgrade() {
                 file.write_waiting();
                 drop(file);
@@ -73,7 +67,7 @@ impl WriteBehind {
         Ok(WriteBehind { file, thread: writer.thread().clone() })
     }
 
-    /// Has what waits written now, without waiting for it.
+    /// Starts a write to disk now, without waiting for it.
     pub(crate) fn hurry(&self) {
         self.thread.unpark();
     }
@@ -82,12 +76,12 @@ impl WriteBehind {
 impl Write for WriteBehind {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut waiting = self.file.waiting.lock().expect("no holder of this lock panics");
-        if waiting.refused.is_none() && waiting.bytes.len() + bytes.len() > WAITING_MAX {
+        if waiting.failure.is_none() && waiting.bytes.len() + bytes.len() > WAITING_MAX {
             let what = format!("the disk stalls: {} MiB wait to be written", WAITING_MAX >> 20);
-            waiting.refused = Some(io::Error::new(io::ErrorKind::TimedOut, what));
+            waiting.failure = Some(io::Error::new(io::ErrorKind::TimedOut, what));
         }
-        if let Some(refused) = &waiting.refused {
-            return Err(again(refused));
+        if let Some(failure) = &waiting.failure {
+            return Err(clone_error(failure));
         }
         waiting.bytes.extend_from_slice(bytes);
         Ok(bytes.len())
@@ -97,24 +91,23 @@ impl Write for WriteBehind {
     fn flush(&mut self) -> io::Result<()> {
         self.file.write_waiting();
         let waiting = self.file.waiting.lock().expect("no holder of this lock panics");
-        waiting.refused.as_ref().map_or(Ok(()), |refused| Err(again(refused)))
+        waiting.failure.as_ref().map_or(Ok(()), |failure| Err(clone_error(failure)))
     }
 }
 
-impl Drop for Behind {
-    /// Whoever gives up a file leaves what was written to it.
+impl Drop for Shared {
     fn drop(&mut self) {
         self.write_waiting();
     }
 }
 
-impl Behind {
+impl Shared {
     fn write_waiting(&self) {
         let mut disk = self.disk.lock().expect("no holder of this lock panics");
         let Disk { file, bytes } = &mut *disk;
         {
             let mut waiting = self.waiting.lock().expect("no holder of this lock panics");
-            if waiting.refused.is_some() {
+            if waiting.failure.is_some() {
                 return;
             }
             std::mem::swap(&mut waiting.bytes, bytes);
@@ -123,13 +116,13 @@ impl Behind {
         bytes.clear();
         if let Err(error) = written {
             let mut waiting = self.waiting.lock().expect("no holder of this lock panics");
-            waiting.refused.get_or_insert(error);
+            waiting.failure.get_or_insert(error);
         }
     }
 }
 
-/// An error that is told to each who asks.
-fn again(error: &io::Error) -> io::Error {
+/// `io::Error` is not `Clone`, but every writer must get the error.
+fn clone_error(error: &io::Error) -> io::Error {
     match error.raw_os_error() {
         Some(code) => io::Error::from_raw_os_error(code),
         None => io::Error::new(error.kind(), error.to_string()),
