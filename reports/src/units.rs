@@ -1,13 +1,11 @@
-//! How numbers become words: one way for each unit, used by every report and progress line.
-//!
-//! Nothing else in the project formats a duration, a count or a share for people.
+//! Formats durations, counts and sizes for people. All reports use these functions.
 
 use splitbrain_workloads::history::Micros;
 
 /// A length of time: `0.4 ms`, `412 ms`, `1.01 s`, `61.2 s`, `3m 04s`.
 pub fn duration(length: Micros) -> String {
     let us = length.0;
-    // The limits are where the shorter form would round up to a number it has no room for.
+    // Each range ends where its format would round up to one digit more.
     match us {
         0..9_950 => format!("{:.1} ms", us as f64 / 1e3),
         9_950..999_500 => format!("{:.0} ms", us as f64 / 1e3),
@@ -20,7 +18,7 @@ pub fn duration(length: Micros) -> String {
     }
 }
 
-/// How long after something: `at once` for what was so already, otherwise as [`duration`].
+/// Like [`duration`], but `at once` below 50 µs.
 pub fn after(length: Micros) -> String {
     match length.0 {
         0..50 => "at once".to_string(),
@@ -33,8 +31,8 @@ pub fn moment(at: Micros) -> String {
     format!("{:.3} s", at.as_secs_f64())
 }
 
-/// A point in time of a run as the clock on the wall showed it, such as `20:03:28.512`: what the logs of its
-/// nodes can be compared with. `None` if `began` is not of the form `2026-12-23T20:03:26.512+00:00`.
+/// The wall-clock time at `at`, such as `20:03:28.512`, for comparison with the nodes' logs.
+/// Returns `None` unless `began` has the form `2026-12-23T20:03:26.512+00:00`.
 pub fn time_of_day(began: &str, at: Micros) -> Option<String> {
     let number = |from: usize, to: usize| began.get(from..to)?.parse::<u64>().ok();
     let began = ((number(11, 13)? * 60 + number(14, 16)?) * 60 + number(17, 19)?) * 1000;
@@ -43,17 +41,17 @@ pub fn time_of_day(began: &str, at: Micros) -> Option<String> {
     Some(format!("{hours:02}:{minutes:02}:{seconds:02}.{:03}", ms % 1000))
 }
 
-/// A stretch between two points in time: `2.104 – 5.201 s`.
+/// A time interval: `2.104 – 5.201 s`.
 pub fn stretch(from: Micros, to: Micros) -> String {
     format!("{:.3} – {:.3} s", from.as_secs_f64(), to.as_secs_f64())
 }
 
-/// A number of things, its thousands set apart: `45 106`.
+/// A count with thousands separators: `45 106`.
 pub fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut grouped = String::with_capacity(digits.len() + digits.len() / 3);
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             grouped.push(' ');
         }
         grouped.push(digit);
@@ -61,13 +59,13 @@ pub fn count(number: u64) -> String {
     grouped
 }
 
-/// A number of things by name: `1 fault`, `3 faults`. The plural is the noun with an `s`.
+/// A count with a noun, pluralized with `s`: `1 fault`, `3 faults`.
 pub fn counted(number: u64, noun: &str) -> String {
     if number == 1 { format!("1 {noun}") } else { format!("{} {noun}s", count(number)) }
 }
 
-/// A share in percent with one digit, rounded down, so that `100.0 %` means all of them.
-/// `None` when there was nothing to take a share of.
+/// A percentage with one decimal, rounded down so that `100.0 %` means all. Returns `None` if
+/// `whole` is 0.
 pub fn percent(part: u64, whole: u64) -> Option<String> {
     if whole == 0 {
         return None;
@@ -87,7 +85,7 @@ pub fn bytes(number: u64) -> String {
     format!("{number:.digits$} {unit}")
 }
 
-/// How many in a second, `0` below one in two seconds: `379/s`.
+/// A rate per second, rounded to a whole number: `379/s`.
 pub fn rate(number: u64, over: Micros) -> String {
     if over.0 == 0 {
         return "-".to_string();
@@ -100,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_has_the_digits_its_size_deserves() {
+    fn a_duration_has_about_three_significant_digits() {
         let cases = [
             (0, "0.0 ms"),
             (412, "0.4 ms"),
@@ -139,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_by_the_clock_goes_on_after_midnight() {
+    fn the_time_of_day_wraps_at_midnight() {
         let at = |began, us| time_of_day(began, Micros(us));
         assert_eq!(at("2026-12-23T20:03:26.512+00:00", 2_554_900).unwrap(), "20:03:29.066");
         assert_eq!(at("2026-12-23T23:59:59.900+01:00", 200_000).unwrap(), "00:00:00.100");

@@ -129,7 +129,10 @@ fn shrink_file(file: &File) -> io::Result<()> {
 }
 
 /// Calls `take` with the offset and bytes of every block that is not all zeros.
-fn for_each_data_block(file: &File, mut take: impl FnMut(u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
+fn for_each_data_block(
+    file: &File,
+    mut take: impl FnMut(u64, &[u8]) -> io::Result<()>,
+) -> io::Result<()> {
     let mut block = vec![0; BLOCK];
     let mut offset = 0;
     loop {

@@ -1,15 +1,11 @@
-//! A suite as annotations of a GitHub workflow: what went wrong stands on the page of the commit.
-//! ("Workflow commands for GitHub Actions", docs.github.com.)
+//! A suite as GitHub Actions annotations ("Workflow commands for GitHub Actions", docs.github.com).
 
 use std::io::{self, Write};
 
 use crate::record::{RunRecord, RunResult, SuiteRecord};
 use crate::text::words;
 
-/// Writes a line for each run that did not pass, and one for the suite.
-///
-/// # Errors
-/// Those of the writer.
+/// Writes one annotation for each run that did not pass, and one for the suite.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     for run in suite.runs.iter().filter(|run| run.result != RunResult::Pass) {
         let RunRecord { name, why, .. } = run;
@@ -42,7 +38,7 @@ mod tests {
     use crate::samples;
 
     #[test]
-    fn what_went_wrong_is_one_line_with_the_way_to_see_it_again() {
+    fn a_failed_run_is_one_annotation_with_its_replay_command() {
         let mut text = Vec::new();
         write_suite(&samples::lost_write_on_raft().0, &mut text).unwrap();
         insta::assert_snapshot!(String::from_utf8(text).unwrap(), @"

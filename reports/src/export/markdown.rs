@@ -1,8 +1,5 @@
-//! A suite as a table in Markdown: one line a proof or canary, with what it was predicted to show
-//! beside what it showed. For the summary page of a CI system, and for the docs: the table of
-//! protections is `splitbrain report RUN --format markdown` of a run, not written by hand.
-//!
-//! Not the report for people at a terminal; that is [`text`](crate::text). Pure, as everything here.
+//! A suite as a Markdown table, for the summary page of a CI job and for the docs. Each test and
+//! canary has a row with its expected and actual findings.
 
 use std::io::{self, Write};
 
@@ -12,10 +9,7 @@ use crate::record::{
 use crate::text::words;
 use crate::units;
 
-/// Writes a suite as Markdown: its verdict in a line, then the table.
-///
-/// # Errors
-/// Those of the writer.
+/// Writes the verdict of a suite in one line, then the table.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     writeln!(
         to,
@@ -36,7 +30,7 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
         if !matches!(run.purpose, Purpose::Test | Purpose::Canary) {
             continue;
         }
-        let (control, calm) = (words::control(suite, run), fault_free(suite, run));
+        let (control, without_faults) = (words::control(suite, run), fault_free(suite, run));
         let cells = [
             code(&run.name),
             target(&run.target),
@@ -46,14 +40,16 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
                 Expectation::Fail(kind) | Expectation::FailWithoutFaults(kind) => code(kind.name()),
             },
             finding(run),
-            match (control, calm) {
+            match (control, without_faults) {
                 (None, None) => String::new(),
-                (control, calm) => {
+                (control, without_faults) => {
                     let control = control.map(|control| {
                         format!("{}: {}", differing(&run.target, &control.target), finding(control))
                     });
-                    let calm = calm.map(|calm| format!("without faults: {}", finding(calm)));
-                    [control, calm].into_iter().flatten().collect::<Vec<_>>().join("; ")
+                    let without_faults = without_faults.map(|without_faults| {
+                        format!("without faults: {}", finding(without_faults))
+                    });
+                    [control, without_faults].into_iter().flatten().collect::<Vec<_>>().join("; ")
                 }
             },
             match run.result {
@@ -76,7 +72,7 @@ fn finding(run: &RunRecord) -> String {
     escaped(&words::finding(run))
 }
 
-/// Name and settings: `store raft`, `replication=async`.
+/// Formats the name and settings of a target: `store raft`, `replication=async`.
 fn target(target: &TargetRecord) -> String {
     let mut cells = vec![words::target(target)];
     let set = target.settings.iter().filter(|(name, _)| *name != "profile");
@@ -84,7 +80,7 @@ fn target(target: &TargetRecord) -> String {
     cells.join(" ")
 }
 
-/// In what a control differs from its canary.
+/// Formats the settings in which a control differs from its canary.
 fn differing(canary: &TargetRecord, control: &TargetRecord) -> String {
     let words = words::differing(canary, control).into_iter().map(|(name, value)| match value {
         Some(value) => code(&format!("{name}={value}")),
@@ -97,7 +93,7 @@ fn differing(canary: &TargetRecord, control: &TargetRecord) -> String {
     }
 }
 
-/// The faults of a run by kind and form, each with the number that took hold.
+/// Formats the faults of a run by kind and form, with the number that took effect.
 pub(crate) fn faults(run: &RunRecord) -> String {
     let mut kinds: Vec<(String, u64, u64)> = Vec::new();
     for fault in &run.faults {
@@ -125,7 +121,7 @@ pub(crate) fn code(text: &str) -> String {
     format!("`{}`", escaped(text))
 }
 
-/// A text that may stand in a cell: a bar would end it, and so would the end of the line.
+/// Escapes a string for a table cell, which a `|` or a newline would end.
 fn escaped(text: &str) -> String {
     text.replace('|', "\\|").replace(['\n', '\r'], " ")
 }
@@ -147,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_stands_in_a_record_every_line_of_the_table_has_seven_cells() {
+    fn special_characters_do_not_change_the_number_of_cells() {
         let (mut suite, _) = samples::lost_write_on_raft();
         for run in &mut suite.runs {
             run.name = "a|b\nc".to_string();

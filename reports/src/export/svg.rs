@@ -1,5 +1,4 @@
-//! A run as a picture: faults, roles, throughput, latency and anomalies over one axis of time, for a pull
-//! request or a post-mortem. `report --format svg` prints it. Pure, as everything here.
+//! The timeline of a run as an SVG image, for `report --format svg`.
 
 use splitbrain_workloads::history::{Micros, OperationId};
 use svg::Document;
@@ -11,14 +10,14 @@ use crate::record::RunRecord;
 use crate::text::{RunDetail, words};
 use crate::units;
 
-/// All lengths are in pixels of a picture that is not scaled.
+/// Lengths are in pixels.
 const WIDTH: f64 = 1000.0;
 const LEFT: f64 = 90.0;
 const RIGHT: f64 = 90.0;
-const LANE: f64 = 16.0;
+const ROW: f64 = 16.0;
 const PLOT: f64 = 90.0;
 
-/// As many columns as can be told apart.
+/// The number of timeline columns, about three pixels each.
 const COLUMNS: usize = 270;
 
 const FAULT: &str = "#cf222e";
@@ -29,13 +28,13 @@ const FAINT: &str = "#d0d7de";
 pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
     let window = crate::text::load_and_heal(run);
     let timeline = Timeline::of(&detail.history, &detail.events, &run.faults, window, COLUMNS);
-    let mut picture = Picture { timeline: &timeline, top: 30.0, all: Group::new() };
+    let mut canvas = Canvas { timeline: &timeline, top: 30.0, all: Group::new() };
     let title = format!("{}  {}: {}", words::result(run.result), run.name, words::finding(run));
-    picture.text(8.0, 20.0, &title, "start");
+    canvas.text(8.0, 20.0, &title, "start");
 
     for span in &timeline.faults {
         let name = format!("{} {}", span.fault.0, span.kind);
-        picture.bars(&name, &[(span.first, span.last, FAULT, "in force")]);
+        canvas.bars(&name, &[(span.first, span.last, FAULT, "in force")]);
     }
     for (node, states) in &timeline.nodes {
         let (mut bars, mut first) = (Vec::new(), 0);
@@ -44,15 +43,15 @@ pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
             bars.push((first, first + same.len() - 1, color, meaning));
             first += same.len();
         }
-        picture.bars(&node.to_string(), &bars);
+        canvas.bars(&node.to_string(), &bars);
     }
     let legend = timeline.nodes.iter().flat_map(|(_, states)| states).copied();
-    picture.legend(legend.collect());
+    canvas.legend(legend.collect());
 
-    let most = timeline.columns.iter().filter_map(|it| it.ok).max().unwrap_or(0).max(1);
+    let most = timeline.columns.iter().filter_map(|column| column.ok).max().unwrap_or(0).max(1);
     let rate = |column: &Column| Some(column.ok? as f64 / most as f64);
-    picture.plot("ok/s", &units::rate(most, timeline.column), &[(INK, shares(&timeline, rate))]);
-    let times = timeline.columns.iter().flat_map(|it| [it.p50, it.p99]).flatten();
+    canvas.plot("ok/s", &units::rate(most, timeline.column), &[(INK, shares(&timeline, rate))]);
+    let times = timeline.columns.iter().flat_map(|column| [column.p50, column.p99]).flatten();
     let times: Vec<f64> = times.map(|time| time.0.max(1) as f64).collect();
     let least = times.iter().copied().fold(f64::MAX, f64::min) / 2.0;
     let most = times.iter().copied().fold(1.0, f64::max);
@@ -61,9 +60,10 @@ pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
     let p50 = shares(&timeline, |column| column.p50.map(log));
     let p99 = shares(&timeline, |column| column.p99.map(log));
     let scale = format!("{} (log)", units::duration(Micros(most as u64)));
-    picture.plot("p50, p99", &scale, &[("#8c959f", p50), (INK, p99)]);
+    canvas.plot("p50, p99", &scale, &[("#8c959f", p50), (INK, p99)]);
 
-    let culprits = run.judgements.iter().flat_map(|it| it.culprits.values().flatten());
+    let culprits =
+        run.judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
     let began = |id: &OperationId| {
         timeline.column_of(detail.history.operations.get(id.0 as usize)?.invoked.at)
     };
@@ -72,10 +72,10 @@ pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
     marks.dedup();
     if !marks.is_empty() {
         let bars: Vec<_> = marks.iter().map(|at| (*at, *at, FAULT, "an anomaly")).collect();
-        picture.bars("anomalies", &bars);
+        canvas.bars("anomalies", &bars);
     }
-    picture.axis();
-    let height = picture.top + 10.0;
+    canvas.axis();
+    let height = canvas.top + 10.0;
     let background =
         Rectangle::new().set("width", WIDTH).set("height", height).set("fill", "white");
     let document = Document::new()
@@ -83,16 +83,16 @@ pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
         .set("font-family", "sans-serif")
         .set("font-size", 12)
         .add(background)
-        .add(picture.all);
+        .add(canvas.all);
     format!("{document}\n")
 }
 
-/// A share for each column in which there is one.
+/// Computes the height (0 to 1) of a plot in each column.
 fn shares(timeline: &Timeline, share: impl Fn(&Column) -> Option<f64>) -> Vec<Option<f64>> {
     timeline.columns.iter().map(share).collect()
 }
 
-/// What a state looks like, and what it is.
+/// Returns the color and label of a node state.
 fn color(state: NodeState) -> (&'static str, &'static str) {
     match state {
         NodeState::Unknown => ("white", "not known"),
@@ -108,14 +108,14 @@ fn color(state: NodeState) -> (&'static str, &'static str) {
     }
 }
 
-/// A picture that grows downwards.
-struct Picture<'t> {
+/// The image under construction. Rows are added from top to bottom.
+struct Canvas<'t> {
     timeline: &'t Timeline,
     top: f64,
     all: Group,
 }
 
-impl Picture<'_> {
+impl Canvas<'_> {
     fn add(&mut self, node: impl Into<Box<dyn svg::Node>>) {
         let all = std::mem::take(&mut self.all);
         self.all = all.add(node);
@@ -126,29 +126,30 @@ impl Picture<'_> {
         self.add(text.set("fill", INK));
     }
 
-    /// Where a column begins.
+    /// Returns the left edge of a column.
     fn x(&self, column: usize) -> f64 {
         LEFT + (WIDTH - LEFT - RIGHT) * column as f64 / self.timeline.columns.len().max(1) as f64
     }
 
-    /// A lane with a bar for each stretch of columns, its color and its meaning.
+    /// Adds a row of bars, each given as (first column, last column, color, label).
     fn bars(&mut self, name: &str, bars: &[(usize, usize, &str, &str)]) {
         self.text(LEFT - 6.0, self.top + 12.0, name, "end");
         for (first, last, color, meaning) in bars {
             let (from, to) = (self.x(*first), self.x(last + 1));
             let bar = Rectangle::new().set("x", from).set("y", self.top + 2.0);
             let bar =
-                bar.set("width", to - from + 0.3).set("height", LANE - 3.0).set("fill", *color);
+                bar.set("width", to - from + 0.3).set("height", ROW - 3.0).set("fill", *color);
             self.add(bar.add(Title::new(*meaning)));
         }
-        self.top += LANE;
+        self.top += ROW;
     }
 
     fn legend(&mut self, mut states: Vec<NodeState>) {
         states.sort_unstable();
         states.dedup();
         let mut x = LEFT;
-        for (color, meaning) in states.into_iter().rev().map(color).filter(|it| it.1 != "not known")
+        for (color, meaning) in
+            states.into_iter().rev().map(color).filter(|style| style.1 != "not known")
         {
             let box_ = Rectangle::new().set("x", x).set("y", self.top + 5.0).set("fill", color);
             self.add(box_.set("width", 10).set("height", 10));
@@ -158,7 +159,7 @@ impl Picture<'_> {
         self.top += 24.0;
     }
 
-    /// Lines of shares of the whole height, with what the whole height is.
+    /// Adds a line plot of heights from 0 to 1. `whole` labels the top of the scale.
     fn plot(&mut self, name: &str, whole: &str, lines: &[(&str, Vec<Option<f64>>)]) {
         let (top, bottom) = (self.top + 6.0, self.top + PLOT);
         self.text(LEFT - 6.0, bottom, name, "end");
@@ -169,7 +170,7 @@ impl Picture<'_> {
             self.add(line.set("stroke", FAINT));
         }
         for (color, shares) in lines {
-            // Where nobody asked, there is no line.
+            // Columns without requests leave a gap.
             let points = shares.iter().enumerate().map(|(at, share)| {
                 let y = bottom - (*share)? * (bottom - top);
                 Some(format!("{:.1},{y:.1}", self.x(at)))
@@ -184,7 +185,7 @@ impl Picture<'_> {
         self.top += PLOT + 8.0;
     }
 
-    /// Whole seconds, about ten of them.
+    /// Adds the time axis, with about ten labels at whole seconds.
     fn axis(&mut self) {
         let second = (1_000_000 / self.timeline.column.0).max(1) as usize;
         let columns = self.timeline.columns.len();
@@ -202,7 +203,7 @@ mod tests {
     use crate::samples;
 
     #[test]
-    fn a_picture_names_the_run_its_fault_and_who_led() {
+    fn the_image_shows_the_run_its_fault_and_its_leader() {
         let (suite, details) = samples::lost_write_on_raft();
         let failed = &suite.runs[0];
         let picture = run(failed, &details[&failed.name]);

@@ -1,6 +1,6 @@
-//! What stores have kept and lost over many runs: a table in Markdown with a line for each run of a
-//! suite, in which all its repetitions count. Where the built-in store has done a run of the same name, in a
-//! suite with the name of the store, its result stands beside it. docs/stores.md is made of it. Pure.
+//! The Markdown table of findings in docs/stores.md: one row for each run of a real store, over all
+//! its repetitions. If the built-in store ran a suite named after that store, its result is shown
+//! beside it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +14,9 @@ use crate::units;
 /// The name of the built-in store.
 const BUILT_IN: &str = "store";
 
-/// A run of a suite on a store, whose settings are part of what it is.
+/// Identifies a row of the table.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Line<'a> {
+struct RowKey<'a> {
     version: String,
     suite: &'a str,
     run: &'a str,
@@ -24,9 +24,9 @@ struct Line<'a> {
     nodes: u16,
 }
 
-/// The table of all runs of these suites that have a verdict.
+/// Renders the table of all runs that have a verdict.
 pub fn table(suites: &[SuiteRecord]) -> String {
-    let mut lines: BTreeMap<Line<'_>, (String, Vec<&RunRecord>)> = BTreeMap::new();
+    let mut lines: BTreeMap<RowKey<'_>, (String, Vec<&RunRecord>)> = BTreeMap::new();
     let mut profiles: BTreeMap<(&str, &str), (String, Vec<&RunRecord>)> = BTreeMap::new();
     for suite in suites {
         let is_compared = |run: &&RunRecord| {
@@ -43,7 +43,7 @@ pub fn table(suites: &[SuiteRecord]) -> String {
                 profile.or_insert_with(|| (settings(suite, run), Vec::new())).1.push(run);
                 continue;
             }
-            let line = Line {
+            let line = RowKey {
                 suite: &suite.suite,
                 version: format!("{} {}", run.target.name, number(&run.target.version)),
                 run: &run.name,
@@ -58,7 +58,8 @@ pub fn table(suites: &[SuiteRecord]) -> String {
          |---|---|---|---|---|---|---|---|---|---|\n",
     );
     for (line, (settings, runs)) in &lines {
-        // With `--set` a run of the same name is no canary, and the profile does not imitate its settings.
+        // With `--set`, a run of the same name has other settings than those that the profile
+        // imitates.
         let profile = profiles.get(&(runs[0].target.name.as_str(), line.run));
         let profile = profile.filter(|(_, imitations)| imitations[0].purpose == runs[0].purpose);
         let cells = [
@@ -71,18 +72,21 @@ pub fn table(suites: &[SuiteRecord]) -> String {
             found(runs),
             how_often(runs),
             profile.map_or(String::new(), |(settings, _)| settings.clone()),
-            profile.map_or(String::new(), |(_, it)| format!("{}, {}", found(it), how_often(it))),
+            profile
+                .map_or(String::new(), |(_, runs)| format!("{}, {}", found(runs), how_often(runs))),
         ];
         table.push_str(&format!("| {} |\n", cells.join(" | ")));
     }
     table
 }
 
-/// The number alone of what a program says of its version, such as `v=7.0.15 bits=64`.
+/// Extracts the version number from output such as `v=7.0.15 bits=64`.
 fn number(version: &str) -> &str {
-    let from = version.find(|it: char| it.is_ascii_digit()).unwrap_or(0);
+    let from = version.find(|letter: char| letter.is_ascii_digit()).unwrap_or(0);
     let number = &version[from..];
-    let end = number.find(|it: char| !it.is_ascii_digit() && it != '.').unwrap_or(number.len());
+    let end = number
+        .find(|letter: char| !letter.is_ascii_digit() && letter != '.')
+        .unwrap_or(number.len());
     &number[..end]
 }
 
@@ -93,8 +97,9 @@ fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
         _ => words::control(suite, run),
     };
     let changed = || [run].into_iter().chain(twin).flat_map(|run| run.target.changed());
-    let is_told = |name: &String| name == "profile" || changed().any(|(it, _)| it == name);
-    let settings = run.target.settings.iter().filter(|(name, _)| is_told(name));
+    let is_shown =
+        |name: &String| name == "profile" || changed().any(|(changed, _)| changed == name);
+    let settings = run.target.settings.iter().filter(|(name, _)| is_shown(name));
     let settings = settings.map(|(name, value)| code(&format!("{name}={value}")));
     let nodes = run.target.unusual_nodes().map(|nodes| code(&format!("nodes={nodes}")));
     settings.chain(nodes).collect::<Vec<_>>().join(" ")
@@ -109,8 +114,7 @@ fn promised(run: &RunRecord) -> String {
     }
 }
 
-/// The anomalies of all runs together, with the fewest and the most of each kind where it was found, and
-/// the gates that were broken.
+/// Formats the range of each kind of anomaly over the runs, and the broken gates.
 fn found(runs: &[&RunRecord]) -> String {
     let mut found: BTreeMap<AnomalyKind, (u64, u64)> = BTreeMap::new();
     for (kind, number) in runs.iter().flat_map(|run| words::found(&run.judgements)) {
@@ -123,12 +127,12 @@ fn found(runs: &[&RunRecord]) -> String {
     if found.is_empty() && gates.is_empty() {
         return "nothing".to_string();
     }
-    let told = found.into_iter().map(|(kind, (least, most))| match least == most {
+    let anomalies = found.into_iter().map(|(kind, (least, most))| match least == most {
         true => words::anomalies(most, kind),
         false => format!("{} to {}", units::count(least), words::anomalies(most, kind)),
     });
     let gates = gates.into_iter().map(|gate| format!("the gate {} broken", code(gate)));
-    told.chain(gates).collect::<Vec<_>>().join(", ")
+    anomalies.chain(gates).collect::<Vec<_>>().join(", ")
 }
 
 fn broken_gates(run: &RunRecord) -> impl Iterator<Item = &str> {
@@ -136,7 +140,7 @@ fn broken_gates(run: &RunRecord) -> impl Iterator<Item = &str> {
     broken.map(|gate| gate.name.as_str())
 }
 
-/// In how many runs something was found; in how many nothing was, if that is all of them.
+/// Formats the number of runs with a finding, or of all runs if none had one.
 fn how_often(runs: &[&RunRecord]) -> String {
     let has_failed =
         |run: &RunRecord| run.verdict == Verdict::Fail || broken_gates(run).count() > 0;
@@ -170,7 +174,7 @@ mod tests {
             run.target.version = "Other v=7.0 bits=64".to_string();
             let wait = if run.purpose == Purpose::Canary { "0" } else { "1" };
             let settings = [("wait", wait), ("sync", "always")];
-            run.target.settings = settings.map(|(name, it)| (name.into(), it.into())).into();
+            run.target.settings = settings.map(|(name, value)| (name.into(), value.into())).into();
             run.target.defaults = ["sync".to_string()].into();
             run.target.defaults.extend((wait == "0").then(|| "wait".to_string()));
         }

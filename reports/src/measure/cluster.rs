@@ -1,9 +1,7 @@
-//! The cluster over time: what each node was at any moment, as the events tell it.
+//! The state of each node over time, reconstructed from the events.
 //!
-//! Processes come from the kernel (`Process` events), roles from the samples (`Role` events), cuts
-//! from the confirmed stretches of the faults that cut links. Between two samples the last one
-//! stands, so a role may lag by one sampling interval. Called by the timeline and by the
-//! counterexample, which must say who led.
+//! `Process` events say whether a node runs, `Role` events give its role, and the fault records say
+//! when its links were cut. Roles are sampled, so they may lag by one polling interval.
 
 use std::collections::BTreeMap;
 
@@ -13,33 +11,33 @@ use splitbrain_workloads::operation::NodeId;
 use super::Window;
 use crate::record::{Effect, Event, EventRecord, FaultRecord, OnLinks, ProcessChange, Role};
 
-/// What a node is at a moment.
+/// The state of a node at one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeState {
-    /// No event tells yet.
+    /// There is no event for the node yet.
     Unknown,
-    /// Its process is gone.
+    /// The process has exited.
     Down,
-    /// Its process is stopped.
+    /// The process is stopped by SIGSTOP.
     Paused,
-    /// It runs and does not answer the sampler.
+    /// The process runs but does not answer status requests.
     Silent,
-    /// It answers, and nobody can tell whether it leads.
+    /// The node answers but reports no role.
     Up,
-    /// It follows.
+    /// The node reports that it is a follower.
     Follower,
-    /// It stands for election.
+    /// The node reports that it is a candidate.
     Candidate,
-    /// It leads.
+    /// The node reports that it is the leader.
     Leader,
-    /// A fault cuts links of it, and it does not lead.
+    /// Links of the node are cut, and it is not a leader.
     CutOff,
-    /// A fault cuts links of it, and it goes on leading.
+    /// Links of the node are cut, and it still reports that it is the leader.
     CutOffLeader,
 }
 
 impl NodeState {
-    /// Whether it takes itself for the leader and its process could act on that.
+    /// Whether the node is running and reports that it is the leader.
     pub fn leads(self) -> bool {
         matches!(self, NodeState::Leader | NodeState::CutOffLeader)
     }
@@ -48,15 +46,15 @@ impl NodeState {
 /// The states of all nodes over time.
 #[derive(Clone, Debug)]
 pub struct Cluster {
-    /// For each node the moments at which its state changed, in order of time.
+    /// The state changes of each node, ordered by time.
     changes: BTreeMap<NodeId, Vec<(Micros, NodeState)>>,
 }
 
 impl Cluster {
-    /// Reads the life of `nodes` nodes from the events and faults of a run.
+    /// Reconstructs the states of `nodes` nodes from the events and faults of a run.
     pub fn of(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Cluster {
-        let life = |node| (node, changes_of(node, events, faults));
-        Cluster { changes: NodeId::first(nodes).map(life).collect() }
+        let changes = |node| (node, changes_of(node, events, faults));
+        Cluster { changes: NodeId::first(nodes).map(changes).collect() }
     }
 
     /// The nodes, in order.
@@ -64,19 +62,19 @@ impl Cluster {
         self.changes.keys().copied()
     }
 
-    /// What a node was at a moment.
+    /// Returns the state of `node` at time `at`.
     pub fn at(&self, node: NodeId, at: Micros) -> NodeState {
         let changes = self.changes.get(&node).map_or(&[][..], Vec::as_slice);
         let before = changes.partition_point(|(moment, _)| *moment <= at);
         before.checked_sub(1).map_or(NodeState::Unknown, |last| changes[last].1)
     }
 
-    /// The nodes that took themselves for the leader at a moment.
+    /// Returns the nodes that reported to be the leader at time `at`.
     pub fn leaders(&self, at: Micros) -> Vec<NodeId> {
         self.nodes().filter(|node| self.at(*node, at).leads()).collect()
     }
 
-    /// The stretches in which more than one node took itself for the leader, in order.
+    /// Returns the split-brain intervals, in which several nodes reported to be the leader.
     pub fn splits(&self) -> Vec<Window> {
         let changes = self.changes.values().flatten();
         let mut moments: Vec<Micros> = changes.map(|(moment, _)| *moment).collect();
@@ -98,15 +96,15 @@ impl Cluster {
         splits
     }
 
-    /// Who led when: every stretch in which a node took itself for the leader, in order of their beginning.
+    /// Returns every interval in which a node reported to be the leader, ordered by start.
     pub fn terms(&self) -> Vec<(NodeId, Window)> {
         let all = Window { from: Micros(0), to: Micros(u64::MAX) };
         let mut terms: Vec<(NodeId, Window)> = Vec::new();
         for node in self.nodes() {
             for (led, _) in self.led_in(node, all) {
                 match terms.last_mut() {
-                    // That it was cut off meanwhile did not end it.
-                    Some((whose, before)) if *whose == node && before.to == led.from => {
+                    // A cut of its links does not end a leader's interval.
+                    Some((leader, before)) if *leader == node && before.to == led.from => {
                         before.to = led.to;
                     }
                     _ => terms.push((node, led)),
@@ -117,13 +115,14 @@ impl Cluster {
         terms
     }
 
-    /// Who led last before `at`, and when; `None` if somebody leads then, or nobody had.
+    /// Returns the last leader before `at` and its interval. Returns `None` if there is a leader at
+    /// `at`, or there was none before.
     pub fn last_leader(&self, at: Micros) -> Option<(NodeId, Window)> {
         let before = self.terms().into_iter().filter(|(_, led)| led.to <= at);
         before.max_by_key(|(_, led)| led.to).filter(|_| self.leaders(at).is_empty())
     }
 
-    /// The first moment after `at` at which a node led that did not lead at `at`, and the node.
+    /// Returns the first node that became a leader after `at`, and when.
     pub fn next_leader(&self, at: Micros) -> Option<(NodeId, Micros)> {
         let next = self.nodes().filter(|node| !self.at(*node, at).leads()).filter_map(|node| {
             let mut changes = self.changes[&node].iter();
@@ -139,7 +138,7 @@ impl Cluster {
         changes.iter().take_while(|(moment, _)| *moment <= at).any(|(_, state)| state.leads())
     }
 
-    /// The stretches within a window in which a node led, in order.
+    /// Returns the intervals within `window` in which `node` was a leader.
     pub fn led_in(&self, node: NodeId, window: Window) -> Vec<(Window, NodeState)> {
         let changes = self.changes.get(&node).map_or(&[][..], Vec::as_slice);
         let ends = changes.iter().skip(1).map(|(moment, _)| *moment).chain([window.to]);
@@ -150,15 +149,14 @@ impl Cluster {
         clipped.filter(|(stretch, _)| stretch.from < stretch.to).collect()
     }
 
-    /// The first moment after `at` at which a node did not lead.
+    /// Returns the first time after `at` at which `node` was not a leader.
     pub fn stopped_leading(&self, node: NodeId, at: Micros) -> Option<Micros> {
         let mut changes = self.changes.get(&node)?.iter();
         let stopped = changes.find(|(moment, state)| *moment > at && !state.leads());
         stopped.map(|(moment, _)| *moment)
     }
 
-    /// The state that a node was in for the longest part of a window; of two equally long ones
-    /// the later.
+    /// Returns the state in which `node` spent most of `window`. The last state wins a tie.
     pub fn mostly(&self, node: NodeId, window: Window) -> NodeState {
         let changes = self.changes.get(&node).map_or(&[][..], Vec::as_slice);
         let mut spent: BTreeMap<NodeState, u64> = BTreeMap::new();
@@ -177,15 +175,15 @@ impl Cluster {
     }
 }
 
-/// What is known of a node so far.
-struct Known {
+/// The facts that determine a node's state, while the events are replayed.
+struct NodeFacts {
     up: Option<bool>,
     stopped: bool,
     role: Option<Role>,
     cuts: u32,
 }
 
-impl Known {
+impl NodeFacts {
     fn state(&self) -> NodeState {
         match (self.up, self.stopped, self.role) {
             (Some(false), _, _) => NodeState::Down,
@@ -202,7 +200,7 @@ impl Known {
     }
 }
 
-/// One thing that changes what is known of a node.
+/// An event that changes [`NodeFacts`].
 enum Change<'a> {
     Process(&'a ProcessChange),
     Role(Role),
@@ -218,55 +216,55 @@ fn changes_of(
     let mut changes: Vec<(Micros, Change<'_>)> = Vec::new();
     for record in events {
         match &record.event {
-            Event::Process { node: whose, change, .. } if *whose == node => {
+            Event::Process { node: subject, change, .. } if *subject == node => {
                 changes.push((record.us, Change::Process(change)));
             }
-            Event::Role { node: whose, role, .. } if *whose == node => {
+            Event::Role { node: subject, role, .. } if *subject == node => {
                 changes.push((record.us, Change::Role(*role)));
             }
             _ => {}
         }
     }
-    // A cut that nothing shows to have taken hold did not cut anybody off.
-    let took_hold = |fault: &&FaultRecord| matches!(fault.effect, Effect::Seen(_));
+    // Ignore cuts without evidence of an effect.
+    let had_effect = |fault: &&FaultRecord| matches!(fault.effect, Effect::Seen(_));
     let is_cut = |fault: &&FaultRecord| {
         !fault.links.is_empty() && matches!(fault.on_links, OnLinks::Cut | OnLinks::CutByTurns)
     };
-    let cuts = faults.iter().filter(is_cut).filter(took_hold);
+    let cuts = faults.iter().filter(is_cut).filter(had_effect);
     for fault in cuts.filter(|fault| fault.victims.contains(&node)) {
         if let Some(from) = fault.in_force {
             changes.push((from, Change::CutBegins));
-            // A healed cut is followed by its end; one that never healed lasts to the end.
+            // A cut that was never healed lasts to the end of the run.
             changes.extend(fault.healed.map(|to| (to, Change::CutEnds)));
         }
     }
     changes.sort_by_key(|(at, _)| *at);
 
-    let mut known = Known { up: None, stopped: false, role: None, cuts: 0 };
+    let mut facts = NodeFacts { up: None, stopped: false, role: None, cuts: 0 };
     let mut states: Vec<(Micros, NodeState)> = Vec::new();
     for (at, change) in changes {
-        apply(&mut known, &change);
-        if states.last().map(|(_, state)| *state) != Some(known.state()) {
-            states.push((at, known.state()));
+        apply(&mut facts, &change);
+        if states.last().map(|(_, state)| *state) != Some(facts.state()) {
+            states.push((at, facts.state()));
         }
     }
     states
 }
 
-fn apply(known: &mut Known, change: &Change<'_>) {
+fn apply(facts: &mut NodeFacts, change: &Change<'_>) {
     match change {
         Change::Process(ProcessChange::Started) => {
-            // What an earlier process said of itself is no longer true.
-            (known.up, known.stopped, known.role) = (Some(true), false, None);
+            // A restarted node has no role until it reports one.
+            (facts.up, facts.stopped, facts.role) = (Some(true), false, None);
         }
         Change::Process(ProcessChange::Exited { .. }) => {
-            (known.up, known.stopped, known.role) = (Some(false), false, None);
+            (facts.up, facts.stopped, facts.role) = (Some(false), false, None);
         }
-        Change::Process(ProcessChange::Stopped) => known.stopped = true,
-        Change::Process(ProcessChange::Continued) => known.stopped = false,
-        Change::Role(role) => known.role = Some(*role),
-        Change::CutBegins => known.cuts += 1,
-        Change::CutEnds => known.cuts = known.cuts.saturating_sub(1),
+        Change::Process(ProcessChange::Stopped) => facts.stopped = true,
+        Change::Process(ProcessChange::Continued) => facts.stopped = false,
+        Change::Role(role) => facts.role = Some(*role),
+        Change::CutBegins => facts.cuts += 1,
+        Change::CutEnds => facts.cuts = facts.cuts.saturating_sub(1),
     }
 }
 
@@ -276,7 +274,7 @@ mod tests {
     use crate::samples::{Events, fault};
 
     #[test]
-    fn a_killed_leader_is_down_until_it_is_started_and_says_what_it_is() {
+    fn a_killed_leader_has_no_role_until_it_restarts_and_reports_one() {
         let mut events = Events::default();
         events.started(0, 1).role(500, 1, Role::Leader);
         events.exited(1_000, 1).started(2_000, 1).role(2_500, 1, Role::Follower);

@@ -1,10 +1,7 @@
-//! Coverage: what the operations of a run touched, from which the evidence follows that they could have
-//! found anything.
+//! Operation coverage: which kinds of operations succeeded, at which nodes, and during which
+//! faults. The judge uses it to decide whether a run could have found an anomaly.
 //!
-//! Final reads are left out, for they come after the faults. A victim was *asked during* a fault
-//! when an operation was open at it at some moment from the fault being in force until its heal was
-//! requested: one that was under way when the fault began has run into it as much as one sent
-//! later. How the operation ended does not matter.
+//! Final reads are excluded, because they come after the faults.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +11,22 @@ use splitbrain_workloads::operation::{NodeId, OpKind, Outcome, Reply};
 use super::Window;
 use crate::record::FaultRecord;
 
-/// What the operations of a run touched.
+/// Counts of the successful operations of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// Operations that ended ok, by kind. A kind that never did is absent.
+    /// By kind of operation. A kind that never succeeded has no entry.
     pub ok_by_kind: BTreeMap<OpKind, u64>,
-    /// Operations that ended ok, by the node that answered; every node has an entry.
+    /// By the node that answered. Every node has an entry.
     pub ok_by_node: BTreeMap<NodeId, u64>,
     /// Compare-and-sets that swapped.
     pub swaps: u64,
     /// Compare-and-sets that were answered and did not match.
     pub mismatches: u64,
-    /// Reads of one key that saw a value and not its absence.
+    /// Reads of one key that returned a value.
     pub reads_of_a_value: u64,
 }
 
 impl Coverage {
-    /// Counts what the operations of a history touched.
     pub fn of(history: &History) -> Coverage {
         let nodes = NodeId::first(history.header.nodes).map(|node| (node, 0)).collect();
         let mut coverage = Coverage { ok_by_node: nodes, ..Coverage::default() };
@@ -52,9 +48,11 @@ impl Coverage {
     }
 }
 
-/// How many operations were asked of each victim during a fault; every victim has an entry. What
-/// runs beside the nodes, such as a lock service, is asked by all of them: every operation counts.
-/// Empty when the fault was never in force.
+/// Counts the operations that were pending at each victim at some time between the start of the
+/// fault and the request to heal it, whatever their outcome.
+///
+/// For a victim that is not a node, such as a lock service, all operations count, because all nodes
+/// use it. The result is empty if the fault never took effect.
 pub fn asked_during(history: &History, fault: &FaultRecord) -> BTreeMap<NodeId, u64> {
     let Some(from) = fault.in_force else { return BTreeMap::new() };
     let to = fault.heal_requested.or(fault.healed).unwrap_or(Micros(u64::MAX));
@@ -105,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_victim_was_asked_even_if_it_did_not_answer() {
+    fn an_operation_at_a_victim_counts_even_without_an_answer() {
         let history = history();
         let asked = |from, to, victims: &[u16]| {
             asked_during(&history, &fault(1, "pause", victims, from, to))

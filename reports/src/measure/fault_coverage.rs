@@ -1,15 +1,16 @@
-//! Coverage of faults: which of them took effect, on whom, and what the cluster was doing then.
+//! Fault coverage: which faults took effect, on nodes of which role, and in which state of the
+//! cluster.
 //!
-//! Definition: a fault counts when its effect was seen. Its moment is that of its request, when
-//! nothing of it had happened yet. A victim's role is what the last sample before said. The
-//! cluster was *electing* when no node said that it leads or some node stood for election, under
-//! *another fault* when one with a seen effect was in force, and *recovering* when one had been
-//! healed and some node had not yet served its clients again (`recovery.rs`); it was *steady* when
-//! none of these. A fault counts in every state that held, and once for every role that its
-//! victims had. Between two samples the last one stands, so a role may lag by one interval.
+//! A fault counts only with evidence of its effect. Roles and states are those just before the
+//! fault was requested. The states are:
 //!
-//! The records must have been filled by [`RunMeasures::fill`](super::RunMeasures::fill), or
-//! nothing is ever recovering.
+//! - *electing*: there is no leader, or there is a candidate;
+//! - *other fault*: another fault with an effect is active;
+//! - *recovering*: another fault was healed, but not all nodes serve again;
+//! - *steady*: none of these.
+//!
+//! A fault counts once for every state that held and every role of its victims. Call
+//! [`RunMeasures::fill`](super::RunMeasures::fill) first, or no fault counts as *recovering*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,26 +21,26 @@ use crate::record::{
     ClusterState, CoverageCell, CoverageRecord, Effect, EventRecord, FaultRecord, VictimRole,
 };
 
-/// A fault that took effect, and the circumstances.
+/// A fault that took effect, with the roles of its victims and the state of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hit {
-    /// Its kind.
+    /// The kind of the fault.
     pub fault: String,
-    /// Its form; empty for a kind of one form.
+    /// The form of the fault, such as `isolate`. Empty if its kind has only one.
     pub form: String,
-    /// What its victims were.
+    /// The roles of the victims.
     pub victims: BTreeSet<VictimRole>,
-    /// What the cluster was doing.
+    /// The states of the cluster.
     pub cluster: BTreeSet<ClusterState>,
 }
 
-/// Every fault of a run that took effect.
+/// Returns the faults of a run that took effect.
 pub fn hits(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Vec<Hit> {
-    // Roles alone: a node that is cut off still plays one.
+    // Leave out the faults, because a node that is cut off still has a role.
     let cluster = Cluster::of(nodes, events, &[]);
     let hit = |fault: &FaultRecord| {
         let requested = fault.requested.filter(|_| matches!(fault.effect, Effect::Seen(_)))?;
-        // What stands at the same microsecond may be the fault's own work.
+        // An event in the same microsecond may have been caused by this fault.
         let at = Micros(requested.0.saturating_sub(1));
         Some(Hit {
             fault: fault.kind.clone(),
@@ -51,21 +52,21 @@ pub fn hits(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Vec<H
     faults.iter().filter_map(hit).collect()
 }
 
-/// The matrix of a run, by kind and form.
+/// Counts the hits of a run for each kind and form of fault.
 pub fn matrix(faults: &[FaultRecord], hits: &[Hit]) -> Vec<CoverageRecord> {
     let mut planned: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for fault in faults {
         *planned.entry((&fault.kind, &fault.form)).or_default() += 1;
     }
     let record = |((kind, form), planned): ((&str, &str), u64)| {
-        let of_it = || hits.iter().filter(|hit| hit.fault == kind && hit.form == form);
+        let matching = || hits.iter().filter(|hit| hit.fault == kind && hit.form == form);
         let cells = VictimRole::ALL
             .into_iter()
             .flat_map(|victim| ClusterState::ALL.into_iter().map(move |cluster| (victim, cluster)));
         let cell = |(victim, cluster)| CoverageCell {
             victim,
             cluster,
-            count: of_it()
+            count: matching()
                 .filter(|hit| hit.victims.contains(&victim) && hit.cluster.contains(&cluster))
                 .count() as u64,
         };
@@ -73,14 +74,14 @@ pub fn matrix(faults: &[FaultRecord], hits: &[Hit]) -> Vec<CoverageRecord> {
             fault: kind.to_string(),
             form: form.to_string(),
             planned,
-            seen: of_it().count() as u64,
+            seen: matching().count() as u64,
             cells: cells.map(cell).collect(),
         }
     };
     planned.into_iter().map(record).collect()
 }
 
-/// The matrix over several runs.
+/// Adds up the matrices of several runs.
 pub fn sum<'a>(runs: impl IntoIterator<Item = &'a [CoverageRecord]>) -> Vec<CoverageRecord> {
     let mut sum: BTreeMap<(String, String), CoverageRecord> = BTreeMap::new();
     for record in runs.into_iter().flatten() {
@@ -124,15 +125,15 @@ fn states(
     own: &FaultRecord,
     at: Micros,
 ) -> BTreeSet<ClusterState> {
-    let bit = |fault: &&FaultRecord| {
+    let had_effect = |fault: &&FaultRecord| {
         fault.id != own.id && matches!(fault.effect, Effect::Seen(_)) && fault.in_force.is_some()
     };
-    let others = || faults.iter().filter(bit);
+    let others = || faults.iter().filter(had_effect);
     let mut states = BTreeSet::new();
-    let stands = |node| cluster.at(node, at) == NodeState::Candidate;
-    // Where nodes do not say who leads, nobody knows of an election.
-    let tells = || !cluster.nodes().any(|node| cluster.at(node, at) == NodeState::Up);
-    if (cluster.leaders(at).is_empty() && tells()) || cluster.nodes().any(stands) {
+    let is_candidate = |node| cluster.at(node, at) == NodeState::Candidate;
+    // Elections cannot be observed if nodes report no roles.
+    let reports_roles = || !cluster.nodes().any(|node| cluster.at(node, at) == NodeState::Up);
+    if (cluster.leaders(at).is_empty() && reports_roles()) || cluster.nodes().any(is_candidate) {
         states.insert(ClusterState::Electing);
     }
     if others().any(|fault| {
@@ -177,9 +178,9 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_counts_by_what_was_true_just_before_it() {
+    fn a_fault_counts_for_the_state_just_before_it() {
         let mut events = events();
-        // The first kill takes the leader away; the second falls into the election.
+        // The kill removes the leader, and the first pause happens during the election.
         events.exited(1_000, 1).role(1_500, 2, Role::Candidate).role(2_500, 2, Role::Leader);
         let faults = [
             fault(1, "kill", &[1], 1_000, 9_000),
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn until_every_node_has_served_again_the_cluster_recovers() {
+    fn the_cluster_is_recovering_until_every_node_serves_again() {
         let mut first = fault(1, "kill", &[3], 1_000, 2_000);
         first.recovered_after = Some(Micros(500));
         let at = |us| [first.clone(), fault(2, "kill", &[2], us, us + 10)];
@@ -208,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn what_had_no_effect_does_not_count_and_what_never_happened_is_there_with_zero() {
+    fn faults_without_effect_do_not_count_and_empty_cells_are_zero() {
         let mut without = fault(1, "kill", &[1], 1_000, 2_000);
         without.effect = Effect::None("no new process".into());
         let faults = [without, fault(2, "kill", &[1], 5_000, 6_000)];

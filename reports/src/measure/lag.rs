@@ -1,8 +1,7 @@
-//! Lag: how far nodes were behind the leader, by their own status and by what clients read from them.
+//! Replication lag: how far nodes were behind the leader during the load.
 //!
-//! Definition: for how long the leader had something committed that a node had not applied, at most,
-//! while clients were at work. A node that does not answer says nothing. What clients read is as old as
-//! the first write that a read missed although it was acknowledged before the read was sent.
+//! Lag by status is the longest time for which a node had not applied an entry that the leader had
+//! committed. Lag by reads is the age of the oldest acknowledged write that a read missed.
 
 use std::collections::BTreeMap;
 
@@ -13,20 +12,20 @@ use splitbrain_workloads::operation::NodeId;
 use super::Window;
 use crate::record::{Event, EventRecord};
 
-/// How far a node was behind at most.
+/// The maximum lag of one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lag {
-    /// For how long.
+    /// The longest time that it was behind.
     pub behind: Micros,
-    /// When it said so.
+    /// When that was measured.
     pub at: Micros,
-    /// How many positions, in the unit of the store, whenever that was.
+    /// The largest distance in log positions, in the unit of the store.
     pub positions: u64,
-    /// How long by its own word, whenever that was; `None` where it has none.
+    /// The longest lag that the node itself reported, if it reports one.
     pub says: Option<Micros>,
 }
 
-/// The lag of every node that said where it is.
+/// Returns the lag of every node that reported its position.
 pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
     let mut lags: BTreeMap<NodeId, Lag> = BTreeMap::new();
     for record in events {
@@ -51,7 +50,7 @@ pub fn longest(nodes: u16, events: &[EventRecord], load: Window) -> Option<Micro
     lags.values().map(|lag| lag.behind).max().filter(|_| is_complete)
 }
 
-/// How old what clients read from each node was at most.
+/// Returns the age of the stalest read at each node.
 pub fn read(history: &History) -> BTreeMap<NodeId, Micros> {
     let mut oldest = BTreeMap::new();
     for (read, age) in k_atomicity::ages(history) {

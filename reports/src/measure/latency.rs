@@ -1,14 +1,11 @@
-//! Latency: how long operations that ended `ok` took from their intended start, as quantiles.
+//! Latency of successful operations, as quantiles.
 //!
-//! The intended start is the moment at which an operation arrived. Where no client was free it waited
-//! for one, because the store was slow to answer others, so that wait is part of its latency: without
-//! it a store would look the better the more it is overloaded (Gil Tene's *coordinated omission*).
-//! What never ended `ok` has no latency; `availability` counts it. Final reads are left out, for
-//! no client waited for them under load. Reports, gates and comparisons all have their numbers from
-//! here.
+//! Latency is measured from the arrival of an operation, so it includes the wait for a free client.
+//! Otherwise an overloaded store would look faster (Gil Tene's *coordinated omission*). Final reads
+//! are excluded.
 //!
-//! Counted in a histogram with three significant digits (`hdrhistogram`), so a quantile is at most
-//! 0.1 % off; the longest is kept exactly.
+//! The histogram has three significant digits, so a quantile is off by at most 0.1 %. The maximum
+//! is exact.
 
 use hdrhistogram::Histogram;
 use splitbrain_workloads::history::{History, Micros, Operation};
@@ -16,7 +13,7 @@ use splitbrain_workloads::operation::Outcome;
 
 use crate::record::LatencyRecord;
 
-/// A growing set of latencies.
+/// A histogram of latencies.
 #[derive(Clone, Debug)]
 pub struct Latencies {
     histogram: Histogram<u64>,
@@ -24,30 +21,28 @@ pub struct Latencies {
 }
 
 impl Latencies {
-    /// An empty set.
+    /// Creates an empty histogram.
     pub fn new() -> Latencies {
-        // Three digits are among the one to five that the histogram accepts.
         let mut histogram = Histogram::new(3).expect("three significant digits are allowed");
         histogram.auto(true);
         Latencies { histogram, longest: None }
     }
 
-    /// Adds one.
+    /// Records one latency.
     pub fn add(&mut self, latency: Micros) {
-        // It refuses values beyond its range only, and an automatic one has none; the largest
-        // possible value takes it to less than a mebibyte.
+        // The histogram resizes itself, to less than 1 MiB for the largest value.
         self.histogram.record(latency.0.max(1)).expect("an automatic histogram grows");
         self.longest = self.longest.max(Some(latency));
     }
 
-    /// The latency that a share of all, between 0 and 1, did not exceed.
+    /// Returns the quantile `share` (0 to 1), or `None` if the histogram is empty.
     pub fn quantile(&self, share: f64) -> Option<Micros> {
         let longest = self.longest?;
-        // The histogram answers with the upper end of a bucket, which may lie beyond the longest.
+        // The histogram returns the upper end of a bucket, which may exceed the maximum.
         Some(Micros(self.histogram.value_at_quantile(share)).min(longest))
     }
 
-    /// What reports and gates show of them.
+    /// Returns the median, the 99th percentile and the maximum.
     pub fn record(&self) -> LatencyRecord {
         LatencyRecord { p50: self.quantile(0.5), p99: self.quantile(0.99), max: self.longest }
     }
@@ -59,7 +54,7 @@ impl Default for Latencies {
     }
 }
 
-/// The latency of one operation; `None` when it has none.
+/// Returns the latency of an operation, or `None` if it did not succeed or is a final read.
 pub fn latency(operation: &Operation) -> Option<Micros> {
     let Outcome::Ok(_) = operation.outcome else { return None };
     let completed = operation.completed.filter(|_| !operation.is_final)?;
@@ -67,7 +62,7 @@ pub fn latency(operation: &Operation) -> Option<Micros> {
     Some(Micros(took + operation.waited.0))
 }
 
-/// Those of all operations of a history.
+/// Summarizes the latencies of all operations of a history.
 pub fn of(history: &History) -> LatencyRecord {
     let mut latencies = Latencies::new();
     history.operations.iter().filter_map(latency).for_each(|latency| latencies.add(latency));
@@ -107,12 +102,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_counted_has_no_quantile() {
+    fn an_empty_histogram_has_no_quantiles() {
         assert_eq!(Latencies::new().record(), LatencyRecord::default());
     }
 
     #[test]
-    fn the_wait_for_a_free_client_counts_and_what_did_not_end_well_does_not() {
+    fn latency_includes_the_wait_for_a_client_and_excludes_failures() {
         let mut tape = Tape::new("register", 3);
         tape.write(0, 1, "r0", 1, 5_000, 7_000);
         tape.write_unknown(1, 2, "r0", 2, 5_000, 905_000, "timeout");

@@ -1,8 +1,8 @@
-//! Leader changes: how often another node became the leader while clients were at work.
+//! Leader changes during the load.
 //!
-//! Definition: a node becomes leader when it says that it leads, and what it said before was something
-//! else. That counts if the last node that became leader was another one. So a leader that was paused,
-//! or silent for any other reason, and goes on leading is no change, whoever leads beside it.
+//! A node becomes the leader when it reports that role after reporting another one. This is a
+//! change if the previous leader was a different node. A leader that is paused and then continues
+//! as the leader is therefore no change.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,9 @@ use splitbrain_workloads::operation::NodeId;
 use super::Window;
 use crate::record::{Event, EventRecord, Role};
 
-/// How often another node became the leader during the load; `None` when no node ever said that it
-/// leads.
+/// Counts the leader changes. Returns `None` if no node ever reported to be the leader.
 pub fn changes(events: &[EventRecord], load: Window) -> Option<u64> {
-    let mut said: BTreeMap<NodeId, Role> = BTreeMap::new();
+    let mut roles: BTreeMap<NodeId, Role> = BTreeMap::new();
     let mut last = None;
     let mut changes = 0;
     for record in events {
@@ -22,7 +21,7 @@ pub fn changes(events: &[EventRecord], load: Window) -> Option<u64> {
         if role == Role::Silent {
             continue;
         }
-        let before = said.insert(node, role);
+        let before = roles.insert(node, role);
         let became = role == Role::Leader && before != Some(Role::Leader);
         if became && last != Some(node) {
             changes += u64::from(last.is_some() && load.contains(record.us));
@@ -42,7 +41,7 @@ mod tests {
     const LOAD: Window = Window { from: Micros(1_000), to: Micros(9_000) };
 
     #[test]
-    fn an_old_leader_that_wakes_up_is_no_change_and_one_that_is_elected_again_is() {
+    fn a_resumed_leader_is_no_change_but_a_reelected_one_is() {
         let mut events = Events::default();
         events.role(100, 1, Role::Leader).role(100, 2, Role::Follower);
         events.role(2_000, 1, Role::Silent).role(3_000, 2, Role::Leader);
@@ -53,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_before_the_load_do_not_count_and_without_a_leader_nobody_knows() {
+    fn changes_before_the_load_are_ignored_and_no_leader_gives_no_count() {
         let mut events = Events::default();
         events.role(0, 1, Role::Up).role(0, 2, Role::Up);
         assert_eq!(changes(&events.records(), LOAD), None);

@@ -1,18 +1,16 @@
-//! Loss (RPO): acknowledged writes that are gone, and the window they span.
+//! Data loss (RPO): the lost writes, the time that they span, and the faults that caused them.
 //!
-//! Which writes are lost is for the checker of lost writes to say, of all of them and not only of
-//! those that a judgement lists; this file lays them over time and faults.
+//! The lost-write checker decides which writes are lost. This module attributes each to faults:
 //!
-//! The recovery point is how much time of acknowledged writes a fault cost: from the invocation of the
-//! first of them to the fault, or to the acknowledgement of the last, if an old leader went on after the
-//! fault. Faults that cost writes of the same time are one failure: a partition, and the promotion that followed.
-//! Of several failures the one that cost most counts.
+//! - to the faults that were active when the write was invoked;
+//! - otherwise to the nearest fault in time, such as a kill just after the acknowledgement;
+//! - during a split brain, as if it was invoked when the split brain began. Writes to a stale
+//!   leader are lost because of the partition that made it stale.
 //!
-//! A lost write is laid at the door of the faults, request to heal, during which it was invoked.
-//! One that was invoked outside any is laid at the door of the fault nearest in time: what a leader
-//! acknowledged a moment before it was killed is lost by that kill. While two nodes lead, what counts is
-//! when that began: what an old leader still acknowledges is lost by the partition that made it old,
-//! whatever else has happened since.
+//! The recovery point of a fault is the time from its first lost write to the fault, or to the last
+//! acknowledgement if a stale leader continued. Faults whose intervals overlap are one failure,
+//! such as a partition and the following promotion. The run's recovery point is that of its worst
+//! failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,45 +23,45 @@ use super::Window;
 use super::cluster::Cluster;
 use crate::record::{FaultId, FaultRecord};
 
-/// Acknowledged writes that are lost.
+/// A summary of the acknowledged writes that were lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// How many.
+    /// The number of lost writes.
     pub count: u64,
-    /// When the first of them was invoked.
+    /// When the first was invoked.
     pub first_invoked: Micros,
-    /// When the last of them was acknowledged.
+    /// When the last was acknowledged.
     pub last_acknowledged: Micros,
-    /// The recovery point: the time of acknowledged writes that is gone.
+    /// The longest interval of acknowledged writes that one failure lost.
     pub recovery_point: Micros,
-    /// The faults at whose door they are laid, in order of their numbers.
+    /// The faults that the losses are attributed to, ordered by id.
     pub blamed: Vec<Blame>,
 }
 
 impl Loss {
-    /// How many of them are laid at the door of a fault.
+    /// Returns the number of lost writes attributed to `fault`.
     pub fn by(&self, fault: FaultId) -> u64 {
         self.blamed.iter().find(|blame| blame.fault == fault).map_or(0, |blame| blame.count)
     }
 }
 
-/// A fault at whose door operations are laid that went wrong, and where they lie from it.
+/// The anomalous operations attributed to one fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Blame {
-    /// Which.
+    /// The fault.
     pub fault: FaultId,
-    /// How many operations.
+    /// The number of operations.
     pub count: u64,
-    /// Whether any was invoked while it was active.
+    /// Whether any of them was invoked while the fault was active.
     pub during: bool,
-    /// How long before it the first of them was invoked, if one was.
+    /// How long before the fault the first one was invoked, if it was invoked before.
     pub before: Option<Micros>,
-    /// How long after its heal the last of them was invoked, if one was.
+    /// How long after the heal the last one was invoked, if it was invoked after.
     pub after: Option<Micros>,
 }
 
-/// All lost writes, in order of invocation; `None` when no checker decided, or the one of lost writes did not,
-/// for then nobody knows that there is none.
+/// Returns all lost writes in order of invocation. Returns `None` if that is unknown: the workload
+/// has no writes to lose, or the checkers did not decide.
 pub fn lost_writes(history: &History, judgements: &[Judgement]) -> Option<Vec<OperationId>> {
     let is_decided = |judgement: &Judgement| judgement.verdict != Verdict::Unknown;
     let own =
@@ -73,8 +71,8 @@ pub fn lost_writes(history: &History, judgements: &[Judgement]) -> Option<Vec<Op
     decided.then(|| lost_write::lost_writes(history).lost)
 }
 
-/// The nodes that still show lost writes when they are asked for their own data at the end, and how many.
-/// Such writes are lost all the same, because whoever asks another node does not see them.
+/// Counts the lost writes that each node still returns in its final local read. They are lost even
+/// so, because a client of another node does not see them.
 pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u64> {
     let written = lost.iter().filter_map(|id| match &history.operations.get(id.0 as usize)?.op {
         Op::Write { value, .. } | Op::Append { value, .. } => Some(*value),
@@ -82,21 +80,23 @@ pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u
     });
     let written: BTreeSet<Value> = written.collect();
     let mut held: BTreeMap<NodeId, BTreeSet<Value>> = BTreeMap::new();
-    for read in history.operations.iter().filter(|it| it.is_final && it.op.is_local()) {
+    for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
         let values = match read.reply() {
             Some(Reply::Listed(values)) => &values[..],
             Some(Reply::Read(Some(value))) => std::slice::from_ref(value),
             _ => &[],
         };
         if let Some(node) = read.node {
-            held.entry(node).or_default().extend(values.iter().filter(|it| written.contains(it)));
+            held.entry(node)
+                .or_default()
+                .extend(values.iter().filter(|value| written.contains(value)));
         }
     }
     let counted = held.into_iter().map(|(node, values)| (node, values.len() as u64));
     counted.filter(|(_, number)| *number > 0).collect()
 }
 
-/// Lays lost writes over time and faults. `None` when there is none.
+/// Summarizes the `lost` writes. Returns `None` if there are none.
 pub fn of(
     history: &History,
     lost: &[OperationId],
@@ -105,11 +105,12 @@ pub fn of(
 ) -> Option<Loss> {
     let writes: Vec<_> =
         lost.iter().filter_map(|id| history.operations.get(id.0 as usize)).collect();
-    let acknowledged = |write: &Operation| write.completed.map_or(write.invoked.at, |it| it.at);
+    let acknowledged =
+        |write: &Operation| write.completed.map_or(write.invoked.at, |stamp| stamp.at);
     let first_invoked = writes.iter().map(|write| write.invoked.at).min()?;
     let last_acknowledged = writes.iter().map(|write| acknowledged(write)).max()?;
     let splits = cluster.splits();
-    // For each fault, from when to when it cost writes.
+    // The interval of lost writes for each fault.
     let mut spans: BTreeMap<FaultId, (Micros, Micros)> = BTreeMap::new();
     for write in &writes {
         for fault in culprits(write.invoked.at, faults, &splits, true) {
@@ -118,7 +119,7 @@ pub fn of(
             (*from, *to) = ((*from).min(write.invoked.at), (*to).max(acknowledged(write)));
         }
     }
-    let lengths = joined(spans.into_values()).map(|(from, to)| Micros(to.0 - from.0));
+    let lengths = merged(spans.into_values()).map(|(from, to)| Micros(to.0 - from.0));
     let whole = Micros(last_acknowledged.0.saturating_sub(first_invoked.0));
     let moments: Vec<Micros> = writes.iter().map(|write| write.invoked.at).collect();
     Some(Loss {
@@ -130,21 +131,21 @@ pub fn of(
     })
 }
 
-/// The stretches of time that these ones cover together, without those that touch.
-fn joined(spans: impl Iterator<Item = (Micros, Micros)>) -> impl Iterator<Item = (Micros, Micros)> {
+/// Merges intervals that overlap or touch.
+fn merged(spans: impl Iterator<Item = (Micros, Micros)>) -> impl Iterator<Item = (Micros, Micros)> {
     let mut spans: Vec<_> = spans.collect();
     spans.sort_unstable();
-    let mut joined: Vec<(Micros, Micros)> = Vec::new();
+    let mut merged: Vec<(Micros, Micros)> = Vec::new();
     for (from, to) in spans {
-        match joined.last_mut() {
+        match merged.last_mut() {
             Some(before) if from <= before.1 => before.1 = before.1.max(to),
-            _ => joined.push((from, to)),
+            _ => merged.push((from, to)),
         }
     }
-    joined.into_iter()
+    merged.into_iter()
 }
 
-/// How many of the operations that began at these moments and went wrong are laid at no fault's door.
+/// Counts the anomalous operations, given by their invocation times, that no fault explains.
 pub fn unexplained(
     moments: &[Micros],
     faults: &[FaultRecord],
@@ -156,8 +157,8 @@ pub fn unexplained(
     moments.iter().filter(has_none).count()
 }
 
-/// The faults at whose door operations are laid that began at these moments and went wrong. Only a loss can
-/// be the work of a fault that came later.
+/// Attributes anomalous operations, given by their invocation times, to faults. Only a lost write
+/// (`is_loss`) can be caused by a later fault.
 pub fn blamed(
     moments: &[Micros],
     faults: &[FaultRecord],
@@ -176,7 +177,7 @@ pub fn blamed(
                 after: None,
             });
             blame.count += 1;
-            // Told by when it was in force, as everywhere a moment is told by a fault.
+            // Use the time at which the fault took effect, as all reports do.
             match (fault.in_force, fault.healed) {
                 (Some(from), _) if from > *at => {
                     blame.before = blame.before.max(Some(Micros(from.0 - at.0)));
@@ -191,7 +192,7 @@ pub fn blamed(
     blamed.into_values().collect()
 }
 
-/// The faults at whose door an operation is laid that began at a moment.
+/// Returns the faults that an operation invoked at `at` is attributed to.
 fn culprits<'a>(
     at: Micros,
     faults: &'a [FaultRecord],
@@ -261,12 +262,12 @@ mod tests {
     fn a_partition_and_the_promotion_that_follows_it_are_one_failure() {
         let spans = [(5, 9), (1, 4), (3, 5), (12, 13)];
         let spans = spans.map(|(from, to)| (Micros(from), Micros(to)));
-        let together: Vec<_> = joined(spans.into_iter()).map(|(from, to)| (from.0, to.0)).collect();
+        let together: Vec<_> = merged(spans.into_iter()).map(|(from, to)| (from.0, to.0)).collect();
         assert_eq!(together, [(1, 9), (12, 13)]);
     }
 
     #[test]
-    fn a_write_acknowledged_just_before_a_fault_is_lost_by_it() {
+    fn a_write_just_before_a_fault_is_attributed_to_it() {
         let history = tape().history();
         let faults = [
             fault(1, "kill", &[1], 1_002_000, 1_500_000),
@@ -280,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_acknowledged_just_after_a_heal_is_lost_by_what_was_healed() {
+    fn a_write_just_after_a_heal_is_attributed_to_the_healed_fault() {
         let history = tape().history();
         let faults = [
             fault(1, "partition", &[1], 1_500_000, 2_090_000),
@@ -292,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_old_leader_acknowledges_is_lost_by_what_made_it_old_and_not_by_what_came_since() {
+    fn writes_to_a_stale_leader_are_attributed_to_the_start_of_the_split_brain() {
         let mut events = Events::default();
         events.role(0, 1, Role::Leader).role(2_150_000, 3, Role::Leader);
         let faults = [
@@ -306,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_loss_is_laid_at_the_door_of_a_later_fault() {
+    fn only_a_lost_write_is_attributed_to_a_later_fault() {
         let faults = [fault(1, "kill", &[1], 2_000_000, 3_000_000)];
         let cluster = Cluster::of(3, &[], &faults);
         assert_eq!(blamed(&[Micros(1_900_000)], &faults, &cluster, false), []);
@@ -314,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_node_still_has_is_counted_for_it() {
+    fn lost_writes_that_a_node_still_holds_are_counted() {
         let mut tape = tape();
         let list = |consistency| Op::List { prefix: Key::new("s/"), consistency };
         let listed = |values: &[i64]| {
@@ -329,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn the_recovery_point_is_that_of_the_fault_that_cost_most_and_not_their_sum() {
+    fn the_recovery_point_is_that_of_the_worst_fault() {
         let history = tape().history();
         let faults = [
             fault(1, "partition", &[1], 2_000_000, 3_000_000),
@@ -340,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn without_lost_writes_there_is_no_loss_and_without_a_fault_nobody_to_blame() {
+    fn a_loss_needs_lost_writes_but_no_fault() {
         let history = tape().history();
         assert_eq!(of(&history, &[], &[]), None);
         let loss = of(&history, &[OperationId(1)], &[]).unwrap();
@@ -348,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_workload_without_writes_to_lose_has_no_number_of_them() {
+    fn a_workload_that_cannot_lose_writes_has_no_count() {
         let passed = Judgement {
             verdict: Verdict::Pass,
             ..Judgement::unknown("counter", "every sum is explained")

@@ -1,9 +1,7 @@
-//! Measures: numbers taken from a history and the faults of its run. Pure.
+//! Measures: numbers computed from the history and the events of a run.
 //!
-//! A measure never judges. The harness fills its records with them ([`RunMeasures`]), its gates
-//! compare them with rules, and the text report draws them ([`timeline`], [`cluster`]).
-//! Each file opens with the definition of what it measures, for a number without its definition
-//! cannot be argued with.
+//! A measure never decides a result: the judge compares measures with gates, and reports show them.
+//! Each module begins with the exact definition of its measure.
 
 pub mod availability;
 pub mod cluster;
@@ -35,94 +33,92 @@ use loss::Loss;
 use recovery::{Recovery, Service};
 use restored::Served;
 
-/// A stretch of a run: from its first moment up to, not including, its last.
+/// A half-open time interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
-    /// The first moment in it.
+    /// The start, inclusive.
     pub from: Micros,
-    /// The first moment after it.
+    /// The end, exclusive.
     pub to: Micros,
 }
 
 impl Window {
-    /// Whether a moment lies in it.
+    /// Whether the window contains `at`.
     pub fn contains(self, at: Micros) -> bool {
         self.from <= at && at < self.to
     }
 
-    /// Whether it shares a moment with the stretch from `from` to `to`, both ends included.
+    /// Whether the window overlaps the closed interval from `from` to `to`.
     pub fn touches(self, from: Micros, to: Micros) -> bool {
         self.from <= to && from < self.to
     }
 
-    /// How long it is.
+    /// The duration of the window.
     pub fn length(self) -> Micros {
         Micros(self.to.0.saturating_sub(self.from.0))
     }
 
-    /// From the request of a fault to its confirmed end; a fault without an end lasts for ever.
-    /// `None` when the fault was never begun.
+    /// Returns the interval from the request of a fault to its confirmed heal, which is unbounded
+    /// if it was never healed. Returns `None` if the fault was never started.
     pub fn of_fault(fault: &FaultRecord) -> Option<Window> {
         let from = fault.requested.or(fault.in_force)?;
         Some(Window { from, to: fault.healed.unwrap_or(Micros(u64::MAX)) })
     }
 }
 
-/// What the measures of one run are taken from.
+/// The input of [`RunMeasures::of`].
 #[derive(Clone, Copy, Debug)]
 pub struct Measured<'a> {
     /// The operations.
     pub history: &'a History,
-    /// When clients and faults were at work.
+    /// The load phase.
     pub load: Window,
-    /// The arrivals that waited in vain for a free client, from when to when.
+    /// The waits of the arrivals that were dropped because no client became free.
     pub shed: &'a [Window],
-    /// What happened around them.
+    /// The event log.
     pub events: &'a [EventRecord],
     /// The faults, with their observed times filled in.
     pub faults: &'a [FaultRecord],
-    /// What the checkers said, for the writes that are lost.
+    /// The results of the checkers.
     pub judgements: &'a [Judgement],
 }
 
-/// Every measure of one run.
+/// All measures of one run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunMeasures {
-    /// The operations by kind, final reads left out.
+    /// Counts by kind of operation, without final reads.
     pub operations: Vec<CountedOperations>,
     /// The latency of all kinds together.
     pub latency: LatencyRecord,
-    /// Over the whole load.
+    /// Availability during the load.
     pub availability: Availability,
-    /// Over the load without what touched a fault.
-    pub availability_outside_faults: Availability,
     /// One for each fault, in the order of the plan.
     pub faults: Vec<FaultMeasures>,
-    /// The acknowledged writes that are lost; `None` when none is.
+    /// `None` if no write is known to be lost.
     pub loss: Option<Loss>,
     /// The longest time that a node was behind the leader; `None` unless every node reports its position.
     pub lag: Option<Micros>,
-    /// How often another node became the leader; `None` when no node says who leads.
+    /// The number of leader changes; `None` if no node reported to be the leader.
     pub leader_changes: Option<u64>,
-    /// How well the service was after the last heal, or why that is not known.
+    /// The service level in each second after the last heal, or the reason why it is unknown.
     pub restored: Result<Vec<Served>, &'static str>,
 }
 
-/// What one fault did to the service.
+/// The measures of one fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultMeasures {
-    /// Which fault.
+    /// The fault.
     pub fault: FaultId,
-    /// Whether writes went on.
+    /// Whether writes continued during the fault.
     pub service: Service,
-    /// How fast every node was back.
+    /// How long the nodes took to recover after the heal.
     pub recovery: Recovery,
-    /// Lost writes laid at its door (see [`loss`]); `None` when no checker decided.
+    /// The lost writes attributed to the fault; `None` if the checkers did not decide.
     pub lost_writes: Option<u64>,
 }
 
 impl RunMeasures {
-    /// Takes every measure of a run.
+    /// Computes all measures of a run.
     pub fn of(run: Measured<'_>) -> RunMeasures {
         let lost = loss::lost_writes(run.history, run.judgements);
         let cluster = Cluster::of(run.history.header.nodes, run.events, run.faults);
@@ -132,12 +128,6 @@ impl RunMeasures {
             operations: operations::count(run.history),
             latency: latency::of(run.history),
             availability: availability::over_load(run.history, run.load, run.shed),
-            availability_outside_faults: availability::outside_faults(
-                run.history,
-                run.load,
-                run.shed,
-                run.faults,
-            ),
             faults: run
                 .faults
                 .iter()
@@ -157,7 +147,7 @@ impl RunMeasures {
         }
     }
 
-    /// Writes the measures of the faults into their records, matched by number.
+    /// Copies the measures of each fault into its record.
     pub fn fill(&self, faults: &mut [FaultRecord]) {
         for measured in &self.faults {
             if let Some(fault) = faults.iter_mut().find(|fault| fault.id == measured.fault) {
@@ -182,7 +172,7 @@ mod tests {
         RunMeasures::of(run)
     }
 
-    /// Writes at all three nodes before, and from some moment on after, a fault from 2 s to 3 s.
+    /// A history with an outage from 2 s until `back_at`, at all three nodes.
     fn outage(back_at: u64) -> Tape {
         let mut tape = Tape::new("register", 3);
         for node in 1..=3_u16 {
@@ -195,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn the_records_of_faults_get_only_what_was_measured() {
+    fn fill_copies_only_the_measures_that_exist() {
         let faults = [fault(1, "kill", &[1], 2_000_000, 3_000_000)];
         let measures = measured(&outage(3_400_000), &faults);
         let mut filled = faults.to_vec();

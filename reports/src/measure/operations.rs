@@ -1,7 +1,7 @@
-//! The operations of a run counted by kind: how many ended how, why not, and how fast.
+//! Counts the operations of a run by kind, outcome and error reason.
 //!
-//! Final reads are left out, for no client waited for them under load. A compare-and-set that did not
-//! match ended `ok`: the store answered.
+//! Final reads are excluded. A compare-and-set that did not match counts as `ok`, because the store
+//! answered it.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::record::{CountedOperations, LatencyRecord};
 /// Counts the operations of a history, one entry per kind that occurred.
 pub fn count(history: &History) -> Vec<CountedOperations> {
     let mut kinds: BTreeMap<OpKind, Tally> = BTreeMap::new();
-    let of_clients = |it: &&Operation| !it.is_final && it.client != ClientId::INITIAL;
+    let of_clients = |op: &&Operation| !op.is_final && op.client != ClientId::INITIAL;
     for operation in history.operations.iter().filter(of_clients) {
         let tally = kinds.entry(operation.op.kind()).or_default();
         if let Some(latency) = latency(operation) {

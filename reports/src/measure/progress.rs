@@ -1,19 +1,16 @@
-//! Progress: whether a majority that could serve did.
+//! Progress: whether a connected majority kept accepting writes.
 //!
-//! Definition: writes are *demanded* while more than half of the nodes run and every link between
-//! them is open, and some of them can be reached by their clients. Which nodes run is told by the
-//! kernel (`Process` events), which links are open by the faults, from request to confirmed heal.
-//! Where anything is in doubt, nothing is demanded: while a running node is under a fault that does
-//! not cut links (it is slow, or about to be killed), while links are slowed, reset or cut by
-//! turns, and while a link is cut one way only or a node reaches a part of the majority, since such
-//! a node may disturb every election. Each change of who serves begins a new window.
+//! Progress is required while a majority of the nodes runs, all links between them are open, and
+//! clients can reach at least one of them. It is not required in doubtful cases: while a running
+//! node is under a fault, while links are slowed, reset, flapping or cut one way, or while a node
+//! reaches only a part of the majority and may disturb every election. Each change of the majority
+//! starts a new window.
 //!
-//! Within a window, clients of reachable nodes *wait* from the first write that one of them asked
-//! after the last acknowledged one (or after the window began) to the next one acknowledged, or to
-//! the end of the window. A wait longer than the bound is a *stall*. Clients that ask nothing wait
-//! for nothing: where no write is open for [`IDLE`] the wait ends with the last that was, for a
-//! workload may have nothing to write any more. A write whose condition did not hold is
-//! neither served nor waiting: a store that is read-only can answer it.
+//! Within a window, a *wait* lasts from the first write invoked after an acknowledgement until the
+//! next acknowledgement, or the end of the window. A wait longer than the bound is a *stall*. If no
+//! write is pending for [`IDLE`], the wait ends with the last pending write, because the workload
+//! may have no more writes. Writes whose condition failed are ignored, since a read-only store can
+//! answer them.
 
 use std::collections::BTreeSet;
 
@@ -23,18 +20,18 @@ use splitbrain_workloads::operation::{NodeId, Outcome};
 use super::Window;
 use crate::record::{Event, EventRecord, FaultRecord, OnLinks, ProcessChange};
 
-/// Clients that have no write open for so long do not wait. The slowest load that a suite asks for
-/// sends one each second or so.
+/// A wait ends when no write is pending for this long. The slowest load that a suite can set sends
+/// about one write per second.
 pub const IDLE: Micros = Micros(2_000_000);
 
-/// A stretch in which a majority could serve.
+/// An interval in which a connected majority must accept writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Demanded {
     /// The majority.
     pub nodes: Vec<NodeId>,
-    /// Those of it that their clients can reach.
+    /// The nodes of the majority that clients can reach.
     pub reachable: Vec<NodeId>,
-    /// From when to when.
+    /// The interval.
     pub window: Window,
 }
 
@@ -43,16 +40,16 @@ pub struct Demanded {
 pub struct Stall {
     /// The majority that could have served.
     pub nodes: Vec<NodeId>,
-    /// From the first write asked in vain to the end of the wait.
+    /// From the first unserved write to the end of the wait.
     pub window: Window,
 }
 
-/// What came of the demand.
+/// The waits and stalls of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// How many windows were longer than the bound.
     pub windows: u64,
-    /// How long all windows were together.
+    /// The total length of all windows.
     pub demanded: Micros,
     /// The longest wait in them; `None` if no write was sent.
     pub longest: Option<Micros>,
@@ -60,7 +57,7 @@ pub struct Progress {
     pub stalls: Vec<Stall>,
 }
 
-/// When a majority of so many nodes could serve during the load.
+/// Returns the intervals of the load in which a connected majority of `nodes` existed.
 pub fn demanded(
     nodes: u16,
     load: Window,
@@ -91,7 +88,7 @@ pub fn demanded(
     windows
 }
 
-/// What the writes of a history say of the demand, with this bound on a wait.
+/// Measures the waits in these windows. A wait longer than `bound` is a stall.
 pub fn progress(history: &History, demanded: &[Demanded], bound: Micros) -> Progress {
     let mut progress = Progress::default();
     for demand in demanded {
@@ -109,13 +106,13 @@ pub fn progress(history: &History, demanded: &[Demanded], bound: Micros) -> Prog
 
 fn waits(history: &History, demand: &Demanded) -> Vec<Window> {
     let Window { from, to } = demand.window;
-    let is_meant = |write: &&Operation| {
+    let is_relevant = |write: &&Operation| {
         !write.is_final
             && !write.op.is_read()
             && !write.outcome.is_unmet_condition()
             && write.node.is_some_and(|node| demand.reachable.contains(&node))
     };
-    let writes: Vec<&Operation> = history.operations.iter().filter(is_meant).collect();
+    let writes: Vec<&Operation> = history.operations.iter().filter(is_relevant).collect();
     let ended = |write: &Operation| write.completed.map_or(Micros(u64::MAX), |stamp| stamp.at);
     let mut asked: Vec<(Micros, Micros)> =
         writes.iter().map(|write| (write.invoked.at, ended(write))).collect();
@@ -144,8 +141,8 @@ fn waits(history: &History, demand: &Demanded) -> Vec<Window> {
     waits
 }
 
-/// The stretches up to a moment in which somebody waited: writes by when they began and when they
-/// were no longer waited for, in order of beginning.
+/// Returns the waits up to `until`. `asked` holds the start and end of each write, ordered by
+/// start.
 fn without_idle(asked: &[(Micros, Micros)], until: Micros) -> Vec<Window> {
     let mut stretches: Vec<Window> = Vec::new();
     for (from, to) in asked {
@@ -165,8 +162,8 @@ fn is_process(record: &EventRecord) -> bool {
     matches!(record.event, Event::Process { .. })
 }
 
-/// The majority that must serve at a moment, and those of it whom clients reach; `None` when
-/// nothing is demanded.
+/// Returns the connected majority at time `at`, and those of its nodes that clients can reach.
+/// Returns `None` if progress is not required.
 fn servers(
     nodes: u16,
     at: Micros,
@@ -187,10 +184,9 @@ fn servers(
         }
     }
     let is_open = |from: NodeId, to: NodeId| !cut.contains(format!("{from}->{to}").as_str());
-    // With every pair either joined or apart both ways, the nodes fall into groups; a group must
-    // also be whole, each joined to each.
-    for (place, one) in up.iter().enumerate() {
-        for other in &up[place + 1..] {
+    // Require symmetric links here, and below that the majority is fully connected.
+    for (index, one) in up.iter().enumerate() {
+        for other in &up[index + 1..] {
             if is_open(*one, *other) != is_open(*other, *one) {
                 return None;
             }
@@ -204,11 +200,11 @@ fn servers(
     if majority.iter().any(|node| group(*node) != majority) {
         return None;
     }
-    let hears = |node: &NodeId| {
+    let is_reachable = |node: &NodeId| {
         !cut.contains(format!("client->{node}").as_str())
             && !cut.contains(format!("{node}->client").as_str())
     };
-    let reachable: Vec<NodeId> = majority.iter().copied().filter(hears).collect();
+    let reachable: Vec<NodeId> = majority.iter().copied().filter(is_reachable).collect();
     (!reachable.is_empty()).then_some((majority, reachable))
 }
 
@@ -310,21 +306,21 @@ mod tests {
     }
 
     #[test]
-    fn a_workload_that_has_nothing_to_write_any_more_waits_for_nothing() {
+    fn a_workload_without_more_writes_does_not_stall() {
         let demanded = demanded(3, LOAD, &started().records(), &[]);
         let mut tape = Tape::new("set", 3);
         tape.write(1, 1, "s/1", 1, SECOND, SECOND + 1_000);
         tape.write_unknown(1, 1, "s/2", 2, 2 * SECOND, 3 * SECOND, "timeout");
         let ended = progress(&tape.history(), &demanded, BOUND);
         assert_eq!((ended.longest, &ended.stalls[..]), (Some(Micros(SECOND)), &[][..]));
-        // One that asks again and is served ends a wait of its own, not that of seven seconds.
+        // A later write starts a new wait and does not extend the earlier one.
         tape.write(1, 1, "s/3", 3, 9 * SECOND, 9 * SECOND + 1_000);
         let again = progress(&tape.history(), &demanded, BOUND);
         assert_eq!((again.longest, &again.stalls[..]), (Some(Micros(SECOND)), &[][..]));
     }
 
     #[test]
-    fn nothing_is_demanded_of_a_minority() {
+    fn a_minority_need_not_make_progress() {
         let mut events = started();
         events.exited(2 * SECOND, 1).exited(2 * SECOND, 2);
         events.started(7 * SECOND, 1).started(7 * SECOND, 2);
@@ -333,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn of_one_that_is_paused_or_down_the_others_must_go_on() {
+    fn the_majority_must_make_progress_while_one_node_is_paused() {
         let mut events = started();
         events.paused(2 * SECOND, 3).continued(8 * SECOND, 3);
         let pause = fault(1, "pause", &[3], 2 * SECOND, 8 * SECOND);
@@ -342,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn where_anything_is_in_doubt_nothing_is_demanded() {
+    fn progress_is_not_required_in_doubtful_cases() {
         let around = [(vec![1, 2, 3], 0, 2), (vec![1, 2, 3], 8, 10)];
         let mut slowed = isolated();
         slowed.on_links = OnLinks::Slowed;
@@ -355,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_cannot_reach_the_majority_wait_for_nothing() {
+    fn progress_is_not_required_if_clients_cannot_reach_the_majority() {
         let of_clients = ["client->n1", "client->n2", "client->n3"];
         let around = [(vec![1, 2, 3], 0, 2), (vec![1, 2, 3], 8, 10)];
         assert_eq!(of(&started(), &[cut(&of_clients)]), around);

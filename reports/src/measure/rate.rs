@@ -1,9 +1,8 @@
-//! How often something happens: what a failure is recognized by when a run is repeated, the share
-//! of runs that show it, and how far that share can be trusted.
+//! Reproduction rate: the share of repeated runs that show the same failure, with its confidence
+//! interval.
 //!
-//! A repetition *shows* a failure when it finds the same kind of anomaly, or breaks the same gate.
-//! It counts as *not showing* it only when that was decided: a run that the machine ended, or whose
-//! checkers decided nothing, is counted on neither side.
+//! A run reproduces a failure if it finds the same kind of anomaly or breaks the same gate. A run
+//! that was undecided or aborted counts neither as a hit nor as a miss.
 
 use std::fmt;
 
@@ -76,8 +75,8 @@ fn found(judgements: &[Judgement], kind: AnomalyKind) -> bool {
     judgements.iter().any(|judgement| judgement.found.get(&kind).is_some_and(|count| *count > 0))
 }
 
-/// From the start of the load to the beginning of the earliest operation that an anomaly of the
-/// symptom names as violated. `None` without one, and for a gate.
+/// Returns the time from the start of the load to the first anomalous operation of this symptom.
+/// Returns `None` if there is none, and for a gate.
 pub fn first_anomaly(run: &RunRecord, history: &History, symptom: &Symptom) -> Option<Micros> {
     let culprits = run.judgements.iter().flat_map(|judgement| &judgement.culprits);
     let wanted = culprits.filter(|(kind, _)| match symptom {
@@ -92,32 +91,31 @@ pub fn first_anomaly(run: &RunRecord, history: &History, symptom: &Symptom) -> O
     Some(Micros(begins.0.saturating_sub(run.load_began.0)))
 }
 
-/// So many of so many.
+/// A number of hits in a number of trials.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Share {
-    /// Those that did.
+    /// The trials that were hits.
     pub hits: u64,
-    /// All of them.
+    /// All trials.
     pub of: u64,
 }
 
-/// Half the width of a standard normal interval that holds 95 %.
+/// The 97.5th percentile of the standard normal distribution.
 const Z: f64 = 1.959_963_984_540_054;
 
 impl Share {
-    /// Counts one more.
+    /// Records one trial.
     pub fn add(&mut self, hit: bool) {
         self.hits += u64::from(hit);
         self.of += 1;
     }
 
-    /// As a fraction; `None` of nothing.
+    /// Returns the share between 0 and 1, or `None` without trials.
     pub fn fraction(self) -> Option<f64> {
         (self.of > 0).then(|| self.hits as f64 / self.of as f64)
     }
 
-    /// The 95 % score interval of the true share, as fractions; all there is when nothing was
-    /// counted.
+    /// Returns the 95 % score interval of the true share. Without trials it is 0 to 1.
     ///
     /// Wilson, "Probable inference, the law of succession, and statistical inference", JASA 22
     /// (1927). It stays inside 0 and 1 and means something for few runs and for shares near either
@@ -144,7 +142,7 @@ impl fmt::Display for Share {
     }
 }
 
-/// The value in the middle; of an even number, the smaller of the two. `None` of nothing.
+/// Returns the lower median, or `None` of an empty list.
 pub fn median(mut times: Vec<Micros>) -> Option<Micros> {
     times.sort();
     times.get(times.len().checked_sub(1)? / 2).copied()
@@ -177,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failing_run_is_recognized_by_what_it_found_and_another_failure_is_not_it() {
+    fn a_symptom_matches_only_the_same_kind_of_anomaly() {
         let (suite, _) = samples::lost_write_on_raft();
         let failed = suite.runs.iter().find(|run| run.verdict == Verdict::Fail).unwrap();
         let symptom = Symptom::of(failed);
@@ -188,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_decided_nothing_counts_on_neither_side() {
+    fn an_undecided_run_is_neither_a_hit_nor_a_miss() {
         let (suite, _) = samples::lost_write_on_raft();
         let passed = suite.runs.iter().find(|run| run.verdict == Verdict::Pass).unwrap();
         let symptom = Symptom::Anomaly(AnomalyKind::LostWrite);

@@ -1,25 +1,18 @@
-//! Recovery (RTO): how long a fault took the service away, and how long it took to be whole again.
+//! Recovery (RTO): how long a fault interrupted the service, and how long the nodes took to recover
+//! after the heal.
 //!
-//! *Service* is somebody's write that ends `ok`, through whichever client: of a partition, the
-//! majority that goes on serving counts. Writes and not reads, since a store that has lost its
-//! leader may go on answering reads from what it has. Among the stretches without such a write
-//! that begin while the fault is in force (at `in_force` itself, or at the last acknowledged write
-//! before service was lost, up to `healed`) or soon after ([`HEALING`]), the longest is the loss of service. It ends with the
-//! first write that ends `ok` afterwards, be that after the heal. A stretch counts only when it
-//! is at least [`STRETCH_MIN`] long and some write was asked in vain: one that was open in it and
-//! either did not end `ok` or waited that long; idle clients lose no service.
-//! Nobody can tell whether service came back when no write was asked for any more after the heal,
-//! nor whether it was lost when none was asked for since the fault came into force: clients may
-//! have been closed by then, or have used up what their workload had to write.
+//! **Service** is any successful write, at any node. Reads do not count, because a store without a
+//! leader may still answer them. The outage of a fault is the longest gap between successful writes
+//! that begins while the fault is active or within [`HEALING`] after it. A gap counts only if it
+//! lasts at least [`STRETCH_MIN`] and a write failed or waited that long in it, so idle clients
+//! cause no outage. If no write was sent after the fault or the heal, the result is unknown.
 //!
-//! *Recovered* is every node, since writes of others do not notice a follower that stays deaf or
-//! empty: the time from `healed` until each node has completed an operation `ok` for one of its
-//! clients, and has applied everything that was committed at the heal. A follower without data can
-//! serve clients, because it forwards their requests. A node that has applied everything and refuses its
-//! clients is back too: where only the leader serves, a follower does nothing else. So is one that has applied
-//! everything when the clients have already ended. Final reads do not count: they wait for the cluster to settle, and would measure that wait.
-//! A node that another fault keeps away is counted only until that fault began; the rest belongs to the
-//! recovery from the other fault.
+//! **Recovery** is the time from the heal until every node has answered one of its clients and has
+//! applied everything that was committed at the heal. Both are needed, because a follower without
+//! data can serve clients by forwarding. A node that has caught up also counts as recovered if it
+//! refuses its clients, as followers of some stores always do, or if the clients have already
+//! stopped. Final reads do not count, because they wait for the cluster to settle. A node that a
+//! later fault takes out is counted only until that fault began.
 
 use std::collections::BTreeMap;
 
@@ -28,47 +21,45 @@ use splitbrain_workloads::operation::{NodeId, Outcome};
 
 use crate::record::{Event, EventRecord, FaultRecord};
 
-/// Shorter pauses between acknowledged writes are the ordinary gaps of a load, such as one fsync
-/// or one scheduler's turn on a busy machine, and no loss of service.
+/// Shorter gaps between successful writes are normal, such as one fsync on a busy machine.
 pub const STRETCH_MIN: Micros = Micros(100_000);
 
-/// How long after a heal a loss of service is still the work of the fault: a node that comes back with a newer term
-/// makes the leader step down, within 0.1 s.
+/// An outage that begins this soon after a heal still belongs to the fault: a node that rejoins
+/// with a higher term makes the leader step down.
 pub const HEALING: Micros = Micros(500_000);
 
-/// Whether writes went on during a fault.
+/// Whether writes continued during a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
-    /// The fault never came into force.
+    /// The fault never took effect.
     NoFault,
-    /// They went on.
+    /// Writes continued.
     Kept,
-    /// They stopped and came back.
+    /// Writes stopped and resumed.
     Lost {
-        /// When the stretch without them began.
+        /// The start of the outage.
         from: Micros,
-        /// The first that ended well afterwards.
+        /// The first successful write after it.
         until: Micros,
     },
-    /// They stopped and did not come back after the heal while clients asked.
+    /// Writes stopped and did not resume after the heal, although clients kept sending them.
     NotRestored {
-        /// When the stretch without them began.
+        /// The start of the outage.
         from: Micros,
-        /// For how long writes were sent in vain.
+        /// The time from then until the last write was sent.
         at_least: Micros,
     },
-    /// Nobody can tell: no write was asked for that could have shown it.
+    /// Unknown, because clients sent no write that could have shown it.
     NotWatched {
         /// When the last write of the run was sent; `None` when there was none.
         last_asked: Option<Micros>,
-        /// For how long writes had been asked for in vain by then. The loss lasted at least so
-        /// long; `None` when none was asked for in vain.
+        /// A lower bound of the outage; `None` if no write went unserved.
         at_least: Option<Micros>,
     },
 }
 
 impl Service {
-    /// How long service was lost; `None` when it was not, or for ever.
+    /// Returns the length of an outage that ended.
     pub fn lost_for(self) -> Option<Micros> {
         match self {
             Service::Lost { from, until } => Some(Micros(until.0 - from.0)),
@@ -80,27 +71,27 @@ impl Service {
     }
 }
 
-/// How fast every node was back after the heal.
+/// How long the nodes took to recover after a heal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Recovery {
-    /// Nobody can tell: the fault was not healed, or no client asked anything after the heal.
+    /// Unknown: the fault was not healed, or no client sent a request after the heal.
     NotWatched,
     /// Every node served and had caught up, the last after this time.
     After(Micros),
     /// Every node served after this time, but none is known to have caught up: the target reports
     /// no positions.
     Served(Micros),
-    /// These nodes were asked after the heal, and served no client or did not catch up.
+    /// Some nodes got requests after the heal, but served no client or did not catch up.
     Never {
-        /// Which.
+        /// These nodes.
         missing: Vec<NodeId>,
-        /// For how long after the heal one of them was seen missing.
+        /// How long after the heal one of them was last seen unrecovered.
         at_least: Micros,
     },
 }
 
 impl Recovery {
-    /// The time, where there is one.
+    /// Returns the time if all nodes served and caught up.
     pub fn after(&self) -> Option<Micros> {
         match self {
             Recovery::After(time) => Some(*time),
@@ -109,7 +100,7 @@ impl Recovery {
     }
 }
 
-/// Measures the loss of service of one fault.
+/// Measures the outage of one fault.
 pub fn service(history: &History, fault: &FaultRecord) -> Service {
     let Some(in_force) = fault.in_force else { return Service::NoFault };
     let healed = fault.healed.unwrap_or(Micros(u64::MAX));
@@ -123,7 +114,7 @@ pub fn service(history: &History, fault: &FaultRecord) -> Service {
     for until in served.into_iter().filter(|at| *at >= in_force) {
         let length = Micros(until.0 - from.0);
         let is_longest = longest.is_none_or(|(from, until)| until.0 - from.0 < length.0);
-        if length >= STRETCH_MIN && is_longest && asked_in_vain(&writes, from, until) {
+        if length >= STRETCH_MIN && is_longest && has_unserved_write(&writes, from, until) {
             longest = Some((from, until));
         }
         if until.0 > healed.0.saturating_add(HEALING.0) {
@@ -131,8 +122,7 @@ pub fn service(history: &History, fault: &FaultRecord) -> Service {
         }
         from = until;
     }
-    // No write ended well from here on. That is a loss only if somebody still asked for one a good
-    // while later; otherwise the clients had simply been closed.
+    // No write succeeded after `from`. That is an outage only if clients were still sending writes.
     let last_asked = writes.iter().map(|write| write.invoked.at).max();
     let in_vain = last_asked.filter(|last| last.0 >= from.0 + STRETCH_MIN.0);
     match in_vain {
@@ -150,7 +140,7 @@ pub fn service(history: &History, fault: &FaultRecord) -> Service {
     }
 }
 
-/// Measures the return of every node after `fault`, which is one of `faults`.
+/// Measures the recovery of all nodes after `fault`, which is one of `faults`.
 pub fn recovery(
     history: &History,
     events: &[EventRecord],
@@ -177,20 +167,22 @@ pub fn recovery(
             None if caught_up.is_empty() => CatchUp::NotReported,
             None => CatchUp::NotUntil(end),
         };
-        let Some(seen) = return_of(history, node, healed, caught_up) else {
+        let Some(seen) = node_recovery(history, node, healed, caught_up) else {
             return Recovery::NotWatched;
         };
-        let (Return::Back(until) | Return::Missing(until)) = seen;
+        let (NodeRecovery::Recovered(until) | NodeRecovery::Missing(until)) = seen;
         let others = faults.iter().filter(|other| other.id != fault.id);
-        let kept_away = others.filter(|other| holds(other, node, nodes)).filter_map(|other| {
+        let kept_away = others.filter(|other| can_block(other, node, nodes)).filter_map(|other| {
             let (from, to) = (other.requested?, other.heal_requested.unwrap_or(Micros(u64::MAX)));
             // A node that came back during the other fault was not kept away by it.
-            let was_away = until >= to || matches!(seen, Return::Missing(_));
+            let was_away = until >= to || matches!(seen, NodeRecovery::Missing(_));
             (other.in_force.is_some() && to > healed && from < until && was_away).then_some(from)
         });
         match (kept_away.min(), seen) {
-            (Some(at), _) | (None, Return::Back(at)) => slowest = slowest.max(since_heal(at)),
-            (None, Return::Missing(until)) => {
+            (Some(at), _) | (None, NodeRecovery::Recovered(at)) => {
+                slowest = slowest.max(since_heal(at))
+            }
+            (None, NodeRecovery::Missing(until)) => {
                 missing.push(node);
                 at_least = at_least.max(since_heal(until));
             }
@@ -214,39 +206,46 @@ enum CatchUp {
     NotReported,
 }
 
-/// What was seen of a node after a heal.
+/// The observed state of a node after a heal.
 #[derive(Clone, Copy)]
-enum Return {
-    /// It was back at this time.
-    Back(Micros),
+enum NodeRecovery {
+    /// The node had recovered at this time.
+    Recovered(Micros),
     /// It was still missing at this time, when it was last observed.
     Missing(Micros),
 }
 
 /// `None` if the node was not observed after the heal.
-fn return_of(history: &History, node: NodeId, healed: Micros, data: CatchUp) -> Option<Return> {
+fn node_recovery(
+    history: &History,
+    node: NodeId,
+    healed: Micros,
+    data: CatchUp,
+) -> Option<NodeRecovery> {
     let asked = history.operations.iter();
     let asked = asked.filter(|op| op.node == Some(node) && !op.is_final && !op.op.is_local());
     let served = asked.clone().filter_map(succeeded_at).filter(|at| *at >= healed).min();
     let last_asked = asked.clone().map(|op| op.invoked.at).max().filter(|at| *at >= healed);
     match data {
-        CatchUp::NotReported => served.map(Return::Back).or(last_asked.map(Return::Missing)),
-        CatchUp::NotUntil(end) => Some(Return::Missing(end)),
+        CatchUp::NotReported => {
+            served.map(NodeRecovery::Recovered).or(last_asked.map(NodeRecovery::Missing))
+        }
+        CatchUp::NotUntil(end) => Some(NodeRecovery::Missing(end)),
         CatchUp::At(caught_up) => {
             let refused = asked.filter(|op| op.outcome.is_refusal()).map(ended_at);
             let answered = served.or_else(|| refused.filter(|at| *at >= healed).min());
             Some(match (answered, last_asked) {
-                (Some(at), _) => Return::Back(at.max(caught_up)),
-                (None, Some(last)) if last >= caught_up => Return::Missing(last),
+                (Some(at), _) => NodeRecovery::Recovered(at.max(caught_up)),
+                (None, Some(last)) if last >= caught_up => NodeRecovery::Missing(last),
                 // The clients ended before it came back, so only its data tells.
-                (None, _) => Return::Back(caught_up),
+                (None, _) => NodeRecovery::Recovered(caught_up),
             })
         }
     }
 }
 
 /// Whether a fault can keep a node from serving: it hits that node, the leader, or half of all nodes.
-fn holds(fault: &FaultRecord, node: NodeId, nodes: u16) -> bool {
+fn can_block(fault: &FaultRecord, node: NodeId, nodes: u16) -> bool {
     fault.victims.contains(&node)
         || !fault.leaders.is_empty()
         || fault.victims.len() * 2 >= usize::from(nodes)
@@ -256,7 +255,7 @@ fn kept_or_lost(longest: Option<(Micros, Micros)>) -> Service {
     longest.map_or(Service::Kept, |(from, until)| Service::Lost { from, until })
 }
 
-/// When a write was no longer waited for; one that never completed was waited for to the end.
+/// Returns the completion time, or the maximum time for a pending operation.
 fn ended_at(operation: &Operation) -> Micros {
     operation.completed.map_or(Micros(u64::MAX), |stamp| stamp.at)
 }
@@ -268,9 +267,9 @@ fn succeeded_at(operation: &Operation) -> Option<Micros> {
     }
 }
 
-/// Whether somebody wanted to write in the stretch and was not served: a write that was open in it
-/// and did not end well, or had to wait. Without one the clients were merely idle.
-fn asked_in_vain(writes: &[&Operation], from: Micros, until: Micros) -> bool {
+/// Whether a write that was pending in this interval failed or was slow. If not, the clients were
+/// idle.
+fn has_unserved_write(writes: &[&Operation], from: Micros, until: Micros) -> bool {
     writes.iter().any(|write| {
         let began = write.invoked.at;
         let ended = ended_at(write);
@@ -318,7 +317,7 @@ mod tests {
         assert_eq!(of_first(&later), Recovery::Served(Micros(4_000_000)), "n3 was away before");
     }
 
-    /// Writes that end well every 20 ms at every node, but for the stretches given.
+    /// A write at every node every 20 ms. It times out if `silent(node, time)`.
     fn steady(nodes: u16, until: u64, silent: impl Fn(u16, u64) -> bool) -> Tape {
         let mut tape = Tape::new("register", nodes);
         for tick in 0..until / 20_000 {
@@ -337,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn service_is_lost_from_the_fault_to_the_first_write_that_ends_well() {
+    fn an_outage_lasts_from_the_fault_to_the_first_successful_write() {
         let tape = steady(3, 5_000_000, |_, at| (2_000_000..2_900_000).contains(&at));
         let kill = fault(1, "kill", &[1], 2_000_000, 3_000_000);
         let Service::Lost { from, until } = service(&tape.history(), &kill) else {
@@ -348,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_comes_back_can_take_the_service_away() {
+    fn a_node_that_rejoins_can_cause_an_outage() {
         let tape = steady(3, 9_000_000, |_, at| (3_050_000..7_000_000).contains(&at));
         let partition = fault(1, "partition", &[1], 2_000_000, 3_000_000);
         let Service::Lost { from, until } = service(&tape.history(), &partition) else {
@@ -370,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_clients_lose_no_service_and_one_that_waits_does() {
+    fn idle_clients_cause_no_outage_but_a_waiting_one_does() {
         let mut tape = Tape::new("register", 3);
         tape.write(0, 1, "r0", 1, 1_900_000, 1_901_000);
         tape.write(0, 1, "r0", 2, 2_800_000, 2_801_000);
@@ -383,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn service_that_does_not_come_back_is_no_zero() {
+    fn an_outage_without_an_end_has_no_length() {
         let tape = steady(3, 5_000_000, |_, at| at >= 2_000_000);
         let kill = fault(1, "kill", &[1], 2_000_000, 3_000_000);
         let history = tape.history();
@@ -396,8 +395,8 @@ mod tests {
     }
 
     #[test]
-    fn writes_that_nobody_sent_any_more_are_not_said_to_have_stopped_for_good() {
-        // A set of which all elements have been added: reads go on, and answer.
+    fn an_outage_is_not_permanent_just_because_clients_stopped_writing() {
+        // Like a set workload that has added all elements: only reads continue.
         let mut tape = steady(3, 2_500_000, |_, at| at >= 2_000_000);
         for node in 1..=3 {
             tape.read(node.into(), node, "r0", Some(1), 3_500_000, 3_501_000);
@@ -413,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_stays_deaf_after_the_heal_is_named() {
+    fn a_node_that_never_serves_after_the_heal_is_named() {
         let tape = steady(3, 5_000_000, |node, at| node == 2 && at >= 2_000_000);
         let kill = fault(1, "kill", &[2], 2_000_000, 3_000_000);
         let expected = never(&[2], 1_980_200);
@@ -421,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_refuses_its_clients_is_back_when_it_has_everything() {
+    fn a_follower_that_refuses_clients_has_recovered_once_it_has_caught_up() {
         let mut tape = steady(3, 5_000_000, |node, _| node == 3);
         for at in [1_000_000, 3_300_000] {
             let op = Op::Write { key: Key::new("r0"), value: Value(7) };
@@ -440,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_comes_back_after_the_clients_have_ended_is_back() {
+    fn a_node_can_recover_after_the_clients_have_stopped() {
         let tape = steady(3, 3_500_000, |node, at| node == 2 && at >= 2_000_000);
         let kill = fault(1, "kill", &[2], 2_000_000, 3_000_000);
         let caught_up = |node, us| EventRecord {
@@ -456,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_serves_without_its_data_is_not_back_before_it_has_caught_up() {
+    fn a_node_that_serves_has_not_recovered_until_it_has_caught_up() {
         let history = steady(3, 5_000_000, |_, _| false).history();
         let loss = fault(1, "disk-loss", &[2], 2_000_000, 3_000_000);
         let caught_up = |us, fault, node| EventRecord {
@@ -472,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn a_heal_after_the_clients_were_closed_is_not_watched() {
+    fn recovery_is_unknown_if_the_clients_stopped_before_the_heal() {
         let tape = steady(3, 2_500_000, |node, at| node == 1 && at >= 2_000_000);
         let partition = fault(1, "partition", &[1], 2_000_000, 3_000_000);
         assert_eq!(recovery(&tape.history(), &[], &partition), Recovery::NotWatched);
@@ -480,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_never_came_into_force_is_no_fault() {
+    fn a_fault_that_never_took_effect_has_no_measures() {
         let mut skipped = fault(1, "kill", &[1], 2_000_000, 3_000_000);
         (skipped.in_force, skipped.healed) = (None, None);
         let history = steady(3, 3_000_000, |_, _| false).history();

@@ -1,9 +1,7 @@
-//! Regions: what writes paid for the distance between the nodes.
+//! Write latency by region, and its lower bound from the distances between regions.
 //!
-//! Definition: the latency of writes that ended `ok`, as [`latency`](super::latency) has it, by the region
-//! of the only node that led when the answer came, and by that of the node that was asked. A node that does
-//! not lead passes a write on to the leader, and the leader must hear from a majority before it answers. So
-//! the least that such a write can take are both ways, there and back.
+//! Successful writes are grouped by the region of the leader at their completion and the region of
+//! the node that received them. Writes that complete without exactly one leader are left out.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +12,23 @@ use super::cluster::Cluster;
 use super::latency::{Latencies, latency};
 use crate::record::RegionsRecord;
 
-/// The writes under leaders of one region that were sent to nodes of one region.
+/// The writes for one pair of leader region and receiving region.
 #[derive(Clone, Debug, Default)]
 pub struct Writes {
-    /// How many there were.
+    /// Their number.
     pub count: u64,
-    /// How long they took.
+    /// Their latencies.
     pub latencies: Latencies,
 }
 
-/// The writes of a history by the region of the leader and that of the node that was asked.
+/// Groups the writes of a history by (region of the leader, region of the receiving node).
 pub fn writes<'r>(
     history: &History,
     cluster: &Cluster,
     regions: &'r RegionsRecord,
 ) -> BTreeMap<(&'r str, &'r str), Writes> {
     let mut all: BTreeMap<(&str, &str), Writes> = BTreeMap::new();
-    for operation in history.operations.iter().filter(|it| !it.op.is_read()) {
+    for operation in history.operations.iter().filter(|op| !op.op.is_read()) {
         let (Some(latency), Some(completed)) = (latency(operation), &operation.completed) else {
             continue;
         };
@@ -49,17 +47,17 @@ fn region_of(regions: &RegionsRecord, node: NodeId) -> Option<&str> {
     home.map(|(region, _)| region.as_str())
 }
 
-/// How long bytes take between two regions, there and back, as it was asked for.
+/// Returns the configured round-trip time between two regions.
 fn round_trip(regions: &RegionsRecord, from: &str, to: &str) -> Micros {
     let is_between = |(one, other): &(String, String)| {
         (one == from && other == to) || (one == to && other == from)
     };
-    let distance = regions.distances.iter().find(|it| is_between(&it.between));
-    distance.map_or(Micros(0), |it| it.asked)
+    let distance = regions.distances.iter().find(|distance| is_between(&distance.between));
+    distance.map_or(Micros(0), |distance| distance.asked)
 }
 
-/// The least that a write can take in a cluster of so many nodes: from the client to the node that is asked,
-/// from there to the leader, from there to the nearest majority, and back.
+/// Returns the lower bound of a write's latency: the round trips from the client to the receiving
+/// node, from there to the leader, and from the leader to the nearest majority.
 pub fn at_least(regions: &RegionsRecord, (leader, asked): (&str, &str), nodes: u16) -> Micros {
     let homes = NodeId::first(nodes).filter_map(|node| region_of(regions, node));
     let mut distances: Vec<Micros> =
@@ -67,8 +65,9 @@ pub fn at_least(regions: &RegionsRecord, (leader, asked): (&str, &str), nodes: u
     distances.sort_unstable();
     let majority = distances.get(usize::from(nodes / 2)).copied().unwrap_or_default();
     let clients = regions.clients.as_deref().unwrap_or(asked);
-    let ways = [round_trip(regions, clients, asked), round_trip(regions, asked, leader), majority];
-    Micros(ways.iter().map(|way| way.0).sum())
+    let round_trips =
+        [round_trip(regions, clients, asked), round_trip(regions, asked, leader), majority];
+    Micros(round_trips.iter().map(|time| time.0).sum())
 }
 
 #[cfg(test)]
@@ -99,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_counts_for_the_regions_of_whoever_led_and_was_asked() {
+    fn writes_are_grouped_by_the_regions_of_leader_and_receiver() {
         let mut events = Events::default();
         events.role(0, 1, Role::Leader).role(0, 3, Role::Follower);
         events.role(500_000, 1, Role::Follower).role(500_000, 3, Role::Leader);
@@ -113,7 +112,9 @@ mod tests {
         let writes = writes(&tape.history(), &cluster, &regions);
         let medians: Vec<_> = writes
             .iter()
-            .map(|(between, it)| (*between, it.count, it.latencies.record().p50.unwrap().0 / 1000))
+            .map(|(between, writes)| {
+                (*between, writes.count, writes.latencies.record().p50.unwrap().0 / 1000)
+            })
             .collect();
         assert_eq!(
             medians,

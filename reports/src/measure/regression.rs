@@ -1,22 +1,16 @@
-//! How a suite compares with earlier runs of it: did it get slower, or serve less?
+//! Compares a suite with a baseline of earlier runs, to find performance regressions.
 //!
-//! Two runs of one build differ, most of all on a busy machine. So a difference counts only if it is
-//! larger than what chance does among the runs of the baseline, as Student's t-test finds out (W. Gosset,
-//! "The probable error of a mean", 1908). Each test is held against itself, and all tests together show
-//! smaller differences than one of them.
+//! Two runs of one build differ, so a difference counts only if Student's t-test finds it
+//! significant (W. Gosset, "The probable error of a mean", 1908). Noise is multiplicative, so
+//! logarithms are compared. Each test is compared with the tests of the same name and parameters in
+//! the baseline. All tests are also compared together, which detects smaller changes. Canaries and
+//! controls are left out.
 //!
-//! Latencies also depend on what else the machine does. Where that was much more than in the baseline, only
-//! the times of elections and restarts are compared: these hardly change.
+//! If the machine was much busier than in the baseline, latencies are not compared.
 //!
-//! Compared are the tests of the suites by name, and only when they asked for the same: the same target,
-//! workload, clients, rate and timeout, and loads of about the same length. A canary is weak on purpose,
-//! and what supports it proves nothing of a release.
-//!
-//! Definitions: *unserved* are the operations that did not succeed of all that arrived, those included that
-//! waited in vain for a free client. *Recovery* is the longest time from the heal of a fault until every
-//! node is back, *unavailability* the longest stretch without a successful write, over the faults of a run.
-//! *p50* and *p99* are those of all operations (`latency`). What differs by chance differs by a factor,
-//! so logarithms are compared.
+//! The measures: *unserved* is the share of all arrivals that did not succeed; *recovery* and
+//! *unavailability* are the maxima over the faults of a run; *p50* and *p99* are over all
+//! operations.
 
 use std::collections::BTreeMap;
 
@@ -25,13 +19,12 @@ use splitbrain_workloads::history::Micros;
 use crate::record::{Purpose, RunRecord, SuiteRecord};
 use crate::units;
 
-/// How much shorter or longer, in percent, a load may be than the one it is compared with. Its last operations
-/// may take until their timeout besides.
-const LOAD: u64 = 10;
+/// How much the lengths of two loads may differ, in percent, in addition to one operation timeout.
+const LOAD_TOLERANCE: u64 = 10;
 
-/// What a t-distributed number of so many degrees of freedom exceeds once in 10 000 times. A comparison
-/// makes some thirty tests, so that one in 300 comparisons of equal builds raises an alarm.
-const EXCEEDED: [(usize, f64); 16] = [
+/// Critical values of the t-distribution for p = 0.0001, by degrees of freedom. A comparison makes
+/// about 30 tests, so one in 300 comparisons of equal builds is a false alarm.
+const CRITICAL_VALUES: [(usize, f64); 16] = [
     (1, 3183.1),
     (2, 70.70),
     (3, 22.20),
@@ -50,109 +43,119 @@ const EXCEEDED: [(usize, f64); 16] = [
     (120, 3.84),
 ];
 
-/// How much runs differ by chance at least: the standard deviation of the logarithm. A few runs may happen
-/// to be alike, and a later one may still have an election in which nobody gets a majority.
-const SPREAD: f64 = 0.14;
+/// The assumed minimum standard deviation of the logarithm. A few runs may happen to be alike, and
+/// a later one may still have a split vote.
+const DEVIATION_MIN: f64 = 0.14;
 
-/// How much more of the processors' time others may take than in any run of the baseline.
-const TAKEN: f64 = 0.1;
+/// How much larger the CPU share of other processes may be than in any run of the baseline.
+const BACKGROUND_TOLERANCE: f64 = 0.1;
 
-/// How many times as much a single run must show. Now and then nobody wins the first election, and the next one
-/// comes a timeout later: with ZooKeeper that took 3.3 times as long. Or something else keeps the machine busy.
-const ALONE: f64 = 10.0;
+/// The factor by which a single run must be worse. One failed election costs a whole timeout, which
+/// made a run of ZooKeeper 3.3 times as slow.
+const SINGLE_RUN_FACTOR: f64 = 10.0;
 
-/// Where only such a factor could be seen, nothing can. A few runs that differ much say so little.
-const UNSEEN: f64 = 100.0;
+/// If only a factor above this could be detected, the measure counts as not measured.
+const DETECTABLE_MAX: f64 = 100.0;
 
-/// What is compared.
+/// A measure that is compared.
 #[derive(Clone, Copy)]
 struct Measure {
     name: &'static str,
     of: fn(&RunRecord) -> Option<f64>,
-    /// What is added before the logarithm is taken: a tenth of it more or less is nothing that anybody
-    /// notices, nor could it be measured.
-    grain: f64,
-    /// Whether it is the same however busy the machine is, or nearly so.
-    is_steady: bool,
+    /// Added before the logarithm is taken, so that changes far below it are ignored.
+    noise_floor: f64,
+    /// Whether other processes on the machine hardly affect the measure.
+    is_load_independent: bool,
     show: fn(f64) -> String,
 }
 
-/// Times are in microseconds. Whether a node is back is seen by its status, which is sampled and lags.
+/// Times are in microseconds. Recovery is seen in sampled status, so it has a high noise floor.
 const MEASURES: [Measure; 5] = [
-    Measure { name: "recovery", of: recovery, grain: 500_000.0, is_steady: true, show: time },
+    Measure {
+        name: "recovery",
+        of: recovery,
+        noise_floor: 500_000.0,
+        is_load_independent: true,
+        show: time,
+    },
     Measure {
         name: "unavailability",
         of: unavailability,
-        grain: 300_000.0,
-        is_steady: true,
+        noise_floor: 300_000.0,
+        is_load_independent: true,
         show: time,
     },
-    // A few busy milliseconds are many times the median of a fast store.
-    Measure { name: "p50", of: p50, grain: 30_000.0, is_steady: false, show: time },
-    Measure { name: "p99", of: p99, grain: 10_000.0, is_steady: false, show: time },
-    // When a node is silent, its clients wait for it. A little less speed, and they are all busy.
-    Measure { name: "unserved", of: unserved, grain: 0.25, is_steady: false, show: share },
+    // On a busy machine, scheduling delays alone are many times the median of a fast store.
+    Measure { name: "p50", of: p50, noise_floor: 30_000.0, is_load_independent: false, show: time },
+    Measure { name: "p99", of: p99, noise_floor: 10_000.0, is_load_independent: false, show: time },
+    // When a node is down, a slightly slower store is enough to keep all clients busy.
+    Measure {
+        name: "unserved",
+        of: unserved,
+        noise_floor: 0.25,
+        is_load_independent: false,
+        show: share,
+    },
 ];
 
-/// How one measure compares.
+/// The outcome of comparing one measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// Not worse than chance can explain, or too little to matter.
+    /// Not significantly worse.
     Held,
-    /// Worse.
+    /// Significantly worse.
     Worse,
-    /// Nobody knows how much it differs by chance.
+    /// There are too few runs to estimate the noise.
     NotMeasured,
 }
 
-/// One measure of one test, or of all together.
+/// The change of one measure, in one test or in all tests together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Compared {
     /// The test; `None` for all together.
     pub test: Option<String>,
-    /// What is measured.
+    /// The name of the measure.
     pub measure: &'static str,
-    /// What it mostly was before, in words. Several tests have none in common.
+    /// The typical value in the baseline, formatted. Empty for all tests together.
     pub before: String,
-    /// What it is now, in words.
+    /// The current value, formatted.
     pub now: String,
-    /// How many times as much it is.
+    /// The ratio of the current value to the baseline.
     pub change: f64,
-    /// From how many times on a change would have been seen; infinite if that is not known.
+    /// The smallest ratio that would have been significant; infinite if unknown.
     pub seen_from: f64,
-    /// How it compares.
+    /// The outcome.
     pub standing: Standing,
 }
 
-/// A suite held against earlier ones.
+/// The comparison of a suite with its baseline.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Comparison {
-    /// Every measure of all tests together, then of every test that both have.
+    /// Each measure for all tests together, then for each test.
     pub compared: Vec<Compared>,
     /// Tests of the baseline that cannot be compared, with the reason.
     pub uncompared: Vec<(String, String)>,
     /// Tests that the baseline does not have.
     pub new: Vec<String>,
-    /// The share of the processors' time that others took, now and at most in the baseline, if that is why
-    /// latencies are not compared.
+    /// The CPU share of other processes, now and at most in the baseline. Set if latencies were not
+    /// compared for that reason.
     pub busier: Option<(f64, f64)>,
 }
 
 impl Comparison {
-    /// What got worse.
+    /// Returns the measures that got worse.
     pub fn worse(&self) -> impl Iterator<Item = &Compared> {
         self.compared.iter().filter(|compared| compared.standing == Standing::Worse)
     }
 
-    /// Whether nobody knows what chance does: there are too few runs.
+    /// Whether there are too few runs to compare any measure.
     pub fn is_blind(&self) -> bool {
         let mut together = self.compared.iter().filter(|compared| compared.test.is_none());
         together.all(|compared| compared.standing == Standing::NotMeasured)
     }
 }
 
-/// Holds a suite against earlier runs of it. What grew by less than `least`, such as 0.2 for a fifth, never
-/// counts as worse.
+/// Compares a suite with a baseline. An increase below `least` (0.2 is 20 %) never counts as worse.
 pub fn compare(now: &SuiteRecord, baseline: &[SuiteRecord], least: f64) -> Comparison {
     let now = tests([now]);
     let before = tests(baseline);
@@ -172,11 +175,12 @@ pub fn compare(now: &SuiteRecord, baseline: &[SuiteRecord], least: f64) -> Compa
     let taken = |runs: &[&RunRecord]| runs.iter().filter_map(|run| run.taken).reduce(f64::max);
     let busier = pairs.iter().filter_map(|(_, before, now)| Some((taken(now)?, taken(before)?)));
     comparison.busier = busier
-        .filter(|(now, before)| *now > before + TAKEN)
+        .filter(|(now, before)| *now > before + BACKGROUND_TOLERANCE)
         .max_by(|(one, _), (other, _)| one.total_cmp(other));
     comparison.new = now.keys().filter(|name| !before.contains_key(*name)).cloned().collect();
     let mut of_tests = Vec::new();
-    let is_compared = |measure: &Measure| measure.is_steady || comparison.busier.is_none();
+    let is_compared =
+        |measure: &Measure| measure.is_load_independent || comparison.busier.is_none();
     for measure in MEASURES.into_iter().filter(is_compared) {
         let samples = pairs.iter().filter_map(|(name, before, now)| {
             let of = |runs: &[&RunRecord]| -> Vec<f64> {
@@ -210,7 +214,7 @@ fn tests<'s>(
     tests
 }
 
-/// What two runs of one name do not have in common, so that their numbers say nothing.
+/// Returns the parameter in which two runs differ, if that makes them incomparable.
 fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
     let settings = [now, then].map(|run| &run.target.settings);
     let names = settings.iter().flat_map(|settings| settings.keys());
@@ -227,7 +231,7 @@ fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
         Some(format!("its workload is {}, was {}", now.workload, then.workload))
     } else if (now.clients, now.rate, now.timeout) != (then.clients, then.rate, then.timeout) {
         Some("it has other clients, another rate or another timeout".to_string())
-    } else if difference > then.load.0 * LOAD / 100 + now.timeout.0 {
+    } else if difference > then.load.0 * LOAD_TOLERANCE / 100 + now.timeout.0 {
         let (now, then) = (units::duration(now.load), units::duration(then.load));
         Some(format!("its duration is {now}, was {then}"))
     } else {
@@ -235,35 +239,37 @@ fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
     }
 }
 
-/// One measure of all tests together, and then of each.
+/// Compares one measure: first for all tests together, then for each.
 fn judge(measure: Measure, tests: &[(String, Vec<f64>, Vec<f64>)], least: f64) -> Vec<Compared> {
-    let log = |value: &f64| (value + measure.grain).ln();
+    let log = |value: &f64| (value + measure.noise_floor).ln();
     let mean = |values: &[f64]| values.iter().map(log).sum::<f64>() / values.len() as f64;
     let squares = |values: &[f64]| {
         let mean = mean(values);
         values.iter().map(|value| (log(value) - mean).powi(2)).sum::<f64>()
     };
-    // Chance does about the same to all tests, so all of them tell how much. One that varies more than the
-    // others is not taken for a calm one.
+    // Pool the variance of all tests, but use a test's own variance if that is larger.
     let freedom = |before: &[f64], now: &[f64]| before.len() + now.len() - 2;
     let free: usize = tests.iter().map(|(_, before, now)| freedom(before, now)).sum();
     let sum: f64 = tests.iter().map(|(_, before, now)| squares(before) + squares(now)).sum();
-    let exceeded = EXCEEDED.iter().rfind(|(degrees, _)| *degrees <= free).map(|(_, it)| *it);
+    let critical =
+        CRITICAL_VALUES.iter().rfind(|(degrees, _)| *degrees <= free).map(|(_, value)| *value);
     let of_mean = |before: &[f64], now: &[f64]| 1.0 / before.len() as f64 + 1.0 / now.len() as f64;
     let variance = |before: &[f64], now: &[f64]| {
         let own = (squares(before) + squares(now)) / freedom(before, now).max(1) as f64;
         own.max(sum / free.max(1) as f64) * of_mean(before, now)
     };
-    // `runs` is the variance of the difference if that of a run is one, `count` how many there are now.
-    let standing = |difference: f64, variance: f64, runs: f64, count: usize| match exceeded {
+    // `runs` is the variance of the difference if one run has variance 1. `count` is the number of
+    // current runs.
+    let standing = |difference: f64, variance: f64, runs: f64, count: usize| match critical {
         None => (f64::INFINITY, Standing::NotMeasured),
-        Some(exceeded) => {
-            let measured = exceeded * variance.sqrt();
-            let assumed = EXCEEDED[EXCEEDED.len() - 1].1 * SPREAD * runs.sqrt();
-            let least = if count == 1 { ALONE } else { 1.0 + least };
+        Some(critical) => {
+            let measured = critical * variance.sqrt();
+            let assumed =
+                CRITICAL_VALUES[CRITICAL_VALUES.len() - 1].1 * DEVIATION_MIN * runs.sqrt();
+            let least = if count == 1 { SINGLE_RUN_FACTOR } else { 1.0 + least };
             let seen_from = measured.max(assumed).max(least.ln());
             match difference > seen_from {
-                _ if seen_from > UNSEEN.ln() => (f64::INFINITY, Standing::NotMeasured),
+                _ if seen_from > DETECTABLE_MAX.ln() => (f64::INFINITY, Standing::NotMeasured),
                 true => (seen_from.exp(), Standing::Worse),
                 false => (seen_from.exp(), Standing::Held),
             }
@@ -274,7 +280,7 @@ fn judge(measure: Measure, tests: &[(String, Vec<f64>, Vec<f64>)], least: f64) -
         let (seen_from, standing) =
             standing(difference, variance(before, now), of_mean(before, now), now.len());
         let typical =
-            |values: &[f64]| (measure.show)((mean(values).exp() - measure.grain).max(0.0));
+            |values: &[f64]| (measure.show)((mean(values).exp() - measure.noise_floor).max(0.0));
         Compared {
             test: Some(name.clone()),
             measure: measure.name,
@@ -290,7 +296,7 @@ fn judge(measure: Measure, tests: &[(String, Vec<f64>, Vec<f64>)], least: f64) -
         return each;
     }
     let mut together: Vec<_> = each.iter().zip(tests).collect();
-    // An election that nobody won makes one of them worse. The others have to show it, too.
+    // Drop the worst test, because one failed election can explain it.
     if tests.len() > 1 && tests.iter().all(|(_, _, now)| now.len() == 1) {
         together.sort_by(|(one, _), (other, _)| one.change.total_cmp(&other.change));
         together.pop();
@@ -353,10 +359,9 @@ mod tests {
     use super::*;
     use crate::samples;
 
-    /// A fifth more is worth a word.
     const LEAST: f64 = 0.2;
 
-    /// A suite of six tests as a busy machine runs it: every time differs by up to a half.
+    /// A suite of six tests whose times vary by up to 50 %.
     fn noisy(seed: u64, slower: f64) -> SuiteRecord {
         let mut random = Seed(seed).stream("noise");
         let mut suite = samples::release_gate().0;
@@ -377,8 +382,9 @@ mod tests {
     }
 
     fn worse(comparison: &Comparison) -> Vec<String> {
-        let name =
-            |it: &Compared| format!("{} {}", it.test.as_deref().unwrap_or("all"), it.measure);
+        let name = |change: &Compared| {
+            format!("{} {}", change.test.as_deref().unwrap_or("all"), change.measure)
+        };
         comparison.worse().map(name).collect()
     }
 
@@ -394,23 +400,25 @@ mod tests {
     }
 
     #[test]
-    fn what_takes_much_longer_is_worse_and_nothing_else() {
+    fn only_the_measure_that_grew_is_worse() {
         let baseline: Vec<SuiteRecord> = (0..5).map(|seed| noisy(seed, 1.0)).collect();
         for seed in 100..200 {
             let comparison = compare(&noisy(seed, 2.5), &baseline, LEAST);
             assert!(worse(&comparison).contains(&"all recovery".to_string()), "{seed}");
-            let is_other = |it: &String| !it.ends_with("recovery");
+            let is_other = |name: &String| !name.ends_with("recovery");
             assert!(!worse(&comparison).iter().any(is_other), "{seed}");
         }
     }
 
     #[test]
-    fn a_test_that_was_unlucky_once_makes_no_suite_worse() {
+    fn one_outlier_does_not_make_a_suite_worse() {
         let stopped = |milliseconds: [u64; 3]| {
             let mut suite = noisy(0, 1.0);
             suite.runs.truncate(3);
             for (run, time) in suite.runs.iter_mut().zip(milliseconds) {
-                run.faults.iter_mut().for_each(|it| it.unavailable = Some(Micros(time * 1000)));
+                run.faults
+                    .iter_mut()
+                    .for_each(|fault| fault.unavailable = Some(Micros(time * 1000)));
             }
             suite
         };
@@ -427,7 +435,9 @@ mod tests {
             let mut suite = noisy(0, 1.0);
             suite.runs.truncate(milliseconds.len());
             for (run, time) in suite.runs.iter_mut().zip(milliseconds) {
-                run.faults.iter_mut().for_each(|it| it.unavailable = Some(Micros(time * 1000)));
+                run.faults
+                    .iter_mut()
+                    .for_each(|fault| fault.unavailable = Some(Micros(time * 1000)));
             }
             suite
         };
@@ -452,12 +462,12 @@ mod tests {
         now.runs[3].taken = Some(0.9);
         let comparison = compare(&now, &baseline, LEAST);
         assert_eq!(comparison.busier, Some((0.9, 0.02)));
-        assert!(comparison.compared.iter().all(|it| it.measure != "p99"));
+        assert!(comparison.compared.iter().all(|change| change.measure != "p99"));
         assert!(worse(&comparison).contains(&"all recovery".to_string()));
     }
 
     #[test]
-    fn a_single_earlier_run_says_nothing_of_chance() {
+    fn a_baseline_of_one_run_is_not_enough() {
         let comparison = compare(&noisy(1, 9.0), &[noisy(2, 1.0)], LEAST);
         assert!(comparison.is_blind() && comparison.worse().next().is_none());
     }
@@ -482,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_that_asked_for_other_things_are_not_compared() {
+    fn runs_with_different_parameters_are_not_compared() {
         let baseline = noisy(1, 1.0);
         let mut now = baseline.clone();
         now.runs[0].rate = Some(9);

@@ -1,8 +1,8 @@
-//! Whether the service came back: how well it does after the last heal what it did before the first fault.
+//! The service level after the last heal, relative to that before the first fault.
 //!
-//! Definition: for each second after the heal, the operations that succeeded in it, as a share of those in a
-//! second before the first fault; or, if that is less, the median latency before as a share of that in this
-//! second. So 80 % are four fifths of the throughput, and a latency of five fourths at most.
+//! For each second after the heal, the level is the smaller of two ratios: throughput now to
+//! throughput before, and median latency before to median latency now. So 80 % means at least 80 %
+//! of the throughput and at most 125 % of the latency.
 
 use splitbrain_workloads::history::{History, Micros};
 
@@ -10,29 +10,26 @@ use super::Window;
 use super::latency::latency;
 use crate::record::FaultRecord;
 
-/// What is compared with what was before. Shorter, and single operations would count.
+/// The length of a sample in microseconds. In a shorter one, single operations would dominate.
 const SECOND: u64 = 1_000_000;
 
-/// Seconds begin so far apart.
+/// The time between the starts of two samples.
 const STEP: u64 = SECOND / 4;
 
-/// Fewer operations before the first fault say nothing of how the service was.
-const LEAST: usize = 20;
+/// The minimum number of operations before the first fault.
+const OPERATIONS_MIN: usize = 20;
 
-/// How well the service was in one second.
+/// The service level in one second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Served {
-    /// When the second began, from the last heal on.
+    /// The time from the last heal to the start of this second.
     pub after: Micros,
-    /// 1.0 if it was as before.
+    /// 1.0 means the same as before the first fault.
     pub share: f64,
 }
 
-/// How well the service was in each second after the last heal.
-///
-/// # Errors
-///
-/// Why there is nothing to compare.
+/// Returns the service level in each second after the last heal, or the reason why there is nothing
+/// to compare.
 pub fn restored(
     history: &History,
     load: Window,
@@ -42,16 +39,16 @@ pub fn restored(
     let first = windows.iter().map(|window| window.from).min().ok_or("no fault was active")?;
     let healed = windows.iter().map(|window| window.to).max().unwrap_or(first);
     let answered =
-        history.operations.iter().filter_map(|it| Some((it.completed?.at, latency(it)?)));
+        history.operations.iter().filter_map(|op| Some((op.completed?.at, latency(op)?)));
     let mut answered: Vec<(Micros, Micros)> = answered.collect();
     answered.sort_unstable();
     let answered_in = |window: Window| {
-        let place = |at: Micros| answered.partition_point(|(end, _)| *end < at);
-        &answered[place(window.from)..place(window.to).max(place(window.from))]
+        let index = |at: Micros| answered.partition_point(|(end, _)| *end < at);
+        &answered[index(window.from)..index(window.to).max(index(window.from))]
     };
     let before = answered_in(Window { from: load.from, to: first });
     let length = first.0.saturating_sub(load.from.0);
-    if length < SECOND || before.len() < LEAST {
+    if length < SECOND || before.len() < OPERATIONS_MIN {
         return Err("the first fault began before the service could be measured");
     }
     let rate = before.len() as f64 / length as f64;
@@ -60,15 +57,14 @@ pub fn restored(
     let seconds =
         begins.take_while(|from| from.0.saturating_add(SECOND) <= load.to.0).map(|from| {
             let now = answered_in(Window { from, to: Micros(from.0 + SECOND) });
-            let often = now.len() as f64 / SECOND as f64 / rate;
-            let fast = if now.is_empty() { 0.0 } else { typical / median(now).max(1.0) };
-            Served { after: Micros(from.0 - healed.0), share: often.min(fast) }
+            let throughput = now.len() as f64 / SECOND as f64 / rate;
+            let speed = if now.is_empty() { 0.0 } else { typical / median(now).max(1.0) };
+            Served { after: Micros(from.0 - healed.0), share: throughput.min(speed) }
         });
     let seconds: Vec<Served> = seconds.collect();
     if seconds.is_empty() { Err("the load ended with the last fault") } else { Ok(seconds) }
 }
 
-/// The median latency of some answers.
 fn median(answered: &[(Micros, Micros)]) -> f64 {
     let mut latencies: Vec<Micros> = answered.iter().map(|(_, latency)| *latency).collect();
     latencies.sort_unstable();
@@ -80,7 +76,7 @@ mod tests {
     use super::*;
     use crate::samples::{Tape, fault};
 
-    /// Ten writes in a second, and from 3 s on so many, each of so many milliseconds.
+    /// Ten writes per second for 2 s; from 3 s on, `later` writes per second of `latency` ms each.
     fn history(later: u64, latency: u64) -> History {
         let mut tape = Tape::new("register", 3);
         let mut value = 0;
@@ -88,8 +84,8 @@ mod tests {
             value += 1;
             tape.write(1, 1, "r0", value, at, at + latency * 1000);
         };
-        (0..20).for_each(|it| write(it * 100_000, 10));
-        (0..3 * later).for_each(|it| write(3_000_000 + it * SECOND / later, latency));
+        (0..20).for_each(|index| write(index * 100_000, 10));
+        (0..3 * later).for_each(|index| write(3_000_000 + index * SECOND / later, latency));
         tape.history()
     }
 
@@ -101,14 +97,14 @@ mod tests {
     }
 
     #[test]
-    fn fewer_operations_and_slower_ones_are_less_service() {
+    fn lower_throughput_and_higher_latency_reduce_the_level() {
         assert!((best(10, 10) - 1.0).abs() < 0.01);
         assert!((best(5, 10) - 0.5).abs() < 0.01);
         assert!((best(10, 40) - 0.25).abs() < 0.01);
     }
 
     #[test]
-    fn without_a_before_or_an_after_nothing_is_said() {
+    fn the_level_needs_operations_before_and_after_the_faults() {
         let of = |to: u64, begins: u64| {
             let load = Window { from: Micros(0), to: Micros(to) };
             restored(&history(10, 10), load, &[fault(1, "kill", &[1], begins, 3_000_000)])

@@ -1,10 +1,8 @@
-//! How well the times of a plan were kept.
+//! Schedule accuracy: how far from their planned times the faults began.
 //!
-//! Definition: a fault of the plan that has a time and was begun *misses* by the distance between
-//! that time, counted from the start of the load, and the moment at which the nemesis began to
-//! inject it. Early and late count alike. A fault on a role waits while nobody plays the role, and
-//! that wait is part of the miss: the plan did not foresee it. Faults that begin on a condition
-//! have no time to miss, and skipped ones never began.
+//! The *miss* of a fault is the distance between its planned time and the start of its injection,
+//! early or late. It includes any wait for a node with the selected role. Faults that begin on a
+//! condition and skipped faults have no miss.
 
 use std::collections::BTreeMap;
 
@@ -13,33 +11,32 @@ use splitbrain_workloads::operation::NodeId;
 
 use crate::record::{Event, EventRecord, FaultId, FaultRecord, FaultStep, Phase};
 
-/// How far a fault may miss its time and still count as on time. The wait for a time ends within
-/// a millisecond or two on an idle machine; fifty leave room for a busy one, and no store elects
-/// a leader within them.
+/// The largest miss that counts as on time. It leaves room for a busy machine and is shorter than
+/// any store's election.
 pub const ON_TIME: Micros = Micros(50_000);
 
-/// How well the faults of one run kept their times.
+/// The schedule accuracy of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kept {
-    /// Faults that had a time and were begun.
+    /// The number of faults that had a planned time and were started.
     pub timed: u64,
     /// Those of them that missed by at most [`ON_TIME`].
     pub on_time: u64,
-    /// The miss in the middle; of an even number, the larger of the two.
+    /// The upper median of the misses.
     pub median: Micros,
     /// The largest miss.
     pub most: Micros,
-    /// Whose miss that is; the first of equals.
+    /// The first fault with the largest miss.
     pub worst: FaultId,
 }
 
-/// By how much a fault missed its time; `None` for one without a time and one not begun.
+/// Returns the miss of a fault, or `None` if it had no planned time or was not started.
 pub fn miss(load_began: Micros, fault: &FaultRecord) -> Option<Micros> {
     let planned = load_began.0.saturating_add(fault.planned?.0);
     Some(Micros(fault.requested?.0.abs_diff(planned)))
 }
 
-/// How well the faults of a run kept their times; `None` when none had a time and was begun.
+/// Returns the schedule accuracy, or `None` if no fault has a miss.
 pub fn kept(load_began: Micros, faults: &[FaultRecord]) -> Option<Kept> {
     let missed = |fault: &FaultRecord| Some((miss(load_began, fault)?, fault.id));
     let mut misses: Vec<(Micros, FaultId)> = faults.iter().filter_map(missed).collect();
@@ -54,7 +51,7 @@ pub fn kept(load_began: Micros, faults: &[FaultRecord]) -> Option<Kept> {
     })
 }
 
-/// What became of a fault, from its events; times count from the start of the load.
+/// The times and victims of a fault, from its events. Times count from the start of the load.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lived {
     /// When the nemesis began to inject it; `None` when it was skipped or the run ended first.
@@ -63,18 +60,18 @@ pub struct Lived {
     pub in_force: Option<Micros>,
     /// When the nemesis began to heal it.
     pub heal_requested: Option<Micros>,
-    /// The nodes it was aimed at.
+    /// The nodes that it was injected into.
     pub victims: Vec<NodeId>,
 }
 
 impl Lived {
-    /// How long it was in force before the heal began.
+    /// Returns how long the fault was in force before its heal began.
     pub fn lasted(&self) -> Option<Micros> {
         Some(Micros(self.heal_requested?.0.saturating_sub(self.in_force?.0)))
     }
 }
 
-/// What became of every fault that left an event. A run without a load has no faults.
+/// Returns the timing of every fault that has an event.
 pub fn lived(events: &[EventRecord]) -> BTreeMap<FaultId, Lived> {
     let load = events.iter().find(|record| record.event == Event::Phase(Phase::Load));
     let Some(load) = load else { return BTreeMap::new() };
@@ -108,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn misses_count_from_the_start_of_the_load_and_early_is_as_bad_as_late() {
+    fn misses_count_from_the_start_of_the_load_in_both_directions() {
         let faults = [
             planned(1, 1_000_000, 1_500_900),
             planned(2, 2_000_000, 2_498_000),
@@ -131,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_became_of_a_fault_is_read_from_its_events() {
+    fn the_timing_of_a_fault_is_read_from_its_events() {
         let phase = |us, phase| EventRecord { us: Micros(us), event: Event::Phase(phase) };
         let step = |us, id, step| EventRecord {
             us: Micros(us),

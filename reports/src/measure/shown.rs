@@ -1,22 +1,22 @@
-//! Which of the anomalies of a run stands for all of them: it is drawn, judged again, named to CI,
-//! and looked for by `repro` and `shrink`. One place decides, so that all of them mean the same.
+//! Chooses the main anomaly of a run: the one that reports draw, the second checker confirms, and
+//! `replay` and `shrink` look for.
 //!
-//! It is of the kind that was expected, if that was found; else a lost write, which is the worst that
-//! can be found and often comes with stale reads of the same key; else what the first checker lists
-//! first, which is its clearest.
+//! The expected kind comes first. Then comes a lost write, which is the most serious anomaly and
+//! often causes stale reads of the same key. Otherwise it is the first anomaly of the first
+//! checker.
 
 use splitbrain_workloads::verdict::{Anomaly, AnomalyKind, Judgement};
 
-/// The anomaly that stands for all, and whose it is.
+/// The main anomaly of a run, and the judgement that contains it.
 #[derive(Clone, Copy, Debug)]
 pub struct Shown<'a> {
-    /// Of the checker that found it.
+    /// The judgement of the checker that found the anomaly.
     pub judgement: &'a Judgement,
-    /// The clearest of its kind.
+    /// The first anomaly of its kind.
     pub anomaly: &'a Anomaly,
 }
 
-/// Chooses it; `None` when nothing was found.
+/// Returns the main anomaly, or `None` if the checkers found none.
 pub fn shown(judgements: &[Judgement], expected: Option<AnomalyKind>) -> Option<Shown<'_>> {
     let all = || {
         judgements.iter().flat_map(|judgement| {
@@ -27,7 +27,7 @@ pub fn shown(judgements: &[Judgement], expected: Option<AnomalyKind>) -> Option<
     expected.and_then(of).or_else(|| of(AnomalyKind::LostWrite)).or_else(|| all().next())
 }
 
-/// All anomalies that checkers list, those of the kind that is shown first.
+/// Returns all listed anomalies, beginning with those of the main anomaly's kind.
 pub fn listed(judgements: &[Judgement], expected: Option<AnomalyKind>) -> Vec<&Anomaly> {
     let mut listed: Vec<&Anomaly> =
         judgements.iter().flat_map(|judgement| &judgement.anomalies).collect();
@@ -46,7 +46,7 @@ mod tests {
     use crate::samples::{judgement, lost_write};
 
     #[test]
-    fn what_was_expected_is_shown_before_a_lost_write_and_that_before_anything_else() {
+    fn the_expected_kind_comes_first_and_then_a_lost_write() {
         let stale = Anomaly { kind: AnomalyKind::StaleRead, ..lost_write(1, "x") };
         let fork = Anomaly { kind: AnomalyKind::FlipFlop, ..lost_write(2, "x") };
         let judgements = [

@@ -1,7 +1,7 @@
-//! The timeline: a run cut into equally long columns, with what each saw.
+//! The data of a timeline: a run divided into columns of equal length. `text/timeline.rs` draws it.
 //!
-//! Pure data; `text/timeline.rs` gives it glyphs. A column without a single question has no data,
-//! which is not the same as a column in which every question went unanswered.
+//! A column without any request has no data, which differs from a column in which every request
+//! failed.
 
 use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::NodeId;
@@ -11,7 +11,7 @@ use super::cluster::{Cluster, NodeState};
 use super::latency::{Latencies, latency};
 use crate::record::{EventRecord, FaultId, FaultRecord};
 
-/// Column lengths that people can count in, in microseconds.
+/// Round column lengths, in microseconds.
 const LENGTHS: [u64; 16] = [
     50_000,
     100_000,
@@ -31,25 +31,25 @@ const LENGTHS: [u64; 16] = [
     1_800_000_000,
 ];
 
-/// A run in columns.
+/// Throughput, latency, node states and faults of a run, by column.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Timeline {
-    /// What it spans.
+    /// The interval that the timeline covers.
     pub window: Window,
     /// How long a column is; the last may reach beyond the window.
     pub column: Micros,
-    /// What clients saw, one entry per column.
+    /// The client statistics of each column.
     pub columns: Vec<Column>,
-    /// What the nodes were, one state per column.
+    /// The state of each node in each column.
     pub nodes: Vec<(NodeId, Vec<NodeState>)>,
-    /// The stretches of the faults that came into force.
+    /// The faults that took effect.
     pub faults: Vec<Span>,
 }
 
-/// What clients saw in one column.
+/// The client statistics of one column.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Column {
-    /// Operations that ended ok in it; `None` when none was open in it, so nobody asked.
+    /// The number of operations that succeeded in the column; `None` if none was pending.
     pub ok: Option<u64>,
     /// Median of their latency.
     pub p50: Option<Micros>,
@@ -57,10 +57,10 @@ pub struct Column {
     pub p99: Option<Micros>,
 }
 
-/// A fault over the columns.
+/// The columns in which a fault was active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// Which fault.
+    /// The fault.
     pub fault: FaultId,
     /// Its kind.
     pub kind: String,
@@ -108,20 +108,20 @@ impl Timeline {
         timeline
     }
 
-    /// The column that a moment falls into.
+    /// Returns the column that contains `at`.
     pub fn column_of(&self, at: Micros) -> Option<usize> {
         let column = (at.0.checked_sub(self.window.from.0)? / self.column.0) as usize;
         (column < self.columns.len()).then_some(column)
     }
 
-    /// The moments of a column.
+    /// Returns the interval of a column.
     pub fn window_of(&self, column: usize) -> Window {
         let from = self.window.from.0 + column as u64 * self.column.0;
         Window { from: Micros(from), to: Micros(from + self.column.0) }
     }
 
-    /// Puts a stretch in which a node led, and which no column would show, into the column that has
-    /// most of it: a leader that is killed some milliseconds after its election was one.
+    /// Shows a leadership that is too short to dominate any column, in the column that has most of
+    /// it. Otherwise a leader that is killed right after its election would be invisible.
     fn show_leading(&self, cluster: &Cluster, node: NodeId, states: &mut [NodeState]) {
         for (led, state) in cluster.led_in(node, self.window) {
             let Some(first) = self.column_of(led.from) else { continue };
@@ -142,8 +142,7 @@ impl Timeline {
     fn fill_columns(&mut self, operations: &[Operation]) {
         let mut latencies = vec![Latencies::new(); self.columns.len()];
         for operation in operations.iter().filter(|operation| !operation.is_final) {
-            // What never completed was open for as long as its client cared, which nobody wrote
-            // down; it counts where it was invoked.
+            // An operation without a completion counts only in the column of its invocation.
             let from = operation.invoked.at;
             let to = operation.completed.map_or(from, |stamp| stamp.at);
             let (Some(first), last) = (self.column_of(from), self.column_of(to)) else { continue };
@@ -230,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_led_for_some_milliseconds_is_seen_to_have_led() {
+    fn a_very_short_leadership_is_visible() {
         let mut events = Events::default();
         events.started(0, 2).role(0, 2, Role::Follower).role(3_100_000, 2, Role::Leader);
         events.exited(3_104_000, 2);

@@ -1,5 +1,5 @@
-//! What `run` prints: one screen. Of a suite that passed it says what was proven, of another one what went
-//! wrong, and how to see both again. `report` has everything.
+//! The one-screen summary that `run` prints: the evidence of a pass, or the cause of a failure, and
+//! the commands to see either again.
 
 use super::{
     RunDetail, findings, gates, next, operations, regions, run, summary, table, theme, timeline,
@@ -8,7 +8,7 @@ use super::{
 use crate::record::{GateRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
-/// So many runs that went wrong are shown. Mostly they have one cause.
+/// The number of failed runs that are shown. Further ones usually have the same cause.
 const SHOWN_MAX: usize = 2;
 
 pub(super) fn lines(
@@ -35,7 +35,7 @@ fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>)
         false => [verdict, tests(suite), findings].concat(),
     };
     lines.extend(close(suite));
-    // The test with the most to see stands for all; where there is none, a canary does.
+    // Draw the timeline of the test with the most faults, or of a canary if there is no test.
     let part = |part: Purpose| suite.runs.iter().filter(move |run| run.purpose == part);
     let shown = part(Purpose::Test).rev().max_by_key(|run| words::faults_seen(run).0);
     if let Some(run) = shown.or(part(Purpose::Canary).next())
@@ -47,7 +47,7 @@ fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>)
     lines
 }
 
-/// Every test in a line.
+/// A table with one row for each test.
 fn tests(suite: &SuiteRecord) -> Vec<String> {
     let row = |run: &RunRecord| {
         let (seen, planned) = words::faults_seen(run);
@@ -68,7 +68,7 @@ fn tests(suite: &SuiteRecord) -> Vec<String> {
     lines
 }
 
-/// The gates that would have been broken by a little more.
+/// A table of the gates that held by a small margin.
 fn close(suite: &SuiteRecord) -> Vec<String> {
     let gates = suite.runs.iter().flat_map(|run| run.gates.iter().map(move |gate| (run, gate)));
     let rows: Vec<Vec<String>> = gates
@@ -96,11 +96,11 @@ fn failed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>)
         }
         let detail = detail(run);
         lines.extend(run::shown_counterexample(run, detail.as_ref()));
-        // Where the machine ended a run, gates and evidence say nothing.
+        // Gates and evidence have no meaning in an aborted run.
         if run.result != RunResult::Environment {
             lines.extend(gates::not_held(run));
         }
-        // Too few operations have reasons, and here they stand.
+        // The section OPERATIONS shows why too few operations succeeded.
         if run.evidence.iter().any(|evidence| evidence.name == "operations" && evidence.is_missed())
         {
             lines.extend(operations::section(run));

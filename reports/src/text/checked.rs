@@ -1,5 +1,5 @@
-//! The text of `splitbrain check FILE`: what the checkers say of one history, with nothing known
-//! of the run that it came from. What a model alone judges is told by [`super::modelled`].
+//! The report of `splitbrain check FILE` for a history in our own operations. [`super::modelled`]
+//! renders histories that only a model can judge.
 
 use std::collections::BTreeSet;
 
@@ -14,30 +14,30 @@ use crate::measure::{operations, shown};
 use crate::record::Recheck;
 use crate::units;
 
-/// One history and what the checkers say of it.
+/// The input of the report on one history file.
 #[derive(Clone, Copy, Debug)]
 pub struct Checked<'a> {
     /// The history's file, as the command line named it.
     pub file: &'a str,
-    /// The name of its format, if it is another tool's.
+    /// The name of the file's format, if it is another tool's.
     pub foreign: Option<&'a str>,
-    /// What was read from it.
+    /// The parsed history.
     pub history: &'a History,
-    /// What each checker says.
+    /// The result of each checker.
     pub judgements: &'a [Judgement],
-    /// Which levels of consistency it keeps, if that was asked.
+    /// The consistency levels that hold, if they were checked.
     pub levels: Option<&'a LevelSummary>,
-    /// The independent second opinion on the first anomaly.
+    /// The second checker's opinion on the main anomaly.
     pub recheck: Option<&'a Recheck>,
-    /// What was written beside the report: a name of at most ten letters, and what it is.
+    /// The files that the command wrote: a label of at most ten letters, and a description.
     pub written: &'a [(&'static str, String)],
     /// The exit code of the command.
     pub exit_code: u8,
-    /// The exit code in words.
+    /// The reason for the exit code.
     pub exit_reason: &'a str,
 }
 
-/// The report of a check.
+/// Renders the report on one history file.
 pub fn checked(checked: &Checked<'_>, style: &Style) -> String {
     let mut lines = head(checked);
     lines.extend(gates::checkers(checked.judgements, true));
@@ -54,7 +54,7 @@ pub fn checked(checked: &Checked<'_>, style: &Style) -> String {
     theme::finish(&lines, style)
 }
 
-/// The verdict over all checkers; without one nothing was decided.
+/// Combines the verdicts of all checkers. Without any, the verdict is unknown.
 fn verdict(judgements: &[Judgement]) -> Verdict {
     let verdicts = judgements.iter().map(|judgement| judgement.verdict);
     verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown)

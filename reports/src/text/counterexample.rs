@@ -1,9 +1,8 @@
-//! The section COUNTEREXAMPLE: the few operations that prove an anomaly, each in a lane of its
-//! own, with the faults and leaders of each moment above them.
+//! The section COUNTEREXAMPLE: a diagram of the operations that prove an anomaly, one row each,
+//! below the faults and leaders of that time.
 //!
-//! The horizontal axis is the order of events, not a scale of time: proofs live from who came
-//! first, and milliseconds beside minutes would hide it. Where more than [`GAP`] passes between
-//! two neighbors the lanes are broken by `//`. Times stand at the ticks.
+//! The horizontal axis shows the order of events and is not to scale, because a proof depends on
+//! the order and may mix milliseconds with minutes. `//` marks a gap longer than [`GAP`].
 
 use std::collections::BTreeSet;
 
@@ -19,24 +18,24 @@ use crate::measure::cluster::Cluster;
 use crate::record::{EventRecord, FaultRecord, Opinion, Recheck};
 use crate::units;
 
-/// Neighbors further apart than this have a gap mark between them.
+/// Adjacent events further apart than this get a gap mark.
 const GAP: Micros = Micros(100_000);
-/// How far apart neighbors are, in columns, without and with a gap mark between them.
+/// The distance between adjacent events, in columns.
 const WIDE: Steps = Steps { near: 3, gap: 6 };
-/// The same for proofs that would not fit otherwise.
+/// Used if the diagram does not fit with [`WIDE`].
 const NARROW: Steps = Steps { near: 2, gap: 3 };
-/// The room kept for what was answered.
+/// Columns reserved for the result of an operation.
 const ANSWER: usize = 20;
-/// How many operations are drawn. A proof has at most six, and some have one for each replica.
-const LANES_MAX: usize = 8;
-/// The room for client and node.
-const WHO_MAX: usize = 12;
-/// The room for what was asked.
-const ASKED_MAX: usize = 22;
+/// The maximum number of operations drawn. A proof has at most six, or one for each replica.
+const ROWS_MAX: usize = 8;
+/// Maximum columns for the client and node.
+const CALLER_MAX: usize = 12;
+/// Maximum columns for the request.
+const REQUEST_MAX: usize = 22;
 /// How many further anomalies are named by one line each.
 const OTHERS_MAX: usize = 3;
 
-/// Whatever is known about the run around a counterexample.
+/// The data of the run in which a counterexample occurred.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Surroundings<'a> {
     pub(super) history: &'a History,
@@ -54,7 +53,7 @@ pub(super) fn section(anomalies: &[&Anomaly], total: u64, around: Surroundings<'
         format!("{} on \"{}\": {}", words::anomaly(first.kind), first.key, first.kind.meaning());
     let mut lines = vec![String::new()];
     lines.extend(wrapped("COUNTEREXAMPLE  ", &title));
-    let asked = operations.iter().filter(|it| it.client != ClientId::INITIAL).count();
+    let asked = operations.iter().filter(|op| op.client != ClientId::INITIAL).count();
     let mut smallest =
         format!("proven by {} of {}", units::count(asked as u64), in_all(around.history, asked));
     if !first.swaps.is_empty() {
@@ -73,7 +72,7 @@ pub(super) fn section(anomalies: &[&Anomaly], total: u64, around: Surroundings<'
     for sentence in &first.explanation {
         lines.extend(wrapped("  ", sentence));
     }
-    lines.extend(who_led(first, around));
+    lines.extend(circumstances(first, around));
     if let Some(recheck) = around.recheck {
         let opinion = match recheck.opinion {
             Opinion::Confirmed => "checked again by brute force: confirmed,",
@@ -86,8 +85,8 @@ pub(super) fn section(anomalies: &[&Anomaly], total: u64, around: Surroundings<'
     lines
 }
 
-/// How many operations a history has, with the final reads apart: `572 operations and 4 final reads`. If the
-/// proof needs all of them, they are one number.
+/// Formats the size of a history, such as `572 operations and 4 final reads`. Final reads are not
+/// named separately if the proof needs all operations.
 fn in_all(history: &History, needed: usize) -> String {
     if needed == history.client_operations() {
         return units::counted(needed as u64, "operation");
@@ -100,14 +99,14 @@ fn in_all(history: &History, needed: usize) -> String {
     }
 }
 
-/// Distances on the axis.
+/// The columns between two ticks, without and with a gap mark.
 #[derive(Clone, Copy)]
 struct Steps {
     near: usize,
     gap: usize,
 }
 
-/// The operations of an anomaly that the history has, by order of invocation.
+/// Returns the operations of an anomaly in order of invocation.
 fn operations<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Operation> {
     let mut ids: Vec<OperationId> = anomaly.operations.clone();
     ids.push(anomaly.culprit);
@@ -116,9 +115,9 @@ fn operations<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Operation>
     ids.iter().filter_map(|id| history.operations.get(id.0 as usize)).collect()
 }
 
-/// As many of them as have room, the culprit among them.
+/// Returns at most [`ROWS_MAX`] of the operations, always including the culprit.
 fn drawn<'a>(anomaly: &Anomaly, operations: &[&'a Operation]) -> Vec<&'a Operation> {
-    let mut drawn: Vec<&Operation> = operations.iter().take(LANES_MAX).copied().collect();
+    let mut drawn: Vec<&Operation> = operations.iter().take(ROWS_MAX).copied().collect();
     let culprit = operations.iter().find(|operation| operation.id == anomaly.culprit);
     if let Some(culprit) = culprit.filter(|culprit| drawn.iter().all(|one| one.id != culprit.id)) {
         drawn.pop();
@@ -127,7 +126,7 @@ fn drawn<'a>(anomaly: &Anomaly, operations: &[&'a Operation]) -> Vec<&'a Operati
     drawn
 }
 
-/// One moment on the axis.
+/// An invocation or completion on the axis.
 #[derive(Clone, Copy)]
 struct Tick {
     seq: u64,
@@ -142,9 +141,9 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], around: Surroundings<'_>) 
     let widest = |texts: &[String], max: usize| {
         texts.iter().map(|text| text.chars().count()).max().unwrap_or(0).min(max)
     };
-    let (who_width, asked_width) = (widest(&who, WHO_MAX).max(6), widest(&asked, ASKED_MAX));
+    let (who_width, asked_width) = (widest(&who, CALLER_MAX).max(6), widest(&asked, REQUEST_MAX));
     let label = |who: &str, asked: &str| {
-        let (who, asked) = (shortened(who, WHO_MAX), shortened(asked, ASKED_MAX));
+        let (who, asked) = (shortened(who, CALLER_MAX), shortened(asked, REQUEST_MAX));
         format!("  {who:who_width$}  {asked:asked_width$}  ")
     };
     let cluster = Cluster::of(around.history.header.nodes, around.events, around.faults);
@@ -156,7 +155,7 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], around: Surroundings<'_>) 
             words::nodes(&leaders).replace(" and ", " ")
         }
     };
-    // A fault that comes and goes between two ticks still belongs between them.
+    // Include faults that begin and end between two ticks.
     let in_force = |from, to| {
         let faults = faults::in_force(around.faults, from, to);
         let named = faults.iter().map(|fault| format!("{} {}", fault.id.0, fault.kind));
@@ -172,7 +171,7 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], around: Surroundings<'_>) 
 
     let mut lines = vec![format!("{}{}", label("", "seconds"), times(&ticks))];
     lines.push(format!("{}{}", label("", ""), scale(&ticks)));
-    // Where there is no room for their words, the sentences below have them.
+    // Omit a row whose labels do not fit. The sentences below the diagram have the same facts.
     if fault_runs.iter().any(|run| !run.text.is_empty()) && fit(&ticks, &fault_runs) {
         lines.push(format!("{}{}", label("", "fault"), context(&ticks, &fault_runs)));
     }
@@ -199,7 +198,7 @@ fn caller(operation: &Operation) -> String {
     }
 }
 
-/// What an operation asked for, in a few words.
+/// Formats the request of an operation.
 pub(super) fn asked(operation: &Operation) -> String {
     let weak = match &operation.op {
         Op::Read { consistency: Consistency::Session, .. } => "session ".to_string(),
@@ -211,7 +210,7 @@ pub(super) fn asked(operation: &Operation) -> String {
     format!("{is_final}{weak}{}", operation.op)
 }
 
-/// The value whose presence in a list proves or refutes: that of the culprit, if it wrote one.
+/// Returns the value that the culprit wrote, so that a list can be shown as with or without it.
 fn element(anomaly: &Anomaly, history: &History) -> Option<Value> {
     let mut op = &history.operations.get(anomaly.culprit.0 as usize)?.op;
     while let Op::Once { op: inner, .. } = op {
@@ -275,7 +274,7 @@ fn answered(operation: &Operation, element: Option<Value>) -> String {
     }
 }
 
-/// What the steps of a transaction saw, in their order.
+/// Formats the results of a transaction's steps.
 fn transacted(succeeded: bool, results: &[StepReply]) -> String {
     let seen = |result: &StepReply| match result {
         StepReply::Done => None,
@@ -295,7 +294,7 @@ fn transacted(succeeded: bool, results: &[StepReply]) -> String {
     }
 }
 
-/// The beginnings and certain ends of the operations, in the one order of the run.
+/// Returns a tick for each invocation and each definite completion, in the order of the history.
 fn ticks(operations: &[&Operation]) -> Vec<Tick> {
     let began = operations.iter().map(|operation| operation.invoked);
     let ended = operations
@@ -313,31 +312,31 @@ fn ticks(operations: &[&Operation]) -> Vec<Tick> {
     ticks
 }
 
-/// Neighboring ticks from which on the same holds.
-struct Run {
+/// Consecutive ticks that share one label, such as the name of the leader.
+struct Segment {
     first: usize,
     text: String,
 }
 
-fn runs(ticks: &[Tick], what: impl Fn(Micros, Micros) -> String) -> Vec<Run> {
-    let mut runs: Vec<Run> = Vec::new();
+fn runs(ticks: &[Tick], what: impl Fn(Micros, Micros) -> String) -> Vec<Segment> {
+    let mut runs: Vec<Segment> = Vec::new();
     for (index, tick) in ticks.iter().enumerate() {
         let next = ticks.get(index + 1).unwrap_or(tick);
         let text = what(tick.at, next.at);
         if runs.last().is_none_or(|run| run.text != text) {
-            runs.push(Run { first: index, text });
+            runs.push(Segment { first: index, text });
         }
     }
     runs
 }
 
-/// Gives every tick its column, far enough apart for what is written between them.
-fn place(ticks: &mut [Tick], steps: Steps, contexts: &[&[Run]]) {
+/// Assigns a column to every tick, leaving room for the labels of the segments.
+fn place(ticks: &mut [Tick], steps: Steps, contexts: &[&[Segment]]) {
     for index in 1..ticks.len() {
         let step = if ticks[index].gap_before { steps.gap } else { steps.near };
         let mut column = ticks[index - 1].column + step;
         for runs in contexts {
-            // A run that ends here must have had the room for its words.
+            // Leave room for the label of the segment that ends here.
             let ends_here = runs.iter().position(|run| run.first == index);
             if let Some(before) = ends_here.and_then(|next| next.checked_sub(1)) {
                 let run = &runs[before];
@@ -348,9 +347,9 @@ fn place(ticks: &mut [Tick], steps: Steps, contexts: &[&[Run]]) {
     }
 }
 
-/// Whether every run has the room for its words.
-fn fit(ticks: &[Tick], runs: &[Run]) -> bool {
-    let room = |pair: &[Run]| ticks[pair[1].first].column - ticks[pair[0].first].column;
+/// Whether every segment has room for its label.
+fn fit(ticks: &[Tick], runs: &[Segment]) -> bool {
+    let room = |pair: &[Segment]| ticks[pair[1].first].column - ticks[pair[0].first].column;
     runs.windows(2).all(|pair| pair[0].text.chars().count() < room(pair))
 }
 
@@ -358,7 +357,7 @@ fn width(ticks: &[Tick]) -> usize {
     ticks.last().map_or(0, |last| last.column + 1)
 }
 
-/// Seconds above the ticks, as many as have room.
+/// Renders the times above the ticks, skipping those that do not fit.
 fn times(ticks: &[Tick]) -> String {
     let mut line = String::new();
     for tick in ticks {
@@ -380,7 +379,7 @@ fn scale(ticks: &[Tick]) -> String {
     line.into_iter().collect()
 }
 
-fn context(ticks: &[Tick], runs: &[Run]) -> String {
+fn context(ticks: &[Tick], runs: &[Segment]) -> String {
     let mut line = vec![' '; width(ticks)];
     for (index, run) in runs.iter().enumerate() {
         if run.text.is_empty() {
@@ -390,24 +389,23 @@ fn context(ticks: &[Tick], runs: &[Run]) -> String {
         let next = runs.get(index + 1).map(|next| ticks[next.first].column);
         let end = next.unwrap_or(line.len());
         line[first..end].fill('.');
-        // The last may reach beyond the axis; any other is cut short by the next.
+        // Only the last label may extend beyond the axis.
         let room = next.map_or(run.text.chars().count(), |next| next - first);
-        for (place, glyph) in run.text.chars().take(room).enumerate() {
-            line.resize(line.len().max(first + place + 1), ' ');
-            line[first + place] = glyph;
+        for (offset, glyph) in run.text.chars().take(room).enumerate() {
+            line.resize(line.len().max(first + offset + 1), ' ');
+            line[first + offset] = glyph;
         }
     }
     line.into_iter().collect()
 }
 
-/// The bar of an operation from its beginning to its certain end; one that may still happen has
-/// an arrow for an end.
+/// Renders the bar of an operation. It ends with an arrow if the outcome is unknown.
 fn bar(operation: &Operation, ticks: &[Tick]) -> String {
     let column = |seq: u64| ticks.iter().find(|tick| tick.seq == seq).map(|tick| tick.column);
     let first = column(operation.invoked.seq).unwrap_or(0);
     let end = operation.ended().and_then(column);
     let mut line = vec![' '; width(ticks)];
-    // A broken file may end an operation before it began; the bar then stands at its beginning.
+    // A damaged file may have a completion before its invocation.
     let last = end.unwrap_or(line.len() - 1).max(first);
     line[first..=last].fill('=');
     line[first] = '[';
@@ -426,8 +424,8 @@ fn mark_gaps(line: &mut [char], ticks: &[Tick]) {
     }
 }
 
-/// Which faults were in force and who led when the violated operation began.
-fn who_led(anomaly: &Anomaly, around: Surroundings<'_>) -> Vec<String> {
+/// Describes the faults and leaders at the invocation of the culprit.
+fn circumstances(anomaly: &Anomaly, around: Surroundings<'_>) -> Vec<String> {
     let Some(culprit) = around.history.operations.get(anomaly.culprit.0 as usize) else {
         return Vec::new();
     };
@@ -459,10 +457,10 @@ fn who_led(anomaly: &Anomaly, around: Surroundings<'_>) -> Vec<String> {
             false => "first seen leading",
         };
         let mut later = vec![(moment, format!("{next} was {seen} at {}", units::moment(moment)))];
-        // At the end of a run everybody stops leading.
+        // Ignore the shutdown at the end of the run.
         let end = around.history.operations.iter().map(|operation| operation.invoked.at).max();
         later.extend(leaders.iter().filter_map(|leader| {
-            let moment = cluster.stopped_leading(*leader, at).filter(|it| Some(*it) < end)?;
+            let moment = cluster.stopped_leading(*leader, at).filter(|stop| Some(*stop) < end)?;
             Some((moment, format!("{leader} stopped leading at {}", units::moment(moment))))
         }));
         later.sort();
@@ -479,7 +477,7 @@ fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> 
     }
     let verb = if total == 2 { "was" } else { "were" };
     let mut lines = vec![format!("  {} more {verb} found:", units::count(total - 1))];
-    // Two checkers may list the same anomaly. The first of each other kind comes first, and is explained.
+    // Two checkers may list the same anomaly. List and explain the first of each other kind first.
     let mut seen = BTreeSet::new();
     let distinct = anomalies.iter().filter(|anomaly| seen.insert((anomaly.kind, anomaly.culprit)));
     let mut kinds = BTreeSet::new();
@@ -552,7 +550,7 @@ mod tests {
     }
 
     #[test]
-    fn two_leaders_of_one_moment_stand_above_the_lanes() {
+    fn two_simultaneous_leaders_are_shown_above_the_operations() {
         let mut tape = Tape::new("register", 3);
         tape.write(0, 1, "r0", 1, 2_500_000, 2_501_000);
         tape.read(2, 3, "r0", None, 2_600_000, 2_601_000);
@@ -578,7 +576,7 @@ mod tests {
     }
 
     #[test]
-    fn more_operations_than_lanes_fit_and_keep_the_culprit() {
+    fn a_long_proof_is_cut_but_keeps_the_culprit() {
         let mut tape = Tape::new("register", 3);
         for step in 0..12 {
             let (client, from) = (1_000 + step as u32, 1_000_000 + step * 2_000_000);

@@ -1,11 +1,12 @@
-//! The section COVERAGE: how many faults took effect, by the role of the victim and by what the
-//! cluster was doing. There is one for a run that is shown in full, and one for all tests of a suite.
+//! The section COVERAGE: how many faults took effect, by the role of the victim and the state of
+//! the cluster.
 
 use super::table;
 use crate::record::{ClusterState, CoverageRecord, VictimRole};
 use crate::units;
 
-/// The roles that a fault can be aimed at; the others are shown where they happened.
+/// Roles that always get a row, because a fault can select them. Others get one only if they
+/// occurred.
 const AIMED_AT: [VictimRole; 2] = [VictimRole::Leader, VictimRole::Follower];
 
 /// The table; empty if no fault was planned.
@@ -57,7 +58,7 @@ mod tests {
     use crate::record::CoverageCell;
 
     #[test]
-    fn what_never_happened_to_a_leader_or_a_follower_has_a_place() {
+    fn leader_and_follower_have_a_row_even_without_faults() {
         let cells = vec![CoverageCell {
             victim: VictimRole::Leader,
             cluster: ClusterState::Steady,

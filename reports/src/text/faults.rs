@@ -1,4 +1,4 @@
-//! The section FAULTS: what was injected, whom it hit, whether it bit, and what it cost.
+//! The section FAULTS: each fault with its victims, its evidence and its cost.
 
 use splitbrain_workloads::history::Micros;
 
@@ -8,13 +8,13 @@ use crate::measure::schedule;
 use crate::record::{Effect, FaultRecord, OnLinks, RunRecord};
 use crate::units;
 
-/// How many links are named before the rest is only counted.
+/// The maximum number of links that are named.
 const LINKS_MAX: usize = 6;
 
-/// Where no write was sent that could have shown whether writes stopped or came back.
+/// Shown if no write was sent that could have shown an outage or its end.
 const NOT_KNOWN: &str = "not known";
 
-/// The table of faults in order of their beginning, under each its effect.
+/// Renders the faults in order of their start, each followed by its evidence.
 pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     if run.faults.is_empty() {
         return vec![String::new(), "FAULTS  none were planned".to_string()];
@@ -23,7 +23,7 @@ pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String
     let title = format!("FAULTS  {seen} of {} took effect", units::count(planned));
     let mut faults: Vec<&FaultRecord> = run.faults.iter().collect();
     let began = |fault: &FaultRecord| fault.requested.or(fault.in_force);
-    // What never began stands last, and the numbers are those of the plan.
+    // Faults that never began come last.
     faults.sort_by_key(|fault| (began(fault).is_none(), began(fault), fault.id));
     let rows: Vec<Vec<String>> = faults.iter().map(|fault| row(run, fault, detail)).collect();
     let header = ["#", "fault", "hit", "active", "writes stopped", "nodes back", "lost"];
@@ -39,11 +39,12 @@ pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String
     lines
 }
 
-/// What the columns mean where a number or a word in them asks for it.
+/// Renders footnotes for the cells that need one.
 fn columns(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let mut lines = Vec::new();
     let services = run.faults.iter().filter(|fault| fault.unavailable.is_none());
-    let services = detail.map(|detail| services.map(|it| recovery::service(&detail.history, it)));
+    let services =
+        detail.map(|detail| services.map(|fault| recovery::service(&detail.history, fault)));
     let unwatched = services.into_iter().flatten().find_map(|service| match service {
         Service::NotWatched { last_asked, .. } => Some(last_asked),
         _ => None,
@@ -67,7 +68,7 @@ fn columns(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     lines
 }
 
-/// How well the times of the plan were kept: whoever runs a plan again wants to know.
+/// Describes how far the faults were from their planned times, which matters for a replay.
 fn timing(run: &RunRecord) -> Vec<String> {
     let Some(kept) = schedule::kept(run.load_began, &run.faults) else { return Vec::new() };
     let most = units::duration(kept.most);
@@ -112,7 +113,7 @@ fn row(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> Vec<
     ]
 }
 
-/// The record holds a time or nothing; the history tells which nothing it is.
+/// Formats the outage of a fault. If the record has no length, the history gives the reason.
 fn stopped(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
     match (fault.unavailable, detail.map(|detail| recovery::service(&detail.history, fault))) {
         (Some(time), _) => units::duration(time),
@@ -165,14 +166,14 @@ fn effect(fault: &FaultRecord) -> Vec<String> {
     lines
 }
 
-/// The faults in force at some moment of a stretch, both ends included: for the counterexample.
+/// Returns the faults that were in force at some time from `from` to `to`, inclusive.
 pub(super) fn in_force(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<&FaultRecord> {
     let began = |fault: &&FaultRecord| fault.in_force.is_some_and(|in_force| in_force <= to);
     let over = |fault: &&FaultRecord| fault.healed.is_some_and(|healed| healed <= from);
     faults.iter().filter(began).filter(|fault| !over(fault)).collect()
 }
 
-/// What was in force at a moment, in words; where nothing was, what came next.
+/// Describes the faults in force at time `at`, or else the next or the previous one.
 pub(super) fn at(faults: &[FaultRecord], at: Micros) -> String {
     let since = |fault: &FaultRecord| {
         units::duration(Micros(at.0.abs_diff(fault.in_force.unwrap_or(at).0)))
@@ -202,7 +203,7 @@ pub(super) fn at(faults: &[FaultRecord], at: Micros) -> String {
     }
 }
 
-/// The fault whose heal was the last before a moment, and when that was.
+/// Returns the last fault that was healed before `at`, with the time of its heal.
 fn last_healed(faults: &[FaultRecord], at: Micros) -> Option<(Micros, &FaultRecord)> {
     let healed = faults.iter().filter_map(|fault| Some((fault.healed?, fault)));
     healed.filter(|(healed, _)| *healed <= at).max_by_key(|(healed, _)| *healed)
@@ -213,7 +214,8 @@ mod tests {
     use super::*;
     use crate::samples::{Tape, fault, release_gate};
 
-    /// A set whose elements were used up while two faults were in force, planned in another order.
+    /// A run whose workload stopped writing during the faults. The faults began in the reverse
+    /// order of the plan.
     fn used_up() -> (RunRecord, RunDetail) {
         let (suite, _) = release_gate();
         let mut run = suite.runs[0].clone();
@@ -230,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_asked_for_is_not_known_and_faults_stand_in_order_of_their_beginning() {
+    fn faults_are_sorted_by_start_and_an_unobserved_outage_is_unknown() {
         let (run, detail) = used_up();
         let lines = section(&run, Some(&detail));
         assert!(lines.iter().all(|line| line.chars().count() <= crate::text::WIDTH));
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn links_are_said_to_be_what_was_done_to_them() {
+    fn links_are_labelled_with_their_state() {
         let line = |on_links| {
             let mut fault = fault(1, "some", &[1], 0, 1);
             (fault.links, fault.on_links) = (vec!["n1->n2".into()], on_links);
@@ -266,11 +268,11 @@ mod tests {
     }
 
     #[test]
-    fn what_the_target_failed_to_do_stands_under_its_fault_with_the_help() {
+    fn a_failure_of_the_target_is_shown_below_its_fault() {
         let mut fault = fault(1, "kill", &[1], 0, 1);
         fault.failure = Some("n1 did not answer for 15 s\n  = help: see its log".to_string());
         let lines = effect(&fault);
-        let told: Vec<&str> = lines.iter().skip(2).map(|line| line.trim()).collect();
-        assert_eq!(told, ["FAILED: n1 did not answer for 15 s", "= help: see its log"]);
+        let shown: Vec<&str> = lines.iter().skip(2).map(|line| line.trim()).collect();
+        assert_eq!(shown, ["FAILED: n1 did not answer for 15 s", "= help: see its log"]);
     }
 }

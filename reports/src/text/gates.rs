@@ -1,4 +1,4 @@
-//! The sections CHECKERS, GATES and EVIDENCE: what was judged, by which rule, and what was seen.
+//! The sections CHECKERS, GATES and EVIDENCE: each rule and its result.
 
 use std::cmp::Ordering;
 
@@ -8,8 +8,7 @@ use super::{table, words};
 use crate::record::{GateOutcome, GateRecord, RunRecord, RunResult, Sufficiency};
 use crate::units;
 
-/// What each checker says of the history, one line each and the reason in full.
-/// With `counts` also what each of them counted.
+/// Renders the verdict and summary of each checker, and with `counts` also its counters.
 pub(super) fn checkers(judgements: &[Judgement], counts: bool) -> Vec<String> {
     if judgements.is_empty() {
         return Vec::new();
@@ -20,11 +19,11 @@ pub(super) fn checkers(judgements: &[Judgement], counts: bool) -> Vec<String> {
         let verdict = judgement.verdict.to_string();
         let first = format!("  {:widest$}  {verdict:7}  ", judgement.checker);
         let found = words::all(&judgement.found);
-        // A checker without words of its own lists names and numbers; once is enough.
+        // Do not print the counts twice if the summary consists of them.
         let is_list = !found.is_empty() && judgement.summary == by_name(judgement);
         lines.extend(table::wrapped(&first, if is_list { &found } else { &judgement.summary }));
         let indent = " ".repeat(first.len());
-        // What was counted and is not there says nothing; summary.json has it.
+        // Leave out counters that are zero.
         let counted = judgement.counts.iter().filter(|(_, number)| counts && **number > 0);
         let counted: Vec<_> =
             counted.map(|(name, number)| format!("{name} {}", units::count(*number))).collect();
@@ -58,18 +57,19 @@ pub(super) fn checkers(judgements: &[Judgement], counts: bool) -> Vec<String> {
     lines
 }
 
-/// What was found as checkers put it: `2 stale-read, 1 phantom`.
+/// Formats the anomalies as a checker's default summary does: `2 stale-read, 1 phantom`.
 fn by_name(judgement: &Judgement) -> String {
     let found = judgement.found.iter().map(|(kind, number)| format!("{number} {kind}"));
     found.collect::<Vec<_>>().join(", ")
 }
 
-/// The gates and the evidence without which the run would have passed.
+/// Renders only the gates and evidence that kept the run from passing.
 pub(super) fn not_held(run: &RunRecord) -> Vec<String> {
     let mut lines = table_of(run, run.gates.iter().filter(|gate| gate.is_missed()));
     let missing = run.evidence.iter().filter(|question| question.is_missed());
-    let rows: Vec<Vec<String>> =
-        missing.map(|it| [&it.name, &it.rule, &it.observed].map(Clone::clone).to_vec()).collect();
+    let rows: Vec<Vec<String>> = missing
+        .map(|missed| [&missed.name, &missed.rule, &missed.observed].map(Clone::clone).to_vec())
+        .collect();
     if !rows.is_empty() {
         lines.extend([String::new(), "EVIDENCE  not enough to pass".to_string()]);
         lines.extend(table::folded(&["evidence", "required", "found"], &rows));
@@ -87,7 +87,7 @@ fn table_of<'r>(run: &RunRecord, gates: impl Iterator<Item = &'r GateRecord>) ->
         .map(|gate| {
             let outcome = match gate.outcome {
                 GateOutcome::Held => "held",
-                // The result is met, so what is broken is what was to break.
+                // The run passed, so the suite expected this gate to break.
                 GateOutcome::Broken if run.result == RunResult::Pass => "broken, as predicted",
                 GateOutcome::Broken => "BROKEN",
                 GateOutcome::NotMeasured if gate.is_implicit => "not measured",
@@ -142,9 +142,9 @@ mod tests {
     fn two_checkers_that_count_lost_writes_differently_are_told_apart() {
         let all = judgement("linearizable", Verdict::Fail, "", &[lost_write(0, "s/")]);
         let acknowledged = judgement("lost-write", Verdict::Pass, "none is lost", &[]);
-        let told = |judgements: &[Judgement]| checkers(judgements, false).join(" ");
-        assert!(told(&[all.clone(), acknowledged]).contains("that nobody acknowledged"));
+        let rendered = |judgements: &[Judgement]| checkers(judgements, false).join(" ");
+        assert!(rendered(&[all.clone(), acknowledged]).contains("that nobody acknowledged"));
         let same = judgement("lost-write", Verdict::Fail, "one", &[lost_write(0, "s/")]);
-        assert!(!told(&[all, same]).contains("that nobody acknowledged"));
+        assert!(!rendered(&[all, same]).contains("that nobody acknowledged"));
     }
 }

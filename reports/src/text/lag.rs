@@ -8,20 +8,20 @@ use crate::measure::lag::{self, Lag};
 use crate::record::RunRecord;
 use crate::units;
 
-/// What is less can be the time between two questions for the status.
-const LEAST: Micros = Micros(100_000);
+/// A shorter lag may be only the interval between two status polls.
+const LAG_MIN: Micros = Micros(100_000);
 
 /// One row for each node; nothing if no node was behind.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let load = Window { from: run.load_began, to: Micros(run.load_began.0 + run.load.0) };
     let lags = lag::by_node(&detail.events, load);
-    if lags.values().all(|lag| lag.behind < LEAST) {
+    if lags.values().all(|lag| lag.behind < LAG_MIN) {
         return Vec::new();
     }
     let read = lag::read(&detail.history);
     let or_none = |text: Option<String>| text.unwrap_or("-".to_string());
     let rows = lags.iter().map(|(node, Lag { behind, at, positions, says })| {
-        let was_behind = *behind >= LEAST;
+        let was_behind = *behind >= LAG_MIN;
         vec![
             node.to_string(),
             or_none(was_behind.then(|| units::duration(*behind))),

@@ -1,13 +1,10 @@
-//! What people read: plain text, a pure function of the records and of the columns that there are.
+//! Text reports: pure functions of the records and the width of the screen.
 //!
-//! One file per section, in the order in which they appear: `summary`, `gates`,
-//! `operations`, `timeline`, `faults`, `coverage`, `lanes` (the counterexample), `next`.
-//! [`suite`] puts them together for `report`, [`brief`] what fits on a screen for `run`, [`checked`] and [`modelled`] for `check`;
-//! [`progress`] is for the lines on stderr while a suite runs. Words for records are chosen in `words`, glyphs
-//! and colors in `theme`. A section is built in the full character set and without color;
-//! `theme` turns the finished text into what the reader can show, so neither can move a column.
+//! [`suite`] renders the full report, [`brief`] the one screen that `run` prints, and [`progress`]
+//! the lines on stderr during a run. Each section of a report has its own file. Sections produce
+//! plain Unicode; `theme` then applies the character set and colors without moving a column.
 //!
-//! The text is for people and changes when a better one is found; programs read `summary.json`.
+//! The text is for people and may change. Programs should read `summary.json`.
 
 mod brief;
 mod checked;
@@ -60,7 +57,7 @@ pub(crate) use timeline::window as load_and_heal;
 /// The columns of a report in a file or a pipe. Commands and paths can be longer there.
 pub const WIDTH: usize = 100;
 
-/// What a run's folder holds beside its record, for timeline and counterexample.
+/// The history and events of a run, which the timeline and the counterexample need.
 #[derive(Clone, Debug)]
 pub struct RunDetail {
     /// `history.jsonl`.
@@ -69,19 +66,19 @@ pub struct RunDetail {
     pub events: Vec<EventRecord>,
 }
 
-/// The report of a suite: in the file that `run` leaves and again by `report`, byte for byte the same.
+/// Renders the full report of a suite. `run` saves it, and `report` prints the same bytes.
 ///
-/// `detail` is asked once for each run whose sections need it. `None`, for a run that never
-/// started or whose files are gone, leaves out timeline and lanes and says so.
+/// `detail` loads the files of a run. If it returns `None`, the report says that the timeline is
+/// missing.
 pub fn suite(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
     style: &Style,
 ) -> String {
-    written(suite, None, detail, style)
+    full_report(suite, None, detail, style)
 }
 
-/// What fits on a screen: of a suite that passed what was proven, of another one what went wrong.
+/// Renders the one-screen summary of a suite.
 pub fn brief(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
@@ -90,28 +87,28 @@ pub fn brief(
     theme::finish(&brief::lines(suite, detail), style)
 }
 
-/// A suite that has not come to its end, or never will: what is known of why.
+/// The state of a suite that is still running, or whose harness was killed.
 #[derive(Clone, Debug)]
 pub struct Unfinished {
-    /// The process that runs it or did, where that is known.
+    /// The process id of its harness, if known.
     pub process: Option<u32>,
-    /// Whether it still does.
+    /// Whether that process is still running.
     pub alive: bool,
-    /// The folders of runs that began and did not end, in that of the suite.
+    /// The directories of the runs that began and did not end, relative to the suite's directory.
     pub begun: Vec<String>,
 }
 
-/// The report of a suite whose summary is that of the runs done so far.
+/// Renders the report of the runs that an unfinished suite has completed.
 pub fn unfinished(
     suite: &SuiteRecord,
     unfinished: &Unfinished,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
     style: &Style,
 ) -> String {
-    written(suite, Some(unfinished), detail, style)
+    full_report(suite, Some(unfinished), detail, style)
 }
 
-fn written(
+fn full_report(
     suite: &SuiteRecord,
     unfinished: Option<&Unfinished>,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
@@ -129,7 +126,7 @@ fn written(
     lines.extend(verdict.iter().cloned());
     lines.extend(summary::runs(suite));
     lines.extend(summary::canaries(suite));
-    lines.extend(proofs_covered(suite));
+    lines.extend(total_coverage(suite));
     for run in in_reading_order(suite) {
         lines.extend(run::block(suite, run, detail));
     }
@@ -138,24 +135,22 @@ fn written(
         lines.extend(verdict.into_iter().skip(1));
     }
     lines.extend(next::again(suite));
-    // It has no exit code before it has ended.
     if unfinished.is_none() {
         lines.extend(next::exit(suite.exit_code, &suite.exit_reason));
     }
     theme::finish(&lines, style)
 }
 
-/// What the faults of all proofs came to; the only run of a suite says it in its own block.
-fn proofs_covered(suite: &SuiteRecord) -> Vec<String> {
-    let proofs = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
-    // One proof that is shown whole says it by itself.
-    let mut covered = proofs.clone().filter(|run| !run.coverage.is_empty());
+/// Renders the fault coverage of all tests together, unless a single run's block already shows it.
+fn total_coverage(suite: &SuiteRecord) -> Vec<String> {
+    let tests = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
+    let mut covered = tests.clone().filter(|run| !run.coverage.is_empty());
     let (only, another) = (covered.next(), covered.next());
-    let said = only.is_some_and(|only| only.result != RunResult::Pass) && another.is_none();
-    if suite.runs.len() == 1 || said {
+    let is_shown = only.is_some_and(|only| only.result != RunResult::Pass) && another.is_none();
+    if suite.runs.len() == 1 || is_shown {
         return Vec::new();
     }
-    coverage::section(&fault_coverage::sum(proofs.map(|run| &run.coverage[..])))
+    coverage::section(&fault_coverage::sum(tests.map(|run| &run.coverage[..])))
 }
 
 /// The counterexample of a run alone, for a file of its own; `None` without an anomaly.
@@ -164,7 +159,7 @@ pub fn counterexample(run: &RunRecord, detail: &RunDetail, style: &Style) -> Opt
     (!lines.is_empty()).then(|| theme::finish(&lines, style))
 }
 
-/// What went wrong stands last, where the eye is when a long text has scrolled by.
+/// Puts failed runs last, where the reader looks after a long report has scrolled by.
 fn in_reading_order(suite: &SuiteRecord) -> Vec<&RunRecord> {
     let mut runs: Vec<&RunRecord> = suite.runs.iter().collect();
     runs.sort_by_key(|run| run.result);

@@ -1,5 +1,5 @@
-//! The text of `splitbrain check FILE` for a history that a model judges and no workload knows. Its
-//! calls have no lanes; the few that prove something are listed with their lines in the file.
+//! The report of `splitbrain check FILE` for a history that only a sequential model can judge. The
+//! operations of a counterexample are listed with their line numbers in the file.
 
 use splitbrain_workloads::judge::{ExplainedCall, Explanation};
 use splitbrain_workloads::verdict::Verdict;
@@ -7,7 +7,7 @@ use splitbrain_workloads::verdict::Verdict;
 use super::{Style, next, table, theme};
 use crate::units;
 
-/// A history that a model judges, and what was found out.
+/// The input of the report on a history that a model judged.
 #[derive(Clone, Copy, Debug)]
 pub struct Modelled<'a> {
     /// The history's file, as the command line named it.
@@ -18,21 +18,21 @@ pub struct Modelled<'a> {
     pub model: &'a str,
     /// How many operations it has.
     pub operations: usize,
-    /// What was found out.
+    /// The verdict.
     pub verdict: Verdict,
     /// The verdict in a sentence.
     pub sentence: &'a str,
     /// Why no order exists, if none does.
     pub explanation: Option<&'a Explanation>,
-    /// What was written beside the report: a name of at most ten letters, and what it is.
+    /// The files that the command wrote: a label of at most ten letters, and a description.
     pub written: &'a [(&'static str, String)],
     /// The exit code of the command.
     pub exit_code: u8,
-    /// The exit code in words.
+    /// The reason for the exit code.
     pub exit_reason: &'a str,
 }
 
-/// The report of a check by a model.
+/// Renders the report on a history that a model judged.
 pub fn modelled(modelled: &Modelled<'_>, style: &Style) -> String {
     let word = match modelled.verdict {
         Verdict::Pass => "PASS",
@@ -55,15 +55,15 @@ pub fn modelled(modelled: &Modelled<'_>, style: &Style) -> String {
         let count = units::counted(explanation.calls.len() as u64, "operation");
         lines.push(format!("COUNTEREXAMPLE  proven by {count} of {operations}"));
         lines.push(String::new());
-        let places: Vec<String> = explanation.calls.iter().map(place).collect();
-        let [places_wide, clients_wide] = [
-            places.iter().map(String::len).max().unwrap_or(0),
+        let ranges: Vec<String> = explanation.calls.iter().map(line_range).collect();
+        let [range_width, client_width] = [
+            ranges.iter().map(String::len).max().unwrap_or(0),
             explanation.calls.iter().map(|call| call.client.len()).max().unwrap_or(0),
         ];
-        for (call, place) in explanation.calls.iter().zip(&places) {
+        for (call, line_range) in explanation.calls.iter().zip(&ranges) {
             let mark = if call.is_refused { ">" } else { " " };
             let who = &call.client;
-            let first = format!("{mark} {place:places_wide$}  {who:clients_wide$}  ");
+            let first = format!("{mark} {line_range:places_wide$}  {who:clients_wide$}  ");
             lines.extend(table::wrapped(&first, &call.text));
         }
         lines.push(String::new());
@@ -75,7 +75,7 @@ pub fn modelled(modelled: &Modelled<'_>, style: &Style) -> String {
     theme::finish(&lines, style)
 }
 
-fn place(call: &ExplainedCall) -> String {
+fn line_range(call: &ExplainedCall) -> String {
     match call.ended {
         Some(ended) => format!("line {}-{ended}", call.began),
         None => format!("line {} on", call.began),

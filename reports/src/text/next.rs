@@ -1,4 +1,4 @@
-//! The section NEXT: lines to copy, and the last line, which says the exit code.
+//! The section NEXT with commands to copy, and the last line with the exit code.
 
 use splitbrain_workloads::verdict::Verdict;
 
@@ -8,13 +8,13 @@ use crate::measure::shown::shown;
 use crate::record::{RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
-/// Where to look and what to type after a run that did not come out as expected, or a canary.
+/// Renders the commands for investigating a failed run or a canary.
 pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     let folder = words::folder(suite, run);
     let mut lines = vec![String::new(), "NEXT".to_string()];
     lines.extend(page::command("  check again   ", &format!("splitbrain check {folder}")));
     lines.extend(page::command("  run again     ", &format!("splitbrain replay {folder}")));
-    // Few operations do not always prove it, and then there is no file of them.
+    // Not every anomaly has a minimal history.
     if let Some(recheck) = run.recheck.as_ref().filter(|recheck| !recheck.file.is_empty()) {
         lines.extend(page::command(
             "  check proof   ",
@@ -47,10 +47,10 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     lines
 }
 
-/// So much of a hash tells two suites apart.
+/// The number of hex digits shown of a suite's hash.
 const HASH_SHOWN: usize = 12;
 
-/// What ran, how to run it again and where everything is that is known of it.
+/// Renders the command that repeats the suite and the one that prints its full report.
 pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
     let SuiteRecord { command, seed, version, directory, took, .. } = suite;
     // Those that repeat a recorded run take its seed.

@@ -1,4 +1,4 @@
-//! The section OPERATIONS: how many of each kind ended how, how fast, and why not.
+//! The section OPERATIONS: outcomes, latencies and error reasons by kind of operation.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,7 @@ use super::table;
 use crate::record::{LatencyRecord, RunRecord};
 use crate::units;
 
-/// The table of operations by kind and of all together, whose latencies gates compare; then what kept
-/// the others from ending well.
+/// Renders one row for each kind, a total whose latencies the gates use, and the error reasons.
 pub(super) fn section(run: &RunRecord) -> Vec<String> {
     let mut lines = vec![String::new(), format!("OPERATIONS  {}", load(run))];
     if run.operations.is_empty() {
@@ -19,7 +18,7 @@ pub(super) fn section(run: &RunRecord) -> Vec<String> {
     }
     let row = |name: &str, [ok, fail, info]: [u64; 3], times: [Option<Micros>; 3]| {
         let [ok_count, fail, info] = [ok, fail, info].map(units::count);
-        let [p50, p99, max] = times.map(|it| it.map_or("-".to_string(), units::duration));
+        let [p50, p99, max] = times.map(|time| time.map_or("-".to_string(), units::duration));
         vec![name.to_string(), ok_count, fail, info, units::rate(ok, run.load), p50, p99, max]
     };
     let mut rows: Vec<Vec<String>> = Vec::new();
@@ -39,7 +38,7 @@ pub(super) fn section(run: &RunRecord) -> Vec<String> {
     lines
 }
 
-/// The clients and their load in words.
+/// Describes the load: clients, rate, duration and timeout.
 pub(super) fn load(run: &RunRecord) -> String {
     let pace = match run.rate {
         Some(rate) => format!("{}/s planned", units::count(rate.into())),

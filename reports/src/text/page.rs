@@ -47,22 +47,18 @@ pub fn fitted(text: &str) -> String {
 /// Breaks a line at blanks, and within a word only if the word alone is wider than the screen.
 pub(super) fn fit(line: &str) -> Vec<String> {
     let Some(limit) = COLUMNS.get() else { return vec![line.to_string()] };
-    let blanks = |line: &str| line.len() - line.trim_start_matches(' ').len();
-    let indent = (blanks(line) + HANGING_INDENT).min(limit / 2);
-    let mut lines = Vec::new();
-    let mut rest = line.trim_end().to_string();
-    while let Some((end, _)) = rest.char_indices().nth(limit) {
-        let blank = rest.as_bytes()[..=end].iter().rposition(|byte| *byte == b' ');
-        let (head, tail) = rest.split_at(blank.filter(|at| *at > blanks(&rest)).unwrap_or(end));
-        if !head.trim().is_empty() {
-            lines.push(head.trim_end().to_string());
-        }
-        let tail = tail.trim_start();
-        let next_word = tail.split(' ').next().map_or(0, length);
-        rest = " ".repeat(indent.min(limit.saturating_sub(next_word))) + tail;
+    if length(line.trim_end()) <= limit {
+        return vec![line.trim_end().to_string()];
     }
-    lines.push(rest);
-    lines
+    let blanks = line.len() - line.trim_start_matches(' ').len();
+    // Indent less rather than break a word, such as a path, that fits on a line of its own.
+    let longest = line.split(' ').map(length).filter(|word| *word <= limit).max().unwrap_or(0);
+    let indent = " ".repeat((blanks + HANGING_INDENT).min(limit / 2).min(limit - longest));
+    let options = textwrap::Options::new(limit)
+        .subsequent_indent(&indent)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    let lines = textwrap::wrap(line, options).into_iter();
+    lines.filter(|line| !line.trim().is_empty()).map(Into::into).collect()
 }
 
 /// A shell command after a label. If it is too long for the screen, it continues after a backslash,

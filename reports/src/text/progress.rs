@@ -1,5 +1,5 @@
-//! The lines on stderr while a suite runs: one where something begins or ends, none in between,
-//! so that the log of a CI job stays short. Pure; `harness` prints them.
+//! The lines on stderr while a suite runs. There is one for each start or end of something, so that
+//! the log of a CI job stays short.
 //!
 //! Times in brackets count from the start of the run, as in its report.
 
@@ -47,7 +47,7 @@ pub fn fault(
     one(format!("{}  fault {}  {kind}{hit}  {step}   {ok} ok", clock(at), id.0), style)
 }
 
-/// Something has no explanation: `[   3.2 s]  violation  stale-read: read r1 saw 5, ...`.
+/// The live check found a violation: `[   3.2 s]  violation  stale-read: read r1 saw 5, ...`.
 pub fn violation(at: Micros, kind: AnomalyKind, what: &str, style: &Style) -> String {
     one(format!("{}  violation  {kind}: {what}", clock(at)), style)
 }
@@ -83,7 +83,7 @@ pub fn run_ends(run: &RunRecord, took: Micros, style: &Style) -> String {
     }
 }
 
-/// The same above a bar, which has said the rest: `FAIL        leader-killed  found 1 lost write`.
+/// A short form for use above the progress bar: `FAIL        leader-killed  found 1 lost write`.
 pub fn run_ended_badly(run: &RunRecord, style: &Style) -> String {
     let what = match run.result {
         RunResult::Fail => format!("found {}", words::finding(run)),
@@ -96,7 +96,7 @@ fn clock(at: Micros) -> String {
     format!("[{:>6.1} s]", at.as_secs_f64())
 }
 
-/// One line without its newline, which whoever prints adds.
+/// Styles one line, and returns it without a newline.
 fn one(line: String, style: &Style) -> String {
     theme::finish(&[line], style).trim_end().to_string()
 }
@@ -107,7 +107,7 @@ mod tests {
     use crate::samples;
 
     #[test]
-    fn progress_is_one_short_line_for_each_edge() {
+    fn each_event_is_one_short_line() {
         let style = Style::default();
         let (suite, _) = samples::release_gate();
         let run = &suite.runs[0];
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_was_not_met_says_why_at_once() {
+    fn a_failed_run_prints_its_reason() {
         let (suite, _) = samples::lost_write_on_raft();
         let line = run_ends(&suite.runs[0], Micros(9_000_000), &Style::default());
         insta::assert_snapshot!(line, @"

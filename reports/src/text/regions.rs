@@ -1,4 +1,4 @@
-//! The section REGIONS: how far nodes were from each other, and what a write paid for that.
+//! The section REGIONS: the distances between regions, and the write latency that they caused.
 
 use super::{RunDetail, table};
 use crate::measure::cluster::Cluster;
@@ -6,8 +6,7 @@ use crate::measure::regions::{at_least, writes};
 use crate::record::RunRecord;
 use crate::units;
 
-/// One row for each region in which a leader was and each in which nodes were asked; nothing for a run
-/// without regions.
+/// Renders one row for each pair of leader region and receiving region. Empty without regions.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let Some(regions) = &run.regions else { return Vec::new() };
     let cluster = Cluster::of(run.target.nodes, &detail.events, &run.faults);

@@ -1,26 +1,26 @@
-//! The text of `splitbrain gate`: a suite held against earlier runs of it.
+//! The report of `splitbrain gate`: a suite compared with a baseline.
 
 use super::{Style, next, table, theme, words};
 use crate::measure::regression::{Compared, Comparison, Standing};
 use crate::record::{RunResult, SuiteRecord};
 use crate::units;
 
-/// A suite, those before, and how they compare.
+/// The input of the report of `splitbrain gate`.
 #[derive(Clone, Copy, Debug)]
 pub struct Gated<'a> {
     /// The suite that is to be released.
     pub now: &'a SuiteRecord,
-    /// Those that it is held against.
+    /// The earlier runs of the suite.
     pub baseline: &'a [SuiteRecord],
-    /// How they compare.
+    /// The result of the comparison.
     pub comparison: &'a Comparison,
     /// The exit code of the command.
     pub exit_code: u8,
-    /// The exit code in words.
+    /// The reason for the exit code.
     pub exit_reason: &'a str,
 }
 
-/// The report of a gate.
+/// Renders the comparison of a suite with its baseline.
 pub fn gated(gated: &Gated<'_>, style: &Style) -> String {
     let Gated { now, baseline, comparison, .. } = gated;
     let earlier = units::counted(baseline.len() as u64, "earlier run");
@@ -36,9 +36,9 @@ pub fn gated(gated: &Gated<'_>, style: &Style) -> String {
     };
     lines.extend(table::wrapped("  results      ", &results));
     lines.extend(table::wrapped("  regressions  ", &regressions(comparison)));
-    // What is as it was needs no line for each test.
-    let is_told = |one: &&Compared| one.test.is_none() || one.standing == Standing::Worse;
-    let rows: Vec<Vec<String>> = comparison.compared.iter().filter(is_told).map(row).collect();
+    // Single tests get a row only if they got worse.
+    let is_shown = |one: &&Compared| one.test.is_none() || one.standing == Standing::Worse;
+    let rows: Vec<Vec<String>> = comparison.compared.iter().filter(is_shown).map(row).collect();
     if !rows.is_empty() && !comparison.is_blind() {
         lines.push(String::new());
         let header = ["test", "measure", "before", "now", "change", "seen from", "result"];

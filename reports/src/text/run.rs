@@ -1,8 +1,7 @@
-//! The block of one run: how much of it is shown depends on how it came out.
+//! The part of a report about one run.
 //!
-//! What needs an explanation is shown whole: whatever did not come out as expected, and the only
-//! run of a suite. A proof that held shows what was tried on it; a canary that was caught shows
-//! its counterexample; what supports a canary needs two lines.
+//! A run that did not pass, and the only run of a suite, are shown in full. A test that passed
+//! shows its faults, a canary its counterexample, and a control only two lines.
 
 use super::counterexample::Surroundings;
 use super::{
@@ -24,7 +23,7 @@ enum Depth {
     Support,
 }
 
-/// Everything about one run.
+/// Renders the part of the report about one run.
 pub(super) fn block(
     suite: &SuiteRecord,
     run: &RunRecord,
@@ -77,13 +76,13 @@ fn depth(suite: &SuiteRecord, run: &RunRecord) -> Depth {
     }
 }
 
-/// A line across the page that begins a run: its name, its result and what it is for.
+/// Renders the heading of a run: its name, result and purpose.
 fn rule(run: &RunRecord) -> String {
     let (result, part) = (words::result(run.result), words::part(&run.purpose));
     theme::rule(&format!("{}  {result}  {part}", run.name))
 }
 
-/// The result's reason, what was run, and on how much evidence the result stands.
+/// Renders the reason for the result, the target, the workload and the evidence.
 fn about(run: &RunRecord, depth: Depth) -> Vec<String> {
     let mut lines = Vec::new();
     if depth != Depth::Support {
@@ -146,7 +145,7 @@ fn evidence(run: &RunRecord) -> String {
     parts.join("; ")
 }
 
-/// The acknowledged writes that are gone, over time and faults (RPO).
+/// Renders the section LOSS: the lost writes and the recovery point.
 fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let lost = loss::lost_writes(&detail.history, &run.judgements).unwrap_or_default();
     let cluster = Cluster::of(run.target.nodes, &detail.events, &run.faults);
@@ -154,7 +153,7 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
         return Vec::new();
     };
     let held = words::still_held(&loss::still_held(&detail.history, &lost));
-    let last = detail.history.operations.iter().map(|it| it.invoked.at).max().unwrap_or_default();
+    let last = detail.history.operations.iter().map(|op| op.invoked.at).max().unwrap_or_default();
     let leaders = match &cluster.leaders(last)[..] {
         several @ [_, _, ..] => format!("; {} led at the end", words::nodes(several)),
         _ => String::new(),
@@ -173,7 +172,7 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     lines
 }
 
-/// The anomalies of a run, and the one that stands for all drawn.
+/// Renders the counterexample of a run's main anomaly.
 pub(super) fn shown_counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let listed = shown::listed(&run.judgements, run.expectation.anomaly());
     let Some(first) = listed.first() else { return Vec::new() };

@@ -1,5 +1,5 @@
-//! The top of a report: the verdict in one sentence, every run in one line, every canary in a
-//! few. Somebody who reads no further knows what was proven, or where to look.
+//! The top of a report: the verdict in one sentence, then one line for each run and a few for each
+//! canary.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use crate::judge::violation;
 use crate::record::{Expectation, Opinion, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
-/// How many failed runs the head tells of; each has its own block further down.
-const TOLD_MAX: usize = 3;
+/// The number of failed runs that the summary describes.
+const DESCRIBED_MAX: usize = 3;
 
-/// What was run and what came of it, or has so far.
+/// Renders the version, seed, time, directory and host of a suite.
 pub(super) fn head(suite: &SuiteRecord) -> Vec<String> {
     let processors = units::counted(suite.host.processors.into(), "processor");
     let mut lines = table::wrapped(
@@ -35,7 +35,7 @@ pub(super) fn head(suite: &SuiteRecord) -> Vec<String> {
     lines
 }
 
-/// A suite that has not come to its end: how far it is, and what is wrong already.
+/// Renders the progress of an unfinished suite and its failures so far.
 pub(super) fn so_far(suite: &SuiteRecord, unfinished: &Unfinished) -> Vec<String> {
     let process = match unfinished.process {
         Some(process) => format!("process {process}"),
@@ -81,7 +81,7 @@ pub(super) fn so_far(suite: &SuiteRecord, unfinished: &Unfinished) -> Vec<String
     lines
 }
 
-/// How it ended, in plain words: at the top, and again at the end of a long report.
+/// Renders the verdict, which a long report shows at its top and again at its end.
 pub(super) fn verdict(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
@@ -90,18 +90,18 @@ pub(super) fn verdict(
     let word = words::verdict_of_suite(suite);
     let indent = " ".repeat(word.len() + 2);
     let sentences = sentences(suite);
-    for (place, sentence) in sentences.iter().flat_map(|it| it.lines()).enumerate() {
-        let first = if place == 0 { format!("{word}  ") } else { indent.clone() };
+    for (index, sentence) in sentences.iter().flat_map(|text| text.lines()).enumerate() {
+        let first = if index == 0 { format!("{word}  ") } else { indent.clone() };
         lines.extend(table::wrapped(&first, sentence));
     }
     if suite.result == RunResult::Fail && !words::was_stopped(suite) {
         let failing = failing(suite);
-        for run in failing.iter().take(TOLD_MAX) {
+        for run in failing.iter().take(DESCRIBED_MAX) {
             lines.extend([String::new(), format!("  {}", run.name)]);
-            lines.extend(told(suite, run, detail(run)));
+            lines.extend(failure(suite, run, detail(run)));
         }
         let others: Vec<&str> =
-            failing.iter().skip(TOLD_MAX).map(|run| run.name.as_str()).collect();
+            failing.iter().skip(DESCRIBED_MAX).map(|run| run.name.as_str()).collect();
         if !others.is_empty() {
             lines.push(String::new());
             lines.extend(table::wrapped("  also failed: ", &others.join(", ")));
@@ -110,15 +110,15 @@ pub(super) fn verdict(
     lines
 }
 
-/// What somebody wants to know of a failed run who has never seen a report.
-fn told(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> Vec<String> {
+/// Describes a failed run: what was wrong, when, under which fault, and how to repeat it.
+fn failure(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> Vec<String> {
     let answers = detail.filter(|_| run.expectation == Expectation::Pass);
     let answers =
         answers.and_then(|detail| violation::answers(run, &detail.history, &detail.events));
     let mut lines = Vec::new();
     for (question, answer) in answers.unwrap_or_else(|| vec![("what", run.why.clone())]) {
-        for (place, line) in answer.lines().enumerate() {
-            let question = if place == 0 { question } else { "" };
+        for (index, line) in answer.lines().enumerate() {
+            let question = if index == 0 { question } else { "" };
             lines.extend(table::wrapped(&format!("    {question:6}  "), line));
         }
     }
@@ -149,7 +149,7 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
         })
         .collect();
     let mut header = vec!["result", "run", "part", "target", "ops ok", "faults", "found"];
-    // Names matter most. The block of each run tells its target and its part again.
+    // Drop columns that the run's own block repeats, rather than shorten names.
     for column in [3, 2] {
         if !table::fits(&header, &rows) {
             header.remove(column);
@@ -161,7 +161,7 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
     lines
 }
 
-/// For each canary what it lost, and whether its control and its fault-free run vouch for it.
+/// Renders the finding of each canary, and the results of its control and fault-free run.
 pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
     let mut lines = Vec::new();
     for alike in repeated(suite) {
@@ -176,11 +176,11 @@ pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
             let sentence = match &run.purpose {
                 Purpose::Control { of } if *of == canary.name => {
                     let target = words::target_in_full(&run.target);
-                    format!("control, {target} under the same plan: {}", vouches(run))
+                    format!("control, {target} under the same plan: {}", single_result(run))
                 }
                 Purpose::FaultFree { of } if *of == canary.name => {
                     let target = words::target_in_full(&run.target);
-                    format!("fault-free run, {target}: {}", vouches(run))
+                    format!("fault-free run, {target}: {}", single_result(run))
                 }
                 _ => continue,
             };
@@ -194,7 +194,7 @@ pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
     lines
 }
 
-/// The canaries in order, those together that are one canary repeated and were all caught.
+/// Groups the repetitions of a canary that all passed.
 fn repeated(suite: &SuiteRecord) -> Vec<Vec<&RunRecord>> {
     let mut groups: Vec<Vec<&RunRecord>> = Vec::new();
     for run in suite.runs.iter().filter(|run| run.purpose == Purpose::Canary) {
@@ -230,7 +230,7 @@ fn is_like(one: &RunRecord, other: &RunRecord) -> bool {
         && one.expectation == other.expectation
 }
 
-/// One entry for a canary that was repeated: how often it was caught, with how much, and its twins.
+/// Renders the repetitions of one canary as a single entry.
 fn folded(suite: &SuiteRecord, canaries: &[&RunRecord], kind: AnomalyKind) -> Vec<String> {
     let (first, last) = (canaries[0], canaries[canaries.len() - 1]);
     let all = suite.runs.iter().filter(|run| run.purpose == Purpose::Canary);
@@ -269,17 +269,17 @@ fn folded(suite: &SuiteRecord, canaries: &[&RunRecord], kind: AnomalyKind) -> Ve
     {
         let Some(one) = runs.first() else { continue };
         let target = words::target_in_full(&one.target);
-        let text = format!("{what}, {target}{under}: {}", vouch(&runs));
+        let text = format!("{what}, {target}{under}: {}", combined_result(&runs));
         lines.extend(table::wrapped("    ", &text));
     }
     lines
 }
 
-/// What several twins come to, and why faults did not take effect in some of them.
-fn vouch(runs: &[&RunRecord]) -> String {
+/// Summarizes several controls or fault-free runs, with the faults that had no effect in them.
+fn combined_result(runs: &[&RunRecord]) -> String {
     let passed = runs.iter().filter(|run| run.result == RunResult::Pass).count();
     let mut text = match runs.len() {
-        1 => vouches(runs[0]),
+        1 => single_result(runs[0]),
         all => format!("{passed} of {all} passed"),
     };
     let mut missed: BTreeMap<String, u64> = BTreeMap::new();
@@ -311,7 +311,7 @@ fn caught(canary: &RunRecord, expected: &str) -> String {
     }
 }
 
-fn vouches(run: &RunRecord) -> String {
+fn single_result(run: &RunRecord) -> String {
     match run.result {
         RunResult::Pass => match words::missed(run) {
             Some(missed) => format!("passed, although not all faults took effect: {missed}"),
@@ -326,7 +326,7 @@ fn failing(suite: &SuiteRecord) -> Vec<&RunRecord> {
     suite.runs.iter().filter(|run| run.result == suite.result).collect()
 }
 
-/// What was proven, in plain words.
+/// Returns the sentences of the verdict.
 fn sentences(suite: &SuiteRecord) -> Vec<String> {
     let failing = failing(suite);
     let all = units::counted(suite.runs.len() as u64, "run");
@@ -353,7 +353,6 @@ fn sentences(suite: &SuiteRecord) -> Vec<String> {
             sentences.extend(missing.iter().map(|run| format!("{}: {}", run.name, run.why)));
             return sentences;
         }
-        // Of canaries much may be proven; what lacks is evidence.
         RunResult::Undecided => vec![format!(
             "{} of {all} {} too little evidence to pass:",
             failing.len(),
@@ -376,14 +375,15 @@ fn sentences(suite: &SuiteRecord) -> Vec<String> {
     sentences
 }
 
-/// How many acknowledged writes a run proves to be kept. Only a linearizable history proves it of those
-/// that were overwritten.
-fn kept(run: &RunRecord) -> u64 {
+/// Counts the acknowledged writes that a run proves were not lost. Overwritten writes count only if
+/// the history is linearizable.
+fn surviving_writes(run: &RunRecord) -> u64 {
     let lost_write = AnomalyKind::LostWrite.name();
-    let judged = run.judgements.iter().find(|it| it.checker == lost_write);
+    let judged = run.judgements.iter().find(|judgement| judgement.checker == lost_write);
     let Some(judged) = judged else { return 0 };
     let counted = |name| judged.counts.get(name).copied().unwrap_or(0);
-    let is_strongest = |it: &Judgement| it.checker.parse().is_ok_and(Level::is_strongest);
+    let is_strongest =
+        |judgement: &Judgement| judgement.checker.parse().is_ok_and(Level::is_strongest);
     let is_ordered = run.judgements.iter().any(is_strongest);
     let overwritten = if is_ordered { 0 } else { counted("superseded") };
     counted("acknowledged").saturating_sub(overwritten)
@@ -410,7 +410,7 @@ fn proven(suite: &SuiteRecord) -> Vec<String> {
     }
 }
 
-/// What the runs without a predicted anomaly prove, and with how much evidence.
+/// Summarizes the tests of a suite that passed, with the amount of evidence.
 fn promises_kept(tests: &[&RunRecord]) -> String {
     let successes: u64 = tests.iter().map(|run| words::successes(run)).sum();
     let faults = match tests.iter().map(|run| words::faults_seen(run).0).sum() {
@@ -427,7 +427,7 @@ fn promises_kept(tests: &[&RunRecord]) -> String {
             format!(" Known bugs showed in {}.", units::counted(runs, "run")),
         ),
     };
-    let lost = match clean.iter().map(|run| kept(run)).sum::<u64>() {
+    let lost = match clean.iter().map(|run| surviving_writes(run)).sum::<u64>() {
         all if all == 0 || !with_known_bugs.is_empty() => String::new(),
         all => format!(" None of {} is lost.", units::counted(all, "acknowledged write")),
     };

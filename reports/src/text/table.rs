@@ -1,4 +1,4 @@
-//! Tables without borders: columns two blanks apart, so people read them and `awk` can too.
+//! Tables without borders. Columns are two spaces apart, so `awk` can read them.
 
 use tabled::builder::Builder;
 use tabled::settings::object::Columns;
@@ -6,10 +6,10 @@ use tabled::settings::{Alignment, Padding, Style};
 
 use super::page;
 
-/// Lays out rows under a header, each line indented by two, one line per row.
+/// Lays out one line per row, indented by two spaces.
 ///
-/// `right` names the columns of numbers. A table that would be wider than a report has the cells
-/// of the column `shrink` cut short, with `..` at their end.
+/// The columns in `right` are right-aligned. If the table is wider than the page, the cells of the
+/// column `shrink` are truncated with `..`.
 pub(super) fn blank(
     header: &[&str],
     rows: &[Vec<String>],
@@ -30,7 +30,7 @@ pub(super) fn blank(
     layout(&cells, right)
 }
 
-/// Whether such a table is as narrow as a report, so that no cell is cut short.
+/// Whether the table fits on the page without truncation.
 pub(super) fn fits(header: &[&str], rows: &[Vec<String>]) -> bool {
     width(&layout(&with_header(header, rows), &[])) <= page::width()
 }
@@ -44,8 +44,7 @@ fn width(lines: &[String]) -> usize {
     lines.iter().map(|line| line.chars().count()).max().unwrap_or(0)
 }
 
-/// Lays out rows with long cells. What does not fit continues in the next line of its column, so
-/// that nothing is cut off.
+/// Lays out a table whose long cells are wrapped within their columns.
 pub(super) fn folded(header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
     let cells = with_header(header, rows);
     let column = |index: usize| cells.iter().map(move |row| row[index].as_str());
@@ -79,10 +78,10 @@ pub(super) fn folded(header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
     layout(&lines, &[])
 }
 
-/// The blanks before each column.
+/// The spaces before each column.
 const GAP: usize = 2;
 
-/// A text in at most `room` columns.
+/// Truncates a string to `room` columns, ending it with `..`.
 pub(super) fn shortened(text: &str, room: usize) -> String {
     if text.chars().count() <= room {
         return text.to_string();
@@ -91,31 +90,21 @@ pub(super) fn shortened(text: &str, room: usize) -> String {
     format!("{kept}..")
 }
 
-/// A text over as many lines of the page as it needs. The first begins with
-/// `first`, the others are indented as far; a word that is longer than a line is not broken.
+/// Wraps `text` to the width of the page. The first line begins with `first`, and the others are
+/// indented as far. Words are not broken.
 pub fn wrapped(first: &str, text: &str) -> Vec<String> {
     wrapped_to(first, text, page::width())
 }
 
 fn wrapped_to(first: &str, text: &str, width: usize) -> Vec<String> {
-    let indent = first.chars().count();
-    let mut lines = Vec::new();
-    let mut line = first.to_string();
-    let mut is_empty = true;
-    for word in text.split_whitespace() {
-        let longer = line.chars().count() + usize::from(!is_empty) + word.chars().count();
-        if !is_empty && longer > width {
-            lines.push(std::mem::replace(&mut line, " ".repeat(indent)));
-            is_empty = true;
-        }
-        if !is_empty {
-            line.push(' ');
-        }
-        line.push_str(word);
-        is_empty = false;
-    }
-    lines.push(line);
-    lines
+    let indent = " ".repeat(first.chars().count());
+    let options = textwrap::Options::new(width)
+        .initial_indent(first)
+        .subsequent_indent(&indent)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation)
+        .break_words(false);
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    textwrap::wrap(&text, options).into_iter().map(Into::into).collect()
 }
 
 fn layout(cells: &[Vec<String>], right: &[usize]) -> Vec<String> {

@@ -1,42 +1,41 @@
-//! Glyphs by meaning, and the last step of every text: character set and colors.
+//! Glyphs, character sets and colors.
 //!
-//! Sections write plain Unicode. Here, and nowhere else, a finished text is turned into ASCII,
-//! glyph for glyph so that columns stay, and verdict words get color. Color only repeats what a
-//! word says already; without it nothing is lost.
+//! Sections produce plain Unicode. [`finish`] converts it to ASCII one character for one, so that
+//! columns stay aligned, and colors the verdict words. Color carries no information of its own.
 
 use super::page;
 use crate::measure::cluster::NodeState;
 use crate::record::FaultId;
 
-/// How a text is shown.
+/// The capabilities of the output device.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Style {
-    /// Which characters may occur.
+    /// The character set.
     pub charset: Charset,
     /// Whether escape codes for color may occur. Off for files and pipes.
     pub color: bool,
 }
 
-/// Which characters may occur in a text.
+/// The characters that a report may use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Charset {
     /// Block elements for bars, dashes and dots.
     #[default]
     Unicode,
-    /// Seven bits, the same columns.
+    /// ASCII only, with the same column widths.
     Ascii,
 }
 
-/// The levels of a bar, from the least that is more than nothing to the most.
+/// The heights of a bar, from lowest to highest.
 pub(super) const LEVELS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// A measured zero: clients asked and nothing ended well. Unlike a space, which is no data.
+/// Marks a column in which every request failed. A space means that there was no request.
 pub(super) const ZERO: char = '0';
 
 /// A column without anything to show.
 pub(super) const NOTHING: char = ' ';
 
-/// The glyph of a node's state and what the legend says of it.
+/// Returns the glyph of a node state and its label in the legend.
 pub(super) fn node(state: NodeState) -> (char, &'static str) {
     match state {
         NodeState::Unknown => (NOTHING, "not known"),
@@ -52,19 +51,19 @@ pub(super) fn node(state: NodeState) -> (char, &'static str) {
     }
 }
 
-/// The glyph of a fault in its lane: its number, in base 36 so that one column is enough.
+/// Returns the glyph of a fault: its number in base 36, so that it takes one column.
 pub(super) fn fault(id: FaultId) -> char {
     char::from_digit(id.0 % 36, 36).unwrap_or('*')
 }
 
-/// A line across the page, with what it begins written into it.
+/// Renders a horizontal rule with an optional heading.
 pub(super) fn rule(head: &str) -> String {
     let head = if head.is_empty() { String::new() } else { format!("==== {head} ") };
     format!("{head}{}", "=".repeat(page::width().saturating_sub(head.chars().count())))
 }
 
-/// Joins the lines of a text, each without trailing blanks, in the characters and colors that the
-/// reader can show. Ends with a newline.
+/// Joins lines into the final text, wrapped to the screen and in the given style. The result ends
+/// with a newline.
 pub(super) fn finish(lines: &[String], style: &Style) -> String {
     let mut text = String::new();
     for line in lines.iter().flat_map(|line| line.split('\n')).flat_map(page::fit) {
@@ -99,7 +98,7 @@ const DOUBTFUL: &str = "\x1b[33m";
 const TITLE: &str = "\x1b[1m";
 const PLAIN: &str = "\x1b[0m";
 
-/// The words that color repeats, longer ones before those they contain.
+/// The words that are colored.
 const WORDS: [(&str, &str); 10] = [
     ("NOT MEASURED", DOUBTFUL),
     ("NOT ENOUGH", DOUBTFUL),
@@ -131,7 +130,7 @@ fn paint(line: &str) -> String {
         }
         painted.push(glyph);
         rest = &rest[glyph.len_utf8()..];
-        // A dash joins: `not-PASS` would be somebody's name.
+        // A hyphen does not end a word: `not-PASS` may be the name of a run.
         at_word_start = !(glyph.is_alphanumeric() || glyph == '-' || glyph == '_');
     }
     let title = line.split("  ").next().unwrap_or_default();
@@ -159,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn color_repeats_words_and_nothing_else() {
+    fn only_verdict_words_and_titles_are_colored() {
         let painted = finished("  FAIL  run-PASS  PASSAGE  PASS", Charset::Unicode, true);
         assert_eq!(painted, "  \x1b[31mFAIL\x1b[0m  run-PASS  PASSAGE  \x1b[32mPASS\x1b[0m\n");
         let title = finished("FAULTS  a fault", Charset::Unicode, true);

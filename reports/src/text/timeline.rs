@@ -1,4 +1,4 @@
-//! The section TIMELINE: the run from left to right, one column a moment.
+//! The section TIMELINE: faults, roles, throughput and latency over time.
 
 use splitbrain_workloads::history::{Micros, OperationId};
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -10,24 +10,24 @@ use crate::measure::timeline::{Span, Timeline};
 use crate::record::RunRecord;
 use crate::units;
 
-/// The room for the scales at the right.
+/// Columns for the scales at the right.
 const SCALE: usize = 22;
-/// The room for labels.
+/// Columns for the labels at the left.
 const LABEL: usize = 11;
-/// Every how many columns the axis has a tick with its time.
+/// Columns between two labelled ticks.
 const TICK: usize = 10;
 
-/// The same of one run among others.
+/// Like [`section`], with the name of the run in the title.
 pub(super) fn section_of(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
-    drawn(run, detail, &format!("{}; ", run.name))
+    render(run, detail, &format!("{}; ", run.name))
 }
 
 /// Faults, roles, operations and anomalies over time.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
-    drawn(run, detail, "")
+    render(run, detail, "")
 }
 
-fn drawn(run: &RunRecord, detail: &RunDetail, of: &str) -> Vec<String> {
+fn render(run: &RunRecord, detail: &RunDetail, of: &str) -> Vec<String> {
     let columns = page::width() - 3 - LABEL - SCALE;
     let timeline = Timeline::of(&detail.history, &detail.events, &run.faults, window(run), columns);
     if timeline.columns.is_empty() {
@@ -36,10 +36,10 @@ fn drawn(run: &RunRecord, detail: &RunDetail, of: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
     lines.extend(title(&timeline, of));
     lines.extend(axis(&timeline));
-    lines.extend(fault_lanes(&timeline));
+    lines.extend(fault_rows(&timeline));
     for (node, states) in &timeline.nodes {
         let glyphs: String = states.iter().map(|state| theme::node(*state).0).collect();
-        lines.push(lane(&node.to_string(), &glyphs));
+        lines.push(row(&node.to_string(), &glyphs));
     }
     lines.push(throughput(&timeline));
     lines.extend(latency(&timeline));
@@ -47,7 +47,8 @@ fn drawn(run: &RunRecord, detail: &RunDetail, of: &str) -> Vec<String> {
     lines
 }
 
-/// The load, from the last whole second before it to the last heal after it.
+/// Returns the interval to draw: from the last whole second before the load to its end or the last
+/// heal.
 pub(crate) fn window(run: &RunRecord) -> Window {
     let healed = run.faults.iter().filter_map(|fault| fault.healed).max().unwrap_or_default();
     let load_ended = Micros(run.load_began.0 + run.load.0);
@@ -55,11 +56,11 @@ pub(crate) fn window(run: &RunRecord) -> Window {
     Window { from, to: load_ended.max(healed) }
 }
 
-fn lane(label: &str, columns: &str) -> String {
+fn row(label: &str, columns: &str) -> String {
     format!("  {:LABEL$} {columns}", table::shortened(label, LABEL))
 }
 
-/// What a column is, and the glyphs that occur.
+/// Renders the title with the length of a column and the legend.
 fn title(timeline: &Timeline, of: &str) -> Vec<String> {
     let mut states: Vec<NodeState> =
         timeline.nodes.iter().flat_map(|(_, states)| states).copied().collect();
@@ -88,28 +89,28 @@ fn axis(timeline: &Timeline) -> Vec<String> {
             times.push_str(&time.to_string());
         }
     }
-    vec![lane("seconds", &times), lane("", &ticks)]
+    vec![row("seconds", &times), row("", &ticks)]
 }
 
-/// One lane for each kind of fault, more where two of a kind overlap. The digits are the numbers
-/// in the section FAULTS.
-fn fault_lanes(timeline: &Timeline) -> Vec<String> {
-    let mut lanes: Vec<(&str, Vec<&Span>)> = Vec::new();
+/// Renders one row for each kind of fault, or more if faults of a kind overlap. The digits are the
+/// fault numbers.
+fn fault_rows(timeline: &Timeline) -> Vec<String> {
+    let mut rows: Vec<(&str, Vec<&Span>)> = Vec::new();
     for span in &timeline.faults {
-        let free = lanes.iter_mut().find(|(kind, spans)| {
+        let free = rows.iter_mut().find(|(kind, spans)| {
             *kind == span.kind && spans.iter().all(|other| other.last < span.first)
         });
         match free {
             Some((_, spans)) => spans.push(span),
-            None => lanes.push((&span.kind, vec![span])),
+            None => rows.push((&span.kind, vec![span])),
         }
     }
-    let drawn = lanes.into_iter().map(|(kind, spans)| {
+    let drawn = rows.into_iter().map(|(kind, spans)| {
         let mut columns = vec!['.'; timeline.columns.len()];
         for span in spans {
             columns[span.first..=span.last].fill(theme::fault(span.fault));
         }
-        lane(kind, &columns.into_iter().collect::<String>())
+        row(kind, &columns.into_iter().collect::<String>())
     });
     drawn.collect()
 }
@@ -125,10 +126,10 @@ fn throughput(timeline: &Timeline) -> String {
             Some(ok) => level(ok as f64 / most as f64),
         })
         .collect();
-    lane("ok/s", &format!("{glyphs}  0 .. {}", units::rate(most, timeline.column)))
+    row("ok/s", &format!("{glyphs}  0 .. {}", units::rate(most, timeline.column)))
 }
 
-/// On a logarithmic scale, since an outage is a thousand times an ordinary answer.
+/// Renders the p99 on a logarithmic scale, because an outage is a thousand times a normal latency.
 fn latency(timeline: &Timeline) -> Option<String> {
     let known: Vec<Micros> = timeline.columns.iter().filter_map(|column| column.p99).collect();
     let (least, most) = (*known.iter().min()?, *known.iter().max()?);
@@ -145,25 +146,24 @@ fn latency(timeline: &Timeline) -> Option<String> {
         })
         .collect();
     let scale = format!("{} .. {}", units::duration(least), units::duration(most));
-    Some(lane("p99 (log)", &format!("{glyphs}  {scale}")))
+    Some(row("p99 (log)", &format!("{glyphs}  {scale}")))
 }
 
-/// The level of a share between 0 and 1.
+/// Returns the bar for a share between 0 and 1.
 fn level(share: f64) -> char {
     let top = theme::LEVELS.len() - 1;
     theme::LEVELS[((share * theme::LEVELS.len() as f64) as usize).min(top)]
 }
 
-/// A mark under each column in which an operation began that a checker found violated. Lost writes have a lane
-/// of their own.
+/// Marks each column in which an anomalous operation was invoked. Lost writes get their own row.
 fn anomalies(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<String> {
     let mut found = words::found(&run.judgements);
     let lost = found.remove(&AnomalyKind::LostWrite).map(units::count);
-    let lanes = [
+    let rows = [
         ("lost writes", true, lost),
         ("anomalies", false, Some(words::all(&found)).filter(|found| !found.is_empty())),
     ];
-    let lanes = lanes.into_iter().filter_map(|(label, are_lost, found)| {
+    let rows = rows.into_iter().filter_map(|(label, are_lost, found)| {
         let of = |kind: &AnomalyKind| (*kind == AnomalyKind::LostWrite) == are_lost;
         let culprits = run.judgements.iter().flat_map(|judgement| &judgement.culprits);
         let culprits = culprits.filter(|(kind, _)| of(kind)).flat_map(|(_, culprits)| culprits);
@@ -176,12 +176,12 @@ fn anomalies(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<St
         for column in columns {
             marks[column] = '^';
         }
-        let marks = lane(label, &marks.into_iter().collect::<String>());
+        let marks = row(label, &marks.into_iter().collect::<String>());
         let note = found.map(|found| format!("{marks}  {found}"));
         let fits = |line: &String| line.chars().count() <= page::width();
         Some(note.filter(fits).unwrap_or(marks))
     });
-    lanes.collect()
+    rows.collect()
 }
 
 #[cfg(test)]
@@ -194,7 +194,7 @@ mod tests {
     use crate::samples::{self, Tape};
 
     #[test]
-    fn every_anomaly_has_its_mark_and_not_only_those_that_are_told_in_full() {
+    fn anomalies_beyond_the_listed_ones_are_marked_too() {
         let mut tape = Tape::new("set", 3);
         let step = 20_000;
         for element in 0..400 {

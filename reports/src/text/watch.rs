@@ -1,4 +1,4 @@
-//! What was known while a run went on, and that it was stopped for it. Nothing of it is a verdict.
+//! The results of the live check in a report: an early violation, and an early stop.
 
 use splitbrain_workloads::operation::NodeId;
 
@@ -6,7 +6,7 @@ use super::{table, words};
 use crate::record::{Effect, GateOutcome, RunRecord, RunResult};
 use crate::units;
 
-/// The lines about it below what a run is; none where there is nothing to say.
+/// Renders the lines about the live check. Empty if there is nothing to report.
 pub(super) fn about(run: &RunRecord) -> Vec<String> {
     let Some(watch) = &run.watch else { return Vec::new() };
     let mut sentences = Vec::new();
@@ -27,11 +27,11 @@ pub(super) fn about(run: &RunRecord) -> Vec<String> {
         if !gates.is_empty() {
             sentences.push(format!("not measured: {}", gates.join(", ")));
         }
-        sentences.extend(kept(&stopped.frozen, &stopped.cluster, run));
+        sentences.extend(frozen_copies(&stopped.frozen, &stopped.cluster, run));
         if let Some(why) = &stopped.not_frozen {
             sentences.push(format!("some data could not be kept: {why}"));
         }
-    } else if let Some(violation) = watch.violation.as_ref().filter(|_| is_told(run)) {
+    } else if let Some(violation) = watch.violation.as_ref().filter(|_| is_reported(run)) {
         let at = units::moment(violation.at);
         let (kind, what) = (violation.kind, &violation.what);
         sentences.push(format!("found during the run, at {at}: {kind}: {what}"));
@@ -45,13 +45,13 @@ pub(super) fn about(run: &RunRecord) -> Vec<String> {
     }
 }
 
-/// A canary that was caught needs no second word for it.
-fn is_told(run: &RunRecord) -> bool {
+/// A canary that passed was expected to have a violation.
+fn is_reported(run: &RunRecord) -> bool {
     run.result != RunResult::Pass
 }
 
-/// Where the copies are, unless they went with the rest of the data of a run that was met.
-fn kept(nodes: &[NodeId], cluster: &str, run: &RunRecord) -> Option<String> {
+/// Names the directories with the frozen copies of the nodes' data.
+fn frozen_copies(nodes: &[NodeId], cluster: &str, run: &RunRecord) -> Option<String> {
     let folders = match nodes {
         [] => return None,
         [one] => format!("{}/nodes/{one}/frozen", run.directory),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_was_stopped_says_when_for_what_and_what_is_missing() {
+    fn a_stopped_run_shows_the_time_the_reason_and_what_was_skipped() {
         let (at, kind) = (Micros(3_467_120), AnomalyKind::StaleRead);
         let frozen = NodeId::first(3).collect();
         let cluster = "splitbrain-77-1795900000000000".to_string();
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_went_on_says_since_when_it_was_known_and_what_was_not_watched() {
+    fn a_run_that_continued_shows_the_early_violation_and_gaps_of_the_check() {
         let unwatched = Some("it keeps at most 2 values, and there are more".to_string());
         let known = run(WatchRecord { violation: violation(), unwatched, stopped: None });
         insta::assert_snapshot!(about(&known).join("\n"), @"

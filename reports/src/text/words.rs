@@ -1,4 +1,4 @@
-//! The words for records: one for each result, part, anomaly and target, used by every section.
+//! Formats records as short phrases, so that all reports use the same wording.
 
 use std::collections::BTreeMap;
 
@@ -32,8 +32,8 @@ pub(crate) fn verdict_of_suite(suite: &SuiteRecord) -> &'static str {
     }
 }
 
-/// Whether a suite was ended by a signal before its end with nothing proven: what did run may have
-/// come out well, and yet it must not read as a pass.
+/// Whether a suite was interrupted without a proven violation. It must not read as a pass, even if
+/// all finished runs passed.
 pub(super) fn was_stopped(suite: &SuiteRecord) -> bool {
     matches!(suite.exit_code, 130 | 143) || suite.exit_code != 0 && suite.result == RunResult::Pass
 }
@@ -43,7 +43,7 @@ pub(super) fn passed(suite: &SuiteRecord) -> bool {
     suite.result == RunResult::Pass && !was_stopped(suite)
 }
 
-/// A path as one word of a command line that people copy.
+/// Quotes a path for a shell command.
 pub(crate) fn quoted(path: &str) -> String {
     shlex::try_quote(path).map_or_else(|_| path.to_string(), Into::into)
 }
@@ -53,7 +53,7 @@ pub(crate) fn folder(suite: &SuiteRecord, run: &RunRecord) -> String {
     quoted(&format!("{}/{}", suite.directory, run.directory))
 }
 
-/// What a run is for.
+/// The purpose of a run.
 pub(crate) fn part(part: &Purpose) -> &'static str {
     match part {
         Purpose::Test => "test",
@@ -63,7 +63,7 @@ pub(crate) fn part(part: &Purpose) -> &'static str {
     }
 }
 
-/// A target in short: `store raft`, or `etcd` when nothing was set that has a name.
+/// The name of a target with its profile, if it has one: `store raft`.
 pub(crate) fn target(target: &TargetRecord) -> String {
     match target.settings.get("profile") {
         Some(profile) => format!("{} {profile}", target.name),
@@ -71,8 +71,8 @@ pub(crate) fn target(target: &TargetRecord) -> String {
     }
 }
 
-/// A target in short with the names of the changed settings that are not alike in all `runs`:
-/// `store raft, bug`.
+/// Like [`target`], with the names of the changed settings that differ among `runs`: `store raft,
+/// bug`.
 pub(super) fn target_and_settings(of: &TargetRecord, runs: &[RunRecord]) -> String {
     let in_all = |name: &str| {
         let value = of.settings.get(name);
@@ -114,23 +114,23 @@ pub(crate) fn control<'s>(suite: &'s SuiteRecord, canary: &RunRecord) -> Option<
     suite.runs.iter().find(is_its)
 }
 
-/// What sets a canary and its control apart, each by its own settings: `wait 0` and `wait 1`.
+/// Formats the settings in which a canary and its control differ: `wait 0` and `wait 1`.
 pub(super) fn contrast(canary: &TargetRecord, control: &TargetRecord) -> (String, String) {
-    let told = |from: &TargetRecord, to: &TargetRecord| {
-        let told = differing(from, to).into_iter().map(|(name, value)| match value {
+    let describe = |from: &TargetRecord, to: &TargetRecord| {
+        let describe = differing(from, to).into_iter().map(|(name, value)| match value {
             Some(value) => format!("{name} {value}"),
             None => format!("no {name}"),
         });
-        match &told.collect::<Vec<_>>()[..] {
+        match &describe.collect::<Vec<_>>()[..] {
             [] if from.nodes != to.nodes => units::counted(to.nodes.into(), "node"),
             [] => target(to),
-            told => row(told),
+            describe => row(describe),
         }
     };
-    (told(control, canary), told(canary, control))
+    (describe(control, canary), describe(canary, control))
 }
 
-/// The settings in which a target differs from another, with their values if it has them.
+/// Returns the settings in which `of` differs from `from`, with their values in `of`.
 pub(crate) fn differing<'t>(
     from: &'t TargetRecord,
     of: &'t TargetRecord,
@@ -141,7 +141,7 @@ pub(crate) fn differing<'t>(
     set.chain(not_set.map(|name| (name.as_str(), None))).collect()
 }
 
-/// The room for a target in the table of runs, which has to leave some for names and findings.
+/// Maximum columns of a target in the table of runs.
 const TARGET_MAX: usize = 20;
 
 /// An anomaly of a kind: `lost write`.
@@ -156,7 +156,7 @@ pub(super) fn all(found: &BTreeMap<AnomalyKind, u64>) -> String {
     row(&found.into_iter().map(|(kind, number)| anomalies(*number, *kind)).collect::<Vec<_>>())
 }
 
-/// What was found, in a few words: `57 lost writes, 3 stale reads`, `nothing`, `undecided`.
+/// Summarizes the findings of a run: `57 lost writes, 1 more kind`, `nothing` or `undecided`.
 pub(crate) fn finding(run: &RunRecord) -> String {
     let mut found: Vec<_> = found(&run.judgements).into_iter().collect();
     // Many stale reads must not hide a few lost writes.
@@ -187,21 +187,20 @@ pub(super) fn successes(run: &RunRecord) -> u64 {
     run.operations.iter().map(|kind| kind.ok).sum()
 }
 
-/// How many faults of a run took hold, of how many.
+/// Returns the number of faults that took effect, and the number planned.
 pub(super) fn faults_seen(run: &RunRecord) -> (u64, u64) {
     let seen = run.faults.iter().filter(|fault| matches!(fault.effect, Effect::Seen(_))).count();
     (seen as u64, run.faults.len() as u64)
 }
 
-/// The faults of a run that did not take effect, each with its reason; of more than a few only how
-/// many they are.
+/// Describes the faults that did not take effect, with their reasons if they are few.
 pub(super) fn missed(run: &RunRecord) -> Option<String> {
     let missed: Vec<String> = run
         .faults
         .iter()
         .filter_map(|of| match &of.effect {
             Effect::Seen(_) => None,
-            // It hit nobody, so what was asked for says which it is.
+            // A skipped fault has no victims, so name it by its parameters.
             Effect::Skipped(why) => {
                 Some(format!("fault {} ({}: {}) skipped: {why}", of.id.0, of.kind, of.shape))
             }
@@ -222,7 +221,7 @@ pub(super) fn missed(run: &RunRecord) -> Option<String> {
 /// How many faults without an effect are named with their reasons.
 const MISSED_MAX: usize = 3;
 
-/// The nodes a fault hit, each that led marked so: `n1 (leader), n3`.
+/// Formats the victims of a fault: `n1 (leader), n3`.
 pub(super) fn victims(fault: &FaultRecord) -> String {
     let named = fault.victims.iter().map(|node| match fault.leaders.contains(node) {
         true => format!("{node} (leader)"),
@@ -232,7 +231,7 @@ pub(super) fn victims(fault: &FaultRecord) -> String {
     if named.is_empty() { "-".to_string() } else { named.join(", ") }
 }
 
-/// Nodes in a row: `n1`, `n1 and n3`, `n1, n2 and n3`.
+/// Formats a list of nodes: `n1`, `n1 and n3`, `n1, n2 and n3`.
 pub(super) fn nodes(nodes: &[NodeId]) -> String {
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     if names.is_empty() { "no node".to_string() } else { row(&names) }
