@@ -6,11 +6,16 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::disk_identity::Incarnation;
 use super::hard_state::Ballot;
 use super::log::{Encoded, Entry};
-use super::membership::Incarnation;
 use crate::request::{Outcome, Request, RequestId};
 use crate::types::{EntryId, LeaderId, NodeId};
+
+/// The limits of one `Append`; a single entry can exceed the bytes. A frame of this size passes a
+/// loopback link in about a millisecond, so it does not delay heartbeats.
+pub(crate) const APPEND_ENTRIES_MAX: usize = 4096;
+pub(crate) const APPEND_BYTES_MAX: u64 = 1 << 20;
 
 /// In all messages, `last` is the sender's last entry, and `leader_id` is the leader that sends or
 /// receives the message. A `round` numbers a leader's heartbeats, and responses echo it.

@@ -19,6 +19,7 @@ mod adapter;
 mod backpressure;
 mod barrier;
 mod context;
+mod disk_identity;
 mod election;
 mod fencing;
 mod follower;

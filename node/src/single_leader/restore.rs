@@ -10,8 +10,8 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
+use super::disk_identity::DiskIdentity;
 use super::log::{RecoveredState, WalRecord};
-use super::membership::DiskIdentity;
 use super::point_in_time::{Point, Replayed};
 use crate::replica::Startup;
 use crate::state::{Answer, LIST_ENTRIES_MAX, Query};

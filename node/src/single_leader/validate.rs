@@ -11,9 +11,9 @@
 use super::Core;
 use super::action::Event;
 use super::context::Context;
-use super::leader::{APPEND_ENTRIES_MAX, CHUNK_BYTES};
+use super::leader::CHUNK_BYTES;
 use super::log::{Entry, IMAGE_BYTES_MAX};
-use super::message::{Message, Position, RingToken, SnapshotChunk};
+use super::message::{APPEND_ENTRIES_MAX, Message, Position, RingToken, SnapshotChunk};
 use crate::codec;
 use crate::state::{Change, MEMBERS_MAX};
 use crate::types::{EntryId, LeaderId, NodeId};

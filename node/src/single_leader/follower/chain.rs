@@ -7,9 +7,8 @@
 use super::{Follower, matches_log};
 use crate::settings::Topology;
 use crate::single_leader::context::Context;
-use crate::single_leader::leader::{APPEND_BYTES_MAX, APPEND_ENTRIES_MAX};
 use crate::single_leader::log::Entry;
-use crate::single_leader::message::Message;
+use crate::single_leader::message::{APPEND_BYTES_MAX, APPEND_ENTRIES_MAX, Message};
 use crate::types::{EntryId, LeaderId, NodeId};
 
 /// A follower's position in the chain of one leader.

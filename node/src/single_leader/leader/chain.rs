@@ -7,11 +7,11 @@
 //! silent, far behind, or not replicating; the leader serves those itself. A follower that gets no
 //! entries from its parent is also served by the leader for a while. Parents never retransmit.
 
-use super::{APPEND_ENTRIES_MAX, Leader};
+use super::Leader;
 use crate::settings::{CHAIN_TIMEOUT_HEARTBEATS, Topology};
 use crate::single_leader::context::Context;
 use crate::single_leader::follower::chain_order;
-use crate::single_leader::message::Message;
+use crate::single_leader::message::{APPEND_ENTRIES_MAX, Message};
 
 /// After this many heartbeats, a bypassed follower is put into the chain again.
 const RETRY_HEARTBEATS: u32 = 20;

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 pub(crate) use commit::acknowledgement;
 pub(crate) use progress::Progress;
-pub(crate) use replicate::{APPEND_BYTES_MAX, APPEND_ENTRIES_MAX, CHUNK_BYTES};
+pub(crate) use replicate::CHUNK_BYTES;
 
 use super::action::Event;
 use super::context::Context;

@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use crate::settings::Level;
+use crate::single_leader::disk_identity::Incarnation;
 use crate::single_leader::log::{Encoded, Log};
-use crate::single_leader::membership::Incarnation;
 use crate::single_leader::message::RoundId;
 use crate::types::{EntryId, NodeId, Now};
 

@@ -10,13 +10,8 @@ use super::progress::{Disk, Matched};
 use crate::single_leader::action::{Computed, Event};
 use crate::single_leader::context::Context;
 use crate::single_leader::log::Encoded;
-use crate::single_leader::message::{Message, SnapshotChunk};
+use crate::single_leader::message::{APPEND_BYTES_MAX, APPEND_ENTRIES_MAX, Message, SnapshotChunk};
 use crate::types::{EntryId, NodeId};
-
-/// The limits of one `Append`; a single entry can exceed the bytes. A frame of this size passes a
-/// loopback link in about a millisecond, so it does not delay heartbeats.
-pub(crate) const APPEND_ENTRIES_MAX: usize = 4096;
-pub(crate) const APPEND_BYTES_MAX: u64 = 1 << 20;
 
 /// The bytes of a snapshot in one message.
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;

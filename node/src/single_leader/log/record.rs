@@ -10,8 +10,8 @@ use thiserror::Error;
 
 use super::{Entry, Log, Snapshot};
 use crate::replica::Startup;
+use crate::single_leader::disk_identity::DiskIdentity;
 use crate::single_leader::hard_state::HardState;
-use crate::single_leader::membership::DiskIdentity;
 use crate::storage::wal::Record;
 use crate::types::{EntryId, LeaderId};
 

@@ -21,49 +21,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
-use serde::{Deserialize, Serialize};
 
 use crate::single_leader::Core;
 use crate::single_leader::action::Event;
 use crate::single_leader::barrier::AfterSync;
+use crate::single_leader::disk_identity::{DiskIdentity, Incarnation, VoterStatus};
 use crate::single_leader::log::{Encoded, WalRecord};
 use crate::single_leader::message::Message;
 use crate::types::{LeaderId, NodeId};
-
-pub(crate) type Incarnation = u64;
-
-/// What a disk records about itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct DiskIdentity {
-    /// `None` until a node has started on the disk.
-    incarnation: Option<Incarnation>,
-    status: VoterStatus,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-enum VoterStatus {
-    #[default]
-    NonVoter,
-    /// With the disks of the other initial members, which may still ask for them.
-    Bootstrapped(Vec<(NodeId, Incarnation)>),
-    Admitted,
-}
-
-impl DiskIdentity {
-    /// A disk that was restored to a point in time. It votes, because all nodes are restored.
-    pub(crate) fn restored() -> Self {
-        DiskIdentity { incarnation: None, status: VoterStatus::Admitted }
-    }
-
-    #[cfg(test)]
-    pub(crate) fn bootstrapped() -> Self {
-        DiskIdentity { incarnation: Some(1), status: VoterStatus::Bootstrapped(Vec::new()) }
-    }
-
-    pub(crate) fn votes(&self) -> bool {
-        self.status != VoterStatus::NonVoter
-    }
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct DiskStatus {

@@ -14,7 +14,7 @@ mod disk;
 
 use std::sync::Arc;
 
-pub(crate) use disk::{DiskIdentity, DiskStatus, Incarnation};
+pub(crate) use disk::DiskStatus;
 
 use super::action::{Action, Event};
 use super::context::Context;

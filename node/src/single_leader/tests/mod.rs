@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 use super::action::{Action, Event as Report};
 use super::context::Context;
+use super::disk_identity::DiskIdentity;
 use super::election::Candidate;
 use super::hard_state::*;
 use super::log::*;
-use super::membership::DiskIdentity;
 use super::message::*;
 use super::status::Counters;
 use super::{Core, Role, backpressure, validate};
