@@ -9,10 +9,10 @@ const LINES_MAX: usize = 800;
 
 const MEMBERS: [&str; 5] = ["harness", "node", "node/disk", "reports", "workloads"];
 
-struct Source {
+pub(crate) struct Source {
     /// Relative to the workspace's root, with slashes.
-    path: String,
-    text: String,
+    pub(crate) path: String,
+    pub(crate) text: String,
 }
 
 fn root() -> &'static Path {
@@ -31,7 +31,7 @@ fn rust_files(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-fn sources(folders: &[&str]) -> Vec<Source> {
+pub(crate) fn sources(folders: &[&str]) -> Vec<Source> {
     let mut paths = Vec::new();
     for folder in folders {
         rust_files(&root().join(folder), &mut paths);

@@ -1,13 +1,16 @@
-//! Records of a run, the measures taken from them, and their renderings.
+//! Turns the files of a run into a result and a report.
 //!
-//! This crate is pure: data in, text or numbers out. It starts nothing, opens no file by itself
-//! (readers and writers are passed in) and knows no clock, so the same records always give the
-//! same bytes.
+//! The crate is pure: it opens no file and reads no clock, so the same input always gives the same
+//! bytes. Each module imports only those below it:
 //!
-//! Read in this order: [`record`] is the format of a run directory, which `harness` fills in;
-//! [`measure`] turns a history and its faults into numbers; [`text`] is what people read;
-//! [`json`] is what programs read, [`junit`] what CI systems do, [`markdown`]
-//! a table for their pages and for the docs; [`units`] is how a number becomes a word, one way each.
+//! ```text
+//! export/     JUnit, Markdown, GitHub annotations, SVG
+//! text/       the reports that people read
+//! judge/      verdict, gates, evidence, result and exit code
+//! measure/    availability, latency, recovery, loss and other numbers
+//! record/     the formats of events.jsonl and summary.json
+//! units.rs    formatting of durations, counts and sizes
+//! ```
 
 pub mod export;
 pub mod judge;

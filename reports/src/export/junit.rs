@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failing_suite_names_the_anomaly_and_what_to_type() {
+    fn a_failed_run_has_its_anomaly_and_replay_command() {
         insta::assert_snapshot!(xml(&samples::lost_write_on_raft().0));
     }
 
@@ -120,7 +120,7 @@ mod tests {
         let xml = xml(&suite);
         assert!(xml.contains("failures=\"0\" errors=\"3\"") && !xml.contains("<skipped"), "{xml}");
         for kind in ["undecided", "environment", "harness-bug"] {
-            assert!(xml.contains(&format!("<error type=\"{kind}\"")), "{xml}");
+            assert!(xml.contains(&format!(" type=\"{kind}\">")), "{xml}");
         }
     }
 
@@ -132,7 +132,10 @@ mod tests {
         suite.exit_reason = "1 of 9 runs did not take place: b".into();
         let xml = xml(&suite);
         assert!(
-            xml.contains(&format!("tests=\"{}\" failures=\"0\" errors=\"1\"", runs + 1)),
+            xml.contains(&format!(
+                "tests=\"{}\" skipped=\"0\" failures=\"0\" errors=\"1\"",
+                runs + 1
+            )),
             "{xml}"
         );
         assert!(xml.contains("message=\"1 of 9 runs did not take place: b\""), "{xml}");

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_canary_stands_in_one_line_with_its_control_and_its_calm_twin() {
+    fn a_canary_shares_a_row_with_its_control_and_fault_free_run() {
         insta::assert_snapshot!(markdown(&samples::release_gate().0));
     }
 

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn repetitions_are_one_line_and_the_built_in_store_stands_beside_it() {
+    fn repetitions_share_a_row_with_the_built_in_store() {
         let (mut built_in, _) = samples::release_gate();
         built_in.suite = "other".to_string();
         let mut real = built_in.clone();

@@ -1,7 +1,6 @@
-//! The reports of the sample suites against the files in `reports/samples/`.
+//! Compares the reports of the sample suites with the files in `reports/samples/`.
 //!
-//! `SPLITBRAIN_UPDATE_SAMPLES=1 cargo test -p splitbrain-reports` writes them anew; the diff is
-//! what a reviewer reads.
+//! `SPLITBRAIN_UPDATE_SAMPLES=1 cargo test -p splitbrain-reports` updates the files.
 
 use std::path::PathBuf;
 
@@ -18,7 +17,7 @@ fn render((suite, details): &Sample, style: &Style) -> String {
     text::suite(suite, &|run: &RunRecord| details.get(&run.name).cloned(), style)
 }
 
-/// Compares a text with its file, and holds what every report promises of its form.
+/// Compares a report with its file, and checks the rules of layout that hold for every report.
 fn golden(name: &str, text: &str) {
     for line in text.lines() {
         assert!(without_color(line).chars().count() <= 120, "{name}: too wide: {line}");
@@ -40,7 +39,7 @@ fn golden(name: &str, text: &str) {
     }
 }
 
-/// What `run` prints in a terminal of so many columns.
+/// Renders the screen of `run` for a terminal with this many columns.
 fn on_screen((suite, details): &Sample, columns: usize, style: &Style) -> String {
     let detail = |run: &RunRecord| details.get(&run.name).cloned();
     text::of_width(Some(columns), || text::brief(suite, &detail, style))
@@ -53,7 +52,7 @@ fn without_color(text: &str) -> String {
 }
 
 #[test]
-fn a_screen_says_what_was_proven_or_what_went_wrong() {
+fn the_screens_of_a_pass_and_a_failure_match_their_samples() {
     let (green, red) = (suites::release_gate(), suites::lost_write_on_raft());
     let short = |name: &str, text: &str, columns: usize| {
         golden(name, text);
@@ -127,7 +126,7 @@ fn the_headline_counts_only_successful_operations() {
 }
 
 #[test]
-fn colors_repeat_what_the_words_say() {
+fn colored_screens_match_their_samples() {
     let colored = Style { color: true, ..PLAIN };
     for (name, sample) in [("pass", suites::release_gate()), ("fail", suites::lost_write_on_raft())]
     {
@@ -149,12 +148,12 @@ fn a_suite_that_was_interrupted_says_how_far_it_came() {
 }
 
 #[test]
-fn a_green_gate_says_what_was_proven_and_with_how_much_evidence() {
+fn the_report_of_a_passing_gate_matches_its_sample() {
     golden("pass.txt", &render(&suites::release_gate(), &PLAIN));
 }
 
 #[test]
-fn a_lost_write_is_told_from_fault_to_next_command() {
+fn the_report_of_a_lost_write_matches_its_sample() {
     golden("fail.txt", &render(&suites::lost_write_on_raft(), &PLAIN));
 }
 
@@ -164,7 +163,7 @@ fn a_fault_without_effect_is_undecided_and_says_why() {
 }
 
 #[test]
-fn what_got_worse_stands_beside_what_was() {
+fn the_report_of_a_regression_matches_its_sample() {
     let earlier = |percent: u64| {
         let (mut suite, _) = suites::release_gate();
         let fault = &mut suite.runs[0].faults[0];
@@ -193,7 +192,7 @@ fn what_got_worse_stands_beside_what_was() {
 }
 
 #[test]
-fn seven_bits_are_enough_for_the_same_report() {
+fn the_ascii_report_matches_its_sample() {
     let ascii = Style { charset: Charset::Ascii, color: false };
     let text = render(&suites::lost_write_on_raft(), &ascii);
     assert!(text.is_ascii());
@@ -206,12 +205,12 @@ fn a_checked_history_names_the_stale_read() {
 }
 
 #[test]
-fn a_cycle_of_transactions_is_told_in_lanes_and_sentences() {
+fn the_report_of_a_transaction_cycle_matches_its_sample() {
     golden("transactions.txt", &suites::read_skew_checked(&PLAIN));
 }
 
 #[test]
-fn an_interrupted_suite_is_no_pass_however_well_it_began() {
+fn an_interrupted_suite_is_not_a_pass() {
     let (mut suite, details) = suites::release_gate();
     (suite.exit_code, suite.exit_reason) = (130, "interrupted".into());
     let text = render(&(suite, details), &PLAIN);
@@ -220,7 +219,7 @@ fn an_interrupted_suite_is_no_pass_however_well_it_began() {
 }
 
 #[test]
-fn records_that_make_no_sense_are_printed_and_not_a_panic() {
+fn inconsistent_records_do_not_cause_a_panic() {
     let (mut suite, mut details) = suites::lost_write_on_raft();
     let run = &mut suite.runs[0];
     for anomaly in run.judgements.iter_mut().flat_map(|judgement| &mut judgement.anomalies) {
@@ -246,7 +245,7 @@ fn records_that_make_no_sense_are_printed_and_not_a_panic() {
 }
 
 #[test]
-fn the_guide_shows_nothing_that_no_report_prints() {
+fn the_guide_quotes_only_lines_of_the_sample_reports() {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     let samples = [
         "pass.txt",
@@ -275,7 +274,7 @@ fn the_guide_shows_nothing_that_no_report_prints() {
 }
 
 #[test]
-fn a_control_that_was_spared_a_fault_says_so_although_it_passed() {
+fn a_control_with_a_skipped_fault_says_so() {
     let (mut suite, details) = suites::release_gate();
     let control = suite.runs.iter_mut().find(|run| matches!(run.purpose, Purpose::Control { .. }));
     let of = FaultRecord::to_come(FaultId(4), "partition");
@@ -293,7 +292,7 @@ fn a_control_that_was_spared_a_fault_says_so_although_it_passed() {
 }
 
 #[test]
-fn a_suite_that_goes_on_or_was_killed_is_told_by_how_far_it_came() {
+fn an_unfinished_suite_shows_its_progress() {
     let (mut suite, details) = suites::lost_write_on_raft();
     suite.planned = Some(59);
     let told = |alive| {
@@ -355,7 +354,7 @@ fn color_changes_no_column() {
 }
 
 #[test]
-fn a_run_whose_files_are_gone_still_has_its_story() {
+fn a_run_without_its_files_is_still_reported() {
     let (suite, _) = suites::lost_write_on_raft();
     let text = text::suite(&suite, &|_| None, &PLAIN);
     assert!(text.contains("TIMELINE  not drawn"));

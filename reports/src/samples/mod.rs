@@ -1,7 +1,7 @@
-//! Small histories, events and records made by hand, for the tests of this crate alone.
+//! Builders of small histories, events and records for the tests of this crate.
 //!
-//! [`suites`] builds whole suites out of them, [`golden`] compares their reports with the files in
-//! `reports/samples/`, which reviewers read and the documentation shows.
+//! [`suites`] builds whole suites from them, and [`golden`] compares their reports with the files
+//! in `reports/samples/`.
 
 mod golden;
 pub(crate) mod suites;
@@ -20,7 +20,7 @@ use crate::record::{Effect, Event, EventRecord, FaultId, FaultRecord, ProcessCha
 
 pub(crate) use suites::{lost_write_on_raft, release_gate};
 
-/// Operations in any order; [`Tape::history`] puts them into the one order of the recorder.
+/// Collects operations in any order and builds a history of them.
 pub(crate) struct Tape {
     header: Header,
     operations: Vec<Operation>,
@@ -144,7 +144,7 @@ impl Tape {
         });
     }
 
-    /// All operations, numbered by invocation; their events have one order, that of time.
+    /// Builds the history, with its events ordered by time.
     pub(crate) fn history(&self) -> History {
         let mut operations = self.operations.clone();
         operations.sort_by_key(|operation| operation.invoked.at);
@@ -173,7 +173,7 @@ fn read(key: &str) -> Op {
     Op::Read { key: Key::new(key), consistency: Consistency::Linearizable }
 }
 
-/// Events in any order.
+/// Collects events in any order.
 #[derive(Clone, Default)]
 pub(crate) struct Events(Vec<EventRecord>);
 
@@ -220,7 +220,7 @@ impl Events {
     }
 }
 
-/// A fault that took hold at once and was healed at once.
+/// A fault that took effect at `from` and was healed at `to`, in microseconds.
 pub(crate) fn fault(id: u32, kind: &str, victims: &[u16], from: u64, to: u64) -> FaultRecord {
     FaultRecord {
         shape: "leader".into(),
@@ -236,7 +236,7 @@ pub(crate) fn fault(id: u32, kind: &str, victims: &[u16], from: u64, to: u64) ->
     }
 }
 
-/// What a checker says, its findings counted from its list.
+/// A judgement with these anomalies.
 pub(crate) fn judgement(
     checker: &str,
     verdict: Verdict,
@@ -260,7 +260,7 @@ pub(crate) fn judgement(
     }
 }
 
-/// A lost write without a explanation.
+/// A lost write without an explanation.
 pub(crate) fn lost_write(culprit: u32, key: &str) -> Anomaly {
     Anomaly {
         kind: AnomalyKind::LostWrite,

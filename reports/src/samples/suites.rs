@@ -1,8 +1,6 @@
-//! Whole suites with their histories: one that passes, one that lost a write, one undecided.
+//! Sample suites with their histories: a pass, a lost write, and an undecided run.
 //!
-//! The numbers are made by plain loops, the measures by this crate, the judgements and the second
-//! opinion by the judges themselves; what evidence and gates would say is written by hand, in their
-//! words.
+//! Measures and judgements are computed by the real code. Gates and evidence are written by hand.
 
 use std::collections::BTreeMap;
 
@@ -77,7 +75,7 @@ fn register_load(answer: impl Fn(u16, u64) -> Answer) -> Tape {
     tape
 }
 
-/// The read of a register at the end, and what each node says of it by itself.
+/// Adds the final read of a register, and a local read at each node.
 fn final_reads(tape: &mut Tape, key: &str, value: Option<i64>, from: u64) {
     tape.final_read(100, 1, key, value, from, from + 1_100);
     for node in 1..=3 {
@@ -142,7 +140,7 @@ fn partition() -> FaultRecord {
     cut
 }
 
-/// Adds at both sides of a cut. What `n1` acknowledges between the cut and the heal is lost.
+/// A split brain: the set elements that `n1` acknowledges during the partition are lost.
 fn two_leaders() -> (Tape, Events, FaultRecord) {
     let mut tape = Tape::new("set", 3);
     let mut kept = Vec::new();
@@ -185,20 +183,20 @@ fn two_leaders() -> (Tape, Events, FaultRecord) {
     (tape, events, cut)
 }
 
-struct Told {
+struct RunSpec {
     name: &'static str,
     purpose: Purpose,
     profile: &'static str,
     workload: &'static str,
     expectation: Expectation,
     result: RunResult,
-    /// Of a run that found something what was found is said instead.
+    /// The reason of the result. Replaced by the violation if the run has one.
     why: &'static str,
 }
 
-/// Makes the record of a run, its measures taken by this crate.
+/// Builds the record of a run and computes its measures.
 fn run(
-    told: Told,
+    spec: RunSpec,
     tape: &Tape,
     events: &Events,
     mut faults: Vec<FaultRecord>,
@@ -229,38 +227,38 @@ fn run(
     let gates = gates(availability.ok, availability.asked);
     let hits = fault_coverage::hits(3, &events, &faults);
     let coverage = fault_coverage::matrix(&faults, &hits);
-    let why = match (told.result, verdict) {
+    let why = match (spec.result, verdict) {
         (RunResult::Fail, Verdict::Fail) => {
             crate::judge::violation::violated(&history, &judgements, None, &events, &faults)
         }
-        _ => told.why.to_string(),
+        _ => spec.why.to_string(),
     };
     let recheck = second_opinion(&history, &judgements);
-    let levels = (told.result == RunResult::Fail)
+    let levels = (spec.result == RunResult::Fail)
         .then(|| consistency::summarize_levels(&history, &judgements))
         .flatten();
     let record = RunRecord {
-        name: told.name.into(),
-        purpose: told.purpose,
+        name: spec.name.into(),
+        purpose: spec.purpose,
         began: Some("2026-11-21T09:51:49.104+00:00".into()),
         target: TargetRecord {
             name: "store".into(),
             nodes: 3,
-            settings: BTreeMap::from([("profile".into(), told.profile.into())]),
+            settings: BTreeMap::from([("profile".into(), spec.profile.into())]),
             defaults: [].into(),
             beside: BTreeMap::new(),
             version: "0.1.0".into(),
             binary: "9f2c".repeat(16),
         },
-        workload: told.workload.into(),
+        workload: spec.workload.into(),
         clients: 6,
         rate: Some(25),
         timeout: Micros(200_000),
         load: load.length(),
         load_began: load.from,
-        expectation: told.expectation,
+        expectation: spec.expectation,
         verdict,
-        result: told.result,
+        result: spec.result,
         why,
         judgements,
         levels: levels.map(|levels| levels.to_string()),
@@ -276,7 +274,7 @@ fn run(
         recheck,
         regions: None,
         watch: None,
-        directory: told.name.into(),
+        directory: spec.name.into(),
     };
     (record, RunDetail { history, events })
 }
@@ -348,7 +346,7 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
     questions
 }
 
-/// What the brute force says of the first anomaly, in the harness's words.
+/// Confirms the main anomaly with the second checker.
 fn second_opinion(history: &History, judgements: &[Judgement]) -> Option<Recheck> {
     let Shown { judgement, anomaly } = shown(judgements, None)?;
     let minimal = splitbrain_workloads::judge::minimal(history, judgement, anomaly).unwrap();
@@ -393,8 +391,8 @@ fn suite(name: &str, runs: Vec<(RunRecord, RunDetail)>, code: u8, reason: &str) 
     (suite, details)
 }
 
-fn proof(name: &'static str) -> Told {
-    Told {
+fn passing_test(name: &'static str) -> RunSpec {
+    RunSpec {
         name,
         purpose: Purpose::Test,
         profile: "raft",
@@ -405,16 +403,16 @@ fn proof(name: &'static str) -> Told {
     }
 }
 
-/// Two proofs, and a canary that is caught with control and fault-free run beside it.
+/// Two tests, and a canary with its control and its fault-free run.
 pub(crate) fn release_gate() -> Sample {
     let (tape, events, kill) = killed();
-    let first = run(proof("leader-killed"), &tape, &events, vec![kill]);
+    let first = run(passing_test("leader-killed"), &tape, &events, vec![kill]);
     let (tape, events, cut) = cut_off();
-    let second = run(proof("leader-cut-off"), &tape, &events, vec![cut.clone()]);
+    let second = run(passing_test("leader-cut-off"), &tape, &events, vec![cut.clone()]);
 
     let (tape, events, mut until) = two_leaders();
     until.leaders = vec![NodeId(1)];
-    let canary = Told {
+    let canary = RunSpec {
         name: "canary-two-leaders",
         purpose: Purpose::Canary,
         profile: "async",
@@ -427,30 +425,30 @@ pub(crate) fn release_gate() -> Sample {
 
     let (tape, events, cut) = cut_off();
     let of = || "canary-two-leaders".to_string();
-    let mut control = proof("canary-two-leaders-control");
+    let mut control = passing_test("canary-two-leaders-control");
     control.purpose = Purpose::Control { of: of() };
     let control = run(control, &tape, &events, vec![cut]);
-    let mut calm = proof("canary-two-leaders-fault-free");
+    let mut calm = passing_test("canary-two-leaders-fault-free");
     (calm.purpose, calm.profile) = (Purpose::FaultFree { of: of() }, "async");
     let calm = run(calm, &register_load(|_, _| Answer::Ok), &fault_free_events(), vec![]);
     let runs = vec![first, second, canary, control, calm];
     suite("release-gate", runs, 0, "every run ended as expected and every gate held")
 }
 
-/// A raft that lost a write across a leader's death, beside a run that held.
+/// A Raft store that lost a write when its leader was killed, and one run that passed.
 pub(crate) fn lost_write_on_raft() -> Sample {
     let (tape, events, cut) = cut_off();
-    let good = run(proof("leader-cut-off"), &tape, &events, vec![cut]);
+    let good = run(passing_test("leader-cut-off"), &tape, &events, vec![cut]);
 
     let (mut tape, events, kill) = killed();
-    // The leader acknowledged 901 and died; the new one never heard of it.
+    // The leader acknowledged 901 and was killed before it replicated it.
     tape.write(104, 2, "x", 899, 2_930_100, 2_933_000);
     tape.write(102, 1, "x", 901, 2_996_200, 2_998_900);
     tape.read(105, 3, "x", Some(899), 3_871_000, 3_872_600);
     tape.read(103, 2, "x", Some(899), 3_880_000, 3_881_900);
     final_reads(&mut tape, "x", Some(899), 10_452_000);
-    let told = Told { result: RunResult::Fail, ..proof("leader-killed") };
-    let bad = run(told, &tape, &events, vec![kill]);
+    let spec = RunSpec { result: RunResult::Fail, ..passing_test("leader-killed") };
+    let bad = run(spec, &tape, &events, vec![kill]);
     suite("leader-failover", vec![bad, good], 1, "a violation was proven")
 }
 
@@ -469,24 +467,24 @@ fn regions() -> RegionsRecord {
     }
 }
 
-/// A partition whose links carried nothing: nothing is wrong, and nothing was tested.
+/// A partition whose links carried no traffic, so the run is undecided.
 pub(crate) fn partition_without_effect() -> Sample {
     let tape = register_load(|_, _| Answer::Ok);
     let mut cut = partition();
     cut.effect = Effect::None("no bytes were sent on a cut link".into());
-    let told = Told {
+    let spec = RunSpec {
         result: RunResult::Undecided,
         why: "not enough evidence for faults-took-effect: required every injected fault, and one \
               of each kind, got 0 of 1; no effect: #1 partition",
-        ..proof("leader-cut-off")
+        ..passing_test("leader-cut-off")
     };
-    let mut run = run(told, &tape, &fault_free_events(), vec![cut]);
+    let mut run = run(spec, &tape, &fault_free_events(), vec![cut]);
     run.0.regions = Some(regions());
     let reason = "no violation was found, but there is too little evidence to pass";
     suite("leader-failover", vec![run], 3, reason)
 }
 
-/// The text of a check of a short history with one stale read.
+/// The report of `check` on a history with one stale read.
 pub(crate) fn stale_read_checked(style: &Style) -> String {
     let mut tape = Tape::new("register", 3);
     tape.write(1, 1, "r3", 7, 1_970_000, 1_972_000);
@@ -513,7 +511,7 @@ pub(crate) fn stale_read_checked(style: &Style) -> String {
     text::checked(&checked, style)
 }
 
-/// `check` on transactions of which one saw half of another, as the checkers themselves judge them.
+/// The report of `check` on a history with a read skew.
 pub(crate) fn read_skew_checked(style: &Style) -> String {
     let mut tape = Tape::new("append", 3);
     let mut transaction = |client, node, steps: Vec<(Step, StepReply)>, from, to| {

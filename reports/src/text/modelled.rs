@@ -63,7 +63,7 @@ pub fn modelled(modelled: &Modelled<'_>, style: &Style) -> String {
         for (call, line_range) in explanation.calls.iter().zip(&ranges) {
             let mark = if call.is_refused { ">" } else { " " };
             let who = &call.client;
-            let first = format!("{mark} {line_range:places_wide$}  {who:clients_wide$}  ");
+            let first = format!("{mark} {line_range:range_width$}  {who:client_width$}  ");
             lines.extend(table::wrapped(&first, &call.text));
         }
         lines.push(String::new());
