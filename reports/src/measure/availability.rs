@@ -5,7 +5,7 @@
 //! are successes; a failed, unknown or pending operation is not. Clients are pinned to nodes, so a
 //! node that serves no client lowers the availability even while the others serve.
 
-use splitbrain_workloads::history::{History, Micros};
+use splitbrain_workloads::history::History;
 use splitbrain_workloads::operation::Outcome;
 
 use super::Window;
@@ -41,6 +41,8 @@ pub fn over_load(history: &History, load: Window, shed: &[Window]) -> Availabili
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_workloads::history::Micros;
+
     use super::*;
     use crate::samples::Tape;
 

@@ -27,6 +27,7 @@ pub struct Coverage {
 }
 
 impl Coverage {
+    /// Counts the successful operations of a history.
     pub fn of(history: &History) -> Coverage {
         let nodes = NodeId::first(history.header.nodes).map(|node| (node, 0)).collect();
         let mut coverage = Coverage { ok_by_node: nodes, ..Coverage::default() };
