@@ -3,20 +3,24 @@
 #
 #   scripts/install-targets.sh redis etcd
 #
-# The stores are packages of Debian. Their services are not started. What Debian 12 lacks, or has only in
-# an old version, comes from Debian 13 or from conda-forge. The drivers are put beside splitbrain, where it
-# looks for them; a release has them already.
+# Each NAME has a file workloads/stores/*/install-NAME.sh that calls the `need` functions below. Stores come
+# from Debian packages, whose services are not started. Versions that Debian 12 lacks come from Debian 13
+# or conda-forge. Drivers are built into splitbrain's own directory; a release already contains them.
 set -eu
 cd "$(dirname "$0")/.."
 
-usage="usage: scripts/install-targets.sh NAME...; the names are: etcd etcd-3.5 galera mariadb nats nats-2.10 patroni postgres rabbitmq redis valkey zookeeper"
+names=$(printf '%s\n' workloads/stores/*/install-*.sh | sed 's|.*/install-||; s|\.sh$||' | sort | xargs)
+usage="usage: scripts/install-targets.sh NAME...; the names are: $names"
 [ $# -gt 0 ] || { echo "$usage" >&2; exit 2; }
 missing=()
 drivers=()
 need() { # package, program
   PATH=$PATH:/usr/sbin command -v "$2" >/dev/null || missing+=("$1")
 }
-need_new() { # package, oldest version that will do, programs...
+need_driver() { # feature of workloads/drivers
+  drivers+=("$1")
+}
+need_recent() { # package, minimum version, programs...
   local package=$1 oldest=$2 installed candidate
   shift 2
   installed=$(dpkg-query -W -f '${Version}' "$package" 2>/dev/null || true)
@@ -36,8 +40,8 @@ need_new() { # package, oldest version that will do, programs...
   micromamba create -y -q -p "/opt/$package" -c conda-forge "$package>=$oldest"
   for program in "$@"; do ln -sf "/opt/$package/bin/$program" /usr/local/bin/; done
 }
-# A second version of a store stands beside the first one, under a name of its own. So its package is only unpacked.
-need_from_debian_13() { # package, its program, the name that the program gets
+# Installs a second version of a store under another name, by unpacking its package.
+need_from_debian_13() { # package, path of the program in it, name to install it as
   command -v "$3" >/dev/null && return
   local mirror state
   mirror=$(debian_mirror)
@@ -60,30 +64,14 @@ need_from_debian_13() { # package, its program, the name that the program gets
   rm -r "$state"
 }
 debian_mirror() {
-  # shellcheck disable=SC2016 # apt fills this in.
+  # shellcheck disable=SC2016 # apt expands this.
   apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1
 }
 for name in "$@"; do
-  case $name in
-    etcd) need etcd-server etcd; need etcd-client etcdctl ;;
-    etcd-3.5) need etcd-client etcdctl; need_from_debian_13 etcd-server usr/bin/etcd etcd-3.5 ;;
-    galera | mariadb) need mariadb-server mariadbd; drivers+=(mariadb) ;;
-    nats) need nats-server nats-server; drivers+=(nats) ;;
-    nats-2.10) need_from_debian_13 nats-server usr/sbin/nats-server nats-2.10; drivers+=(nats) ;;
-    patroni)
-      need postgresql /usr/lib/postgresql/*/bin/postgres
-      need patroni patroni
-      need etcd-server etcd
-      need curl curl
-      drivers+=(postgres)
-      ;;
-    postgres) need postgresql /usr/lib/postgresql/*/bin/postgres; drivers+=(postgres) ;;
-    rabbitmq) need_new rabbitmq-server 4 rabbitmq-server erl erlc epmd; drivers+=(rabbitmq) ;;
-    redis) need redis-server redis-server; drivers+=(redis) ;;
-    valkey) need_new valkey-server 8 valkey-server valkey-cli; drivers+=(redis) ;;
-    zookeeper) need zookeeper /usr/share/zookeeper/bin/zkServer.sh; drivers+=(zookeeper) ;;
-    *) printf 'unknown store %s\n%s\n' "$name" "$usage" >&2; exit 2 ;;
-  esac
+  recipe=(workloads/stores/*/"install-$name.sh")
+  [ -f "${recipe[0]}" ] || { printf 'unknown store %s\n%s\n' "$name" "$usage" >&2; exit 2; }
+  # shellcheck source=/dev/null
+  . "${recipe[0]}"
 done
 
 if [ ${#missing[@]} -gt 0 ]; then
@@ -92,7 +80,7 @@ if [ ${#missing[@]} -gt 0 ]; then
     printf '  sudo apt-get install %s\n' "${missing[*]}" >&2
     exit 4
   fi
-  # Debian asks this program whether a package may start its service.
+  # Debian runs this hook to decide whether a package may start its service.
   policy=/usr/sbin/policy-rc.d
   if [ ! -e $policy ]; then
     trap 'rm -f $policy' EXIT

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds what people install: the program with its drivers, completions and man pages, as an archive and
+# Builds the release: the program with its drivers, completions and man pages, as an archive and
 # as a Debian package, with checksums. Then it runs the release gate with the program from the archive, and
 # keeps the packages only if the gate passes. Usage: scripts/release.sh [DIRECTORY]
 # It builds for the machine that it runs on, or for another one with Cargo's own variables. For Arm:
@@ -19,29 +19,30 @@ built=$target/${CARGO_BUILD_TARGET:-}
 
 cargo build --release --locked -p splitbrain --bin splitbrain
 
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-install -D -m 755 "$built/release/splitbrain" "$folder/$name/bin/splitbrain"
-# The drivers for stores that do not speak HTTP. Splitbrain finds them beside itself.
+staging=$(mktemp -d)
+trap 'rm -rf "$staging"' EXIT
+install -D -m 755 "$built/release/splitbrain" "$staging/$name/bin/splitbrain"
+# The drivers for stores that do not speak HTTP. Splitbrain looks for them in its own directory.
 cargo build --release --locked --manifest-path workloads/drivers/Cargo.toml --target-dir "$target" --all-features
 for driver in workloads/drivers/src/bin/*.rs; do
-  install -m 755 "$built/release/splitbrain-$(basename "$driver" .rs)" "$folder/$name/bin/"
+  install -m 755 "$built/release/splitbrain-$(basename "$driver" .rs)" "$staging/$name/bin/"
 done
-env -u CARGO_BUILD_TARGET cargo run --quiet --locked -p splitbrain --example pages -- "$folder/$name/share"
-install -D -m 755 scripts/install-targets.sh "$folder/$name/scripts/install-targets.sh"
-install -m 644 LICENSE README.md CHANGELOG.md "$folder/$name/"
+env -u CARGO_BUILD_TARGET cargo run --quiet --locked -p splitbrain --example pages -- "$staging/$name/share"
+installer=(scripts/install-targets.sh workloads/stores/*/install-*.sh)
+cp --parents "${installer[@]}" "$staging/$name/"
+install -m 644 LICENSE README.md CHANGELOG.md "$staging/$name/"
 
-tar -C "$folder" --owner=0 --group=0 -czf "$folder/$name.tar.gz" "$name"
+tar -C "$staging" --owner=0 --group=0 -czf "$staging/$name.tar.gz" "$name"
 
 if [ "${CARGO_BUILD_TARGET:-$host}" = "$host" ]; then
-  mkdir "$folder/unpacked"
-  tar -C "$folder/unpacked" -xzf "$folder/$name.tar.gz"
-  "$folder/unpacked/$name/bin/splitbrain" run --quiet --out "$target/release-gate"
+  mkdir "$staging/unpacked"
+  tar -C "$staging/unpacked" -xzf "$staging/$name.tar.gz"
+  "$staging/unpacked/$name/bin/splitbrain" run --quiet --out "$target/release-gate"
 else
   echo "warning: this machine cannot run the program for $machine; run its gate before you publish it" >&2
 fi
 mkdir -p "$out"
-mv "$folder/$name.tar.gz" "$out/"
+mv "$staging/$name.tar.gz" "$out/"
 
 if command -v dpkg-deb >/dev/null; then
   case $machine in # Debian's names
@@ -49,14 +50,15 @@ if command -v dpkg-deb >/dev/null; then
     aarch64) architecture=arm64 ;;
     *) architecture=$(dpkg --print-architecture) ;;
   esac
-  root=$folder/deb
-  install -D -m 755 -t "$root/usr/bin" "$folder/$name/bin/"*
-  install -D -m 755 -t "$root/usr/share/splitbrain/scripts" scripts/install-targets.sh
+  root=$staging/deb
+  install -D -m 755 -t "$root/usr/bin" "$staging/$name/bin/"*
+  install -d "$root/usr/share/splitbrain"
+  cp --parents "${installer[@]}" "$root/usr/share/splitbrain/"
   install -d "$root/usr/share/man/man1" "$root/DEBIAN"
-  for page in "$folder/$name/share/man1/"*; do gzip -9nc "$page" >"$root/usr/share/man/man1/$(basename "$page").gz"; done
-  install -D -m 644 "$folder/$name/share/completions/splitbrain.bash" "$root/usr/share/bash-completion/completions/splitbrain"
-  install -D -m 644 "$folder/$name/share/completions/_splitbrain" "$root/usr/share/zsh/vendor-completions/_splitbrain"
-  install -D -m 644 "$folder/$name/share/completions/splitbrain.fish" "$root/usr/share/fish/vendor_completions.d/splitbrain.fish"
+  for page in "$staging/$name/share/man1/"*; do gzip -9nc "$page" >"$root/usr/share/man/man1/$(basename "$page").gz"; done
+  install -D -m 644 "$staging/$name/share/completions/splitbrain.bash" "$root/usr/share/bash-completion/completions/splitbrain"
+  install -D -m 644 "$staging/$name/share/completions/_splitbrain" "$root/usr/share/zsh/vendor-completions/_splitbrain"
+  install -D -m 644 "$staging/$name/share/completions/splitbrain.fish" "$root/usr/share/fish/vendor_completions.d/splitbrain.fish"
   cat >"$root/DEBIAN/control" <<CONTROL
 Package: splitbrain
 Version: $version
@@ -75,6 +77,6 @@ else
 fi
 
 cd "$out"
-rm -f "$name.sha256" # Else it would be in its own list.
+rm -f "$name.sha256" # It must not list itself.
 sha256sum "$name".* >"$name.sha256"
 cat "$name.sha256"

@@ -1,6 +1,6 @@
 //! Measures what the proxies cost: a direct connection, a plain copy loop and our proxy, by turns
 //! in one run, since nothing else can be compared on a machine that others use too. Called by
-//! `scripts/bench-proxy.sh`, once for one processor and once for all; no part of the product.
+//! `scripts/bench/proxy.sh`, once for one processor and once for all; no part of the product.
 //! Exits with 1 when a bar is not met.
 //!
 //! What a proxy adds to a round trip is judged where all parties share one processor. On several,

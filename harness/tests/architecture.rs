@@ -118,23 +118,14 @@ fn only_the_command_prints() {
     assert_eq!(bad, Vec::<&str>::new());
 }
 
-const STORES: [&str; 10] = [
-    "etcd",
-    "galera",
-    "mariadb",
-    "nats",
-    "patroni",
-    "postgres",
-    "rabbitmq",
-    "redis",
-    "valkey",
-    "zookeeper",
-];
-
 #[test]
-fn the_name_of_a_foreign_store_stands_in_its_own_file() {
+fn the_harness_names_no_real_store() {
+    let directories = fs::read_dir(root().join("workloads/stores")).unwrap();
+    let names = directories.map(Result::unwrap).filter(|entry| entry.path().is_dir());
+    let names = names.map(|entry| entry.file_name().into_string().unwrap());
+    let stores: Vec<String> = names.filter(|name| name != "builtin").collect();
     for source in sources(&["harness/src"]) {
-        let names = |line: &&str| STORES.iter().any(|name| line.to_lowercase().contains(name));
+        let names = |line: &&str| stores.iter().any(|name| line.to_lowercase().contains(name));
         assert_eq!(source.text.lines().find(names), None, "{}", source.path);
     }
 }
@@ -211,6 +202,7 @@ fn every_relative_link_of_the_documents_leads_somewhere() {
         let paths = entries.map(|entry| entry.unwrap().path());
         documents.extend(paths.filter(|path| path.extension().is_some_and(|e| e == "md")));
     }
+    documents.extend(crate::suites::store_pages());
     let mut links = 0;
     for document in documents {
         let text = fs::read_to_string(&document).unwrap();

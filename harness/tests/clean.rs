@@ -1,7 +1,7 @@
 //! Whatever way the harness ends, nothing it started survives it.
 //!
 //! Kills a harness that breaks a real cluster, at moments spread over the start, the run with its
-//! restarts, and the heal. `scripts/prove-clean.sh` does the same more often.
+//! restarts, and the heal. `scripts/dev/prove-clean.sh` does the same more often.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -16,7 +16,7 @@ use nix::unistd::Pid;
 use splitbrain::testbed::host::local::process_table::ProcessTable;
 
 /// Whatever must happen happens within this time, on a machine however busy. That nothing is left
-/// within the second that users are promised is shown by `scripts/prove-clean.sh`.
+/// within the second that users are promised is shown by `scripts/dev/prove-clean.sh`.
 const BOUND: Duration = Duration::from_secs(120);
 
 /// A target with a process beside its nodes.

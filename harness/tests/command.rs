@@ -382,7 +382,7 @@ fn what_the_store_would_not_start_with_is_refused_before_anything_starts() {
 #[test]
 fn a_target_that_is_not_installed_is_an_environment_error_with_the_line_that_installs_it() {
     let folder = tempfile::tempdir().unwrap();
-    let suite = root().join("workloads/suites/etcd.yaml");
+    let suite = root().join("workloads/stores/etcd/suites/etcd.yaml");
     let mut command = splitbrain(folder.path());
     command.env("PATH", folder.path()).arg("run").arg(suite);
     let (code, stdout, stderr) = ended(&mut command);

@@ -65,8 +65,8 @@ fn commands(page: &str) -> Vec<(Vec<String>, bool)> {
 }
 
 fn pages() -> Vec<PathBuf> {
-    let folders = ["docs", "docs/stores"].map(|it| fs::read_dir(root().join(it)).unwrap());
-    let pages = folders.into_iter().flatten().map(|entry| entry.unwrap().path());
+    let pages = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
+    let pages = pages.chain(crate::suites::store_pages());
     let is_page = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "md");
     pages.filter(is_page).chain(["README.md", "CHANGELOG.md"].map(|it| root().join(it))).collect()
 }

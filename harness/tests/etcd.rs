@@ -27,7 +27,7 @@ fn etcd_survives_a_cut_of_its_leader_and_its_own_status_shows_the_cut() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
         .arg("run")
-        .arg(root.join("workloads/suites/etcd.yaml"))
+        .arg(root.join("workloads/stores/etcd/suites/etcd.yaml"))
         .args(["--only", "leader-cut-off", "--out"])
         .arg(folder.path())
         .output()
@@ -67,15 +67,8 @@ fn a_store_is_reached_over_tls_and_with_a_login() {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    fs::copy(root.join("workloads/targets/etcd-tls.yaml"), directory.path().join("tls.yaml"))
-        .unwrap();
-    let suite = "suite: tls\ntarget: { tls.yaml: { nodes: 1 } }\n\
-        runs: [{ name: only, workload: register, clients: 2, rate: 40, duration: 4s, timeout: 3s }]\n";
-    fs::write(directory.path().join("suite.yaml"), suite).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output =
-        command.args(["run", "suite.yaml"]).current_dir(directory.path()).output().unwrap();
+    let output = command.args(["run", "etcd-tls"]).current_dir(directory.path()).output().unwrap();
     let (stdout, stderr) = (output.stdout.escape_ascii(), output.stderr.escape_ascii());
     assert_eq!(output.status.code(), Some(0), "{stdout}\n{stderr}");
 }

@@ -2,7 +2,7 @@
 //! the report says of the times is what the events of both runs say.
 //!
 //! How far a replay misses depends on what else the machine does, so no bound on it is asserted
-//! here: `scripts/bench-replay.sh` shows it on a quiet one.
+//! here: `scripts/bench/replay.sh` shows it on a quiet one.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -102,7 +102,7 @@ fn root() -> &'static Path {
 fn every_shipped_suite_and_every_example_of_the_docs_is_valid() {
     let schema = schema();
     let mut texts = vec![include_str!("../src/suite/tests/everything.yaml").to_string()];
-    for path in super::suites::files_in(&root().join("workloads/suites")) {
+    for path in super::suites::suite_files() {
         texts.push(fs::read_to_string(path).unwrap());
     }
     for page in ["docs/suite-reference.md", "docs/targets.md"] {

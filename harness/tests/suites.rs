@@ -27,9 +27,27 @@ fn suites() -> PathBuf {
 }
 
 /// The files of a folder and those of the folders in it.
-pub(crate) fn files_in(folder: &Path) -> Vec<PathBuf> {
+fn files_in(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     entries.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
+}
+
+/// Returns the suites of the built-in store and of all other stores.
+pub(crate) fn suite_files() -> Vec<PathBuf> {
+    let is_suite = |path: &PathBuf| {
+        path.extension().is_some_and(|extension| extension == "yaml")
+            && !path.ends_with("target.yaml")
+    };
+    files_in(&suites())
+        .into_iter()
+        .chain(files_in(&suites().join("../stores")))
+        .filter(is_suite)
+        .collect()
+}
+
+/// Returns the README of each store.
+pub(crate) fn store_pages() -> impl Iterator<Item = PathBuf> {
+    files_in(&suites().join("../stores")).into_iter().filter(|path| path.ends_with("README.md"))
 }
 
 /// A fault that nobody runs is one that nobody knows to work.
@@ -63,7 +81,7 @@ fn every_registered_fault_has_a_suite_of_its_own_that_insists_on_its_effect() {
 fn every_shipped_suite_makes_sense_and_heals_its_faults_before_the_end() {
     let kinds = kinds();
     let mut count = 0;
-    for path in files_in(&suites()) {
+    for path in suite_files() {
         let text = fs::read_to_string(&path).unwrap();
         let file = path.file_name().unwrap().to_str().unwrap();
         let suite = splitbrain::suite::parse(&path.display().to_string(), &text, &kinds)
@@ -175,21 +193,22 @@ fn one_file_alone_calls_the_archived_yaml_crate() {
 }
 
 #[test]
-fn every_shipped_description_is_a_target() {
-    let kinds = kinds();
-    let folder = suites().join("../targets");
-    for path in files_in(&folder) {
-        let file = path.file_name().unwrap().to_str().unwrap();
-        let text = format!(
-            "suite: s\ntarget: {file}\nruns:\n- name: a\n  workload: {{ register: {{ compare-and-sets: 0 }} }}\n"
-        );
-        // One can do nothing but lock. The other asks the program under test, which is not this one;
-        // all suites of the built-in store try it.
-        if ["etcd-locks.yaml", "store.yaml"].contains(&file) {
+fn every_store_directory_is_embedded_and_equals_its_description_on_disk() {
+    let (kinds, stores) = (kinds(), suites().join("../stores"));
+    for file in files_in(&stores).into_iter().filter(|path| path.ends_with("target.yaml")) {
+        let directory = file.parent().unwrap();
+        let name = directory.file_name().unwrap().to_str().unwrap();
+        // Its `check` would run this test binary. Every suite in workloads/suites uses it.
+        if name == "builtin" {
             continue;
         }
+        let text = "suite: s\ntarget: target.yaml\nruns: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]";
         let suite =
-            splitbrain::suite::parse(&folder.join("s").display().to_string(), &text, &kinds);
-        suite.unwrap_or_else(|error| panic!("{file}: {error}"));
+            splitbrain::suite::parse(&directory.join("s").display().to_string(), text, &kinds);
+        let on_disk =
+            suite.unwrap_or_else(|error| panic!("{name}: {error}")).target.unwrap().own.unwrap();
+        let embedded = kinds.iter().find(|kind| kind.name == name).expect(name);
+        assert_eq!(embedded.description.files, on_disk.description.files, "{name}");
+        assert!(splitbrain::suite::named(name).is_some(), "{name} has no suite of that name");
     }
 }

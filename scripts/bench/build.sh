@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# How long a newcomer waits: compiles a fresh clone of HEAD, runs the tests, changes one line.
-# Run it on an idle machine: the bars are for two cores, with the crates of Cargo.lock downloaded.
+# Measures build times: compiling a fresh clone of HEAD, running the tests, and rebuilding after a one-line
+# change. The limits assume two idle cores and downloaded dependencies.
 #
-# Usage: scripts/bench-build.sh [--no-tests]      --no-tests leaves out the row of several minutes
-# Exit 0 when every bar is met, 1 when one is missed.
+# Usage: scripts/bench/build.sh [--no-tests]      --no-tests skips the tests, which take minutes
+# Exit 1 if a limit is exceeded.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 tests=yes
 if [ "${1:-}" = --no-tests ]; then tests=; fi
 

@@ -1,27 +1,26 @@
 #!/usr/bin/env bash
-# How fast the judge is, held against its bars. Prints every figure; exit 1 if a bar does not hold.
+# Measures the speed of the checkers. Exit 1 if a limit is exceeded.
 #
-# Usage: scripts/bench-checker.sh [HISTORIES]
-#   a folder of recorded histories; default SPLITBRAIN_HISTORIES, without which the corpus is not measured
+# Usage: scripts/bench/checker.sh [HISTORIES]
+#   a directory of recorded histories; default SPLITBRAIN_HISTORIES. Without it, `corpus` is skipped.
 #
-# Histories are made in this process by a right register under busy clients (one hot key): half
-# reads, a tenth compare-and-sets, the rest writes of values that are each written once. One thread;
-# rates are by the time that it was on a core.
+# Histories are generated in-process from a correct register with one hot key: half reads, a tenth
+# compare-and-sets, and the rest writes of unique values. Rates are per CPU time of one thread.
 #
 #   memory    1 M and 10 M operations in memory, 5 to 50 clients, 0 to 5 % never answered: 15 M/s
 #   file      1 M from JSON lines to the verdict: at most 1.5 times a bare typed parse of the file
 #   stream    100 M operations, none of which is kept: at most 8 GB
 #   porcupine a port of Porcupine to Rust (porcupine-rs) on the same small histories, for the ratio
-#   files     histories in Jepsen's EDN, of a right store and with one read altered, through the whole
-#             program: seconds on a core and peak memory. Beside it the port of Porcupine, for registers
-#   levels    read committed, read atomic and causal on 1 M steps: scripts/bench-levels.sh
+#   files     EDN histories, valid and with one altered read, through the whole program: CPU time and
+#             peak memory, compared with the Porcupine port for registers
+#   levels    read committed, read atomic and causal on 1 M steps: scripts/bench/levels.sh
 #   corpus    the folder's porcupine/jepsen-etcd within 5 ms, its knossos within 100 ms
 #
-# With less memory or time: STREAM=10000000 scripts/bench-checker.sh
+# With less memory or time: STREAM=10000000 scripts/bench/checker.sh
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-CARGO_TARGET_DIR=$target/bench cargo build --release --quiet --locked --manifest-path scripts/bench-checker/Cargo.toml
+CARGO_TARGET_DIR=$target/bench cargo build --release --quiet --locked --manifest-path scripts/bench/checker/Cargo.toml
 bench=$target/bench/release/splitbrain-bench-checker
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
@@ -64,7 +63,7 @@ for cell in '1000 5' '10000 5' '1000 10' '10000 10' '1000 20'; do
       n, c, o, i, v, i / o }'
 done
 
-# The kind, the operations, what is unanswered, the bars in seconds and megabytes, options of `check`.
+# Columns: kind, operations, unanswered operations, limits in seconds and megabytes, options of `check`.
 cargo build --release --quiet --locked
 splitbrain=$target/release/splitbrain
 echo 'files       kind       ops  seed  read     seconds     MB  exit'
@@ -75,13 +74,13 @@ while read -r kind ops unanswered most_s most_mb options; do
       if [ $read = altered ]; then altered=--altered; wanted=1; fi
       "$bench" events "$kind" --ops "$ops" --unanswered "$unanswered" --seed "$seed" $altered \
         --path "$out/history.edn"
-      # Options are words.
+      # The options must be split into arguments.
       # shellcheck disable=SC2086
       read -r seconds peak code < <("$bench" measure -- "$splitbrain" check $options "$out/history.edn")
       printf 'files   %8s  %8s  %4s  %-7s  %7s  %5s  %4s\n' "$kind" "$ops" "$seed" $read "$seconds" "$peak" "$code"
       bar "$seconds" '<=' "$most_s" "the time of $kind $ops, seed $seed, $read"
       bar "$peak" '<=' "$most_mb" "the memory of $kind $ops, seed $seed, $read"
-      # What is searched with a budget may stay undecided.
+      # A search with a budget may end undecided.
       if [ "$code" != $wanted ] && ! { [ -n "$options" ] && [ "$code" = 3 ]; }; then
         echo "MISSED: $kind $ops, seed $seed, $read: exit code $code, expected $wanted"
         missed=1
@@ -102,7 +101,7 @@ cas 5000 1 5 4096
 cas 100000 1 66 4096 --budget 60s
 ROWS
 
-scripts/bench-levels.sh "$splitbrain" || missed=1
+scripts/bench/levels.sh "$splitbrain" || missed=1
 
 histories=${1:-${SPLITBRAIN_HISTORIES:-}}
 if [ -z "$histories" ]; then

@@ -1,9 +1,10 @@
-# Three nodes of a store on this machine, for the benchmarks that source this file.
+# shellcheck shell=bash disable=SC2034
+# Sourced by the benchmarks to run a local cluster of three nodes.
 #
-# Sets: node, load (the programs), ip (an address of its own), out (a folder that goes at the end),
-# pids (of the nodes that run). Ends what it started on every exit.
+# Sets `node` and `load` (the programs), `ip` (a private loopback address), `out` (a temporary directory)
+# and `pids` (the running nodes). Kills the nodes on exit.
 cargo build --release --quiet -p splitbrain-node
-CARGO_TARGET_DIR=$PWD/target/bench cargo build --release --quiet --locked --manifest-path scripts/bench/Cargo.toml
+CARGO_TARGET_DIR=$PWD/target/bench cargo build --release --quiet --locked --manifest-path scripts/bench/load/Cargo.toml
 node=$PWD/target/release/splitbrain-node load=$PWD/target/bench/release/splitbrain-bench
 
 out=$(mktemp -d)
@@ -16,10 +17,10 @@ stop() {
 clear_data() { rm -rf "$out"/n[123]; }
 trap 'stop; rm -rf "$out"' EXIT
 
-# An address of its own, so that two benchmarks on one machine do not meet.
+# A private address, so that two benchmarks on one machine do not collide.
 ip=127.$((RANDOM % 200 + 20)).$((RANDOM % 256)).$((RANDOM % 200 + 20))
 
-# Starts node $1 of three; what follows goes to it as flags, such as --set.
+# Starts node $1 of three. Further arguments are passed to the node.
 start_node() {
   local n=$1 m peers=()
   shift
@@ -52,7 +53,7 @@ leads_etcd() {
   [ "$(sed -n 's/.*"member_id":"\([0-9]*\)".*/\1/p' <<<"$status")" = \
     "$(sed -n 's/.*"leader":"\([0-9]*\)".*/\1/p' <<<"$status")" ]
 }
-# The number of the node that leads the store or etcd ($1).
+# Prints the number of the leader; $1 is `store` or `etcd`.
 leader_of() {
   local _ n
   for _ in $(seq 300); do

@@ -1,29 +1,30 @@
 #!/usr/bin/env bash
-# Measures failovers of the built-in store: three nodes on this machine, the leader is struck, and
-# clients that try the survivors wait for their next acknowledged write.
+# Measures failover in a local three-node cluster of the built-in store: the time from killing or pausing
+# the leader until the next acknowledged write.
 #
-# Usage: scripts/bench-failover.sh [TRIALS]      (20 trials of each kind)
+# Usage: scripts/bench/failover.sh [TRIALS]      (20 trials of each kind)
 #
-# Profile raft, everything on, fsync on every node. Four kinds of trials: SIGKILL, whose closed
-# connection hastens suspicion, and SIGSTOP, of which only silence tells, each with the default
-# time-outs and with fast ones (the flags below). A struck leader comes back after its trial, and the
-# next trial begins when all three nodes have agreed on a leader.
+# Profile raft, with fsync on every node. The trials use SIGKILL, which peers detect by the closed
+# connection, and SIGSTOP, which they detect only by a timeout; each with the default timeouts and with fast
+# ones. The old leader returns after each trial, and the next begins when all nodes agree on a leader.
 #
-# Prints every trial, and of each kind the median, least and most beside its target. A trial in which
-# other programs took more than 10 % of the machine is void. With fewer than half of a kind's trials
-# there is no result for it: exit 3. A median beyond its target: exit 1.
+# Prints every trial, and the median, minimum, maximum and target of each kind. A trial is discarded if
+# other programs used more than 10 % of the CPU. Exit 3 if fewer than half of a kind's trials remain, and 1
+# if a median misses its target.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 trials=${1:-20}
 foreign_max=10
+# shellcheck disable=SC2034 # Selected by name.
 default=()
+# shellcheck disable=SC2034
 fast=(--set heartbeat=15ms --set election-timeout=75ms)
 # Time-outs, signal, target in milliseconds.
 kinds=('default kill 150' 'default stop 500' 'fast kill 60' 'fast stop 150')
 command -v curl >/dev/null || { echo "curl: not found on PATH" >&2; exit 2; }
 . scripts/bench/cluster.sh
 
-# The number of the node that leads, once it leads alone and all three are in one epoch.
+# Prints the number of the leader, once there is exactly one and all nodes are in the same epoch.
 agreed() {
   local _ n says epochs leads
   for _ in $(seq 600); do
@@ -31,7 +32,7 @@ agreed() {
     for n in 1 2 3; do
       says=$(curl -sf -m 1 "http://$ip:2100$n/metrics") || continue
       epochs+=("$(awk '$1 == "splitbrain_epoch" { print $2 }' <<<"$says")")
-      if grep -qx 'splitbrain_is_leader 1' <<<"$says"; then leads+=($n); fi
+      if grep -qx 'splitbrain_is_leader 1' <<<"$says"; then leads+=("$n"); fi
     done
     if [ "${#epochs[@]},${#leads[@]}" = 3,1 ] && [ "${epochs[0]},${epochs[1]}" = "${epochs[1]},${epochs[2]}" ]; then
       echo "${leads[0]}"
@@ -65,7 +66,7 @@ for kind in "${kinds[@]}"; do
     if [ "$signal" = kill ]; then
       wait "${pids[victim - 1]}" 2>/dev/null || true
       start_node "$victim" "${flags[@]}"
-      # It takes the place of the one that is gone.
+      # The restarted node replaces the killed process.
       pids[victim - 1]=${pids[-1]}
       unset 'pids[-1]'
     else

@@ -1,21 +1,21 @@
 #!/usr/bin/env bash
-# What a node of the built-in store takes: resident memory and the time to start.
+# Measures the resident memory and the start-up time of a node of the built-in store.
 #
-# Usage: scripts/bench-footprint.sh [ROUNDS]      (5 rounds)
+# Usage: scripts/bench/footprint.sh [ROUNDS]      (5 rounds)
 #
-# Three nodes, profile raft, on this machine. Each round prints, for the greatest of the three nodes:
+# Three local nodes, profile raft. Each round prints the maximum over the nodes of:
 #   idle_MiB    resident memory of a new cluster that has elected a leader
 #   loaded_MiB  the same after 10 000 keys of 256 bytes were written, once each, by 64 clients
 #   start_ms    from starting a process on a data directory whose log holds 100 000 entries (no
 #               snapshot: all are read and checked) to its first answer to GET /status
-# and the medians. Memory hardly depends on what else runs; start_ms does.
+# The medians follow. Other load on the machine affects start_ms, but hardly the memory.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 rounds=${1:-5}
 command -v curl >/dev/null || { echo "curl: not found on PATH" >&2; exit 2; }
 . scripts/bench/cluster.sh
 
-# The resident memory of the node that takes most, in MiB.
+# Prints the largest resident memory of any node, in MiB.
 resident() {
   local pid
   for pid in "${pids[@]}"; do awk '/^VmRSS/ { print $2 / 1024 }' "/proc/$pid/status"; done | sort -n | tail -n 1
@@ -32,7 +32,7 @@ for round in $(seq "$rounds"); do
   loaded=$(resident)
   fill 90000
   stop
-  # A node alone finds no majority, so that nothing but its start is measured.
+  # A single node has no majority, so this measures only its start.
   began=$(date +%s%N)
   start_node 1 --set snapshot-entries=1000000
   until curl -sf -o "$out/status" "http://$ip:21001/status"; do sleep 0.005; done

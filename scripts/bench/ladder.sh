@@ -1,21 +1,20 @@
 #!/usr/bin/env bash
-# What each acknowledgement costs when every link between nodes takes 2 ms: the ladder from async to
-# sync with level=applied, one client at the leader, by turns.
+# Measures the write latency of each acknowledgement level, from async to sync with level=applied, with 2 ms
+# on every link between nodes and one client at the leader.
 #
-# Usage: scripts/bench-ladder.sh [ROUNDS] [SECONDS]      (5 rounds of 3 s)
+# Usage: scripts/bench/ladder.sh [ROUNDS] [SECONDS]      (5 rounds of 3 s)
 #
-# The clusters are those of workloads/suites/ladder.yaml, started by `splitbrain cluster up` behind
-# its proxies, so the client passes one proxy too. Prints every cell, and each step's median p50 over
-# the rounds, with whether it is dearer than the step before it or level with it; exit 1 when the
-# ladder async < semi-sync received <= quorum <= sync durable < sync applied does not hold. A cell in which other programs
-# took more than 10 % of the machine is void; with fewer than three that count there is no result:
-# exit 3.
+# The clusters are those of workloads/suites/ladder.yaml, started by `splitbrain cluster up`, so the client
+# also passes a proxy. Prints every measurement, each level's median p50, and whether it is slower than the
+# previous level. Exit 1 unless async < semi-sync received <= quorum <= sync durable < sync applied. A
+# measurement is discarded if other programs used more than 10 % of the CPU; exit 3 if fewer than three
+# remain.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 rounds=${1:-5} seconds=${2:-3}
 steps=(async semi-sync-received quorum sync-durable sync-applied)
 cargo build --release --quiet
-CARGO_TARGET_DIR=$PWD/target/bench cargo build --release --quiet --locked --manifest-path scripts/bench/Cargo.toml
+CARGO_TARGET_DIR=$PWD/target/bench cargo build --release --quiet --locked --manifest-path scripts/bench/load/Cargo.toml
 splitbrain=$PWD/target/release/splitbrain load=$PWD/target/bench/release/splitbrain-bench
 out=$(mktemp -d) cluster=
 stop() {
@@ -36,7 +35,7 @@ for round in $(seq "$rounds"); do
       kill -0 "$cluster" 2>/dev/null || { cat "$out/log" >&2; exit 1; }
       sleep 0.05
     done
-    # The delay takes hold when the first node's links are shaped; a second of warming up covers it.
+    # The delay starts when the first node's links are shaped, within the second of warm-up.
     address=$(sed -n 's|.*http://\(.*\)  leader|\1|p' "$out/doors")
     pids=$(pgrep -P "$cluster" || true)
     pids="$pids $(for pid in $pids; do pgrep -P "$pid" || true; done)"
@@ -51,7 +50,7 @@ for round in $(seq "$rounds"); do
   done
 done
 
-# Two steps are told apart when no cell of one lies among the cells of the other; else they are level.
+# Two levels differ if their ranges of measurements do not overlap; otherwise they count as equal.
 code=0 cheapest_before=0 dearest_before=0
 for step in "${steps[@]}"; do
   counted=$(awk -v step="$step" '$1 == step && $3 <= 10 { print $2 }' "$out/cells" | sort -n)
@@ -68,8 +67,7 @@ for step in "${steps[@]}"; do
     else if ($dearest < $cheapest_before) print \"CHEAPER\"
     else print \"level\"
   }")
-  # Only the steps that the ladder has as "at most" may be level: what a majority needs and what
-  # all need is one round trip each.
+  # Only the levels joined by <= may be equal: a majority and all nodes both need one round trip.
   case $step-$word in
     async-* | *-dearer) ;;
     quorum-level | sync-durable-level) ;;

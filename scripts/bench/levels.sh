@@ -1,22 +1,22 @@
 #!/usr/bin/env bash
-# How fast the weak levels are decided, held against their bars. Exit 1 if a bar does not hold.
-# A part of scripts/bench-checker.sh that needs only the program and python3.
+# Measures how fast the weak isolation levels are checked. Exit 1 if a limit is exceeded.
+# This is the part of scripts/bench/checker.sh that needs only the program and python3.
 #
-# Usage: scripts/bench-levels.sh PROGRAM
+# Usage: scripts/bench/levels.sh PROGRAM
 #
-# The history is serializable and in the text format of Plume: 1,000,000 reads and writes of 10,000 keys,
-# in transactions of 8 steps by 50 sessions, listed session by session. In its twin one read returns an
-# older value. Each figure is of the whole process: seconds on a core, best of ROUNDS, and peak memory.
+# The history is serializable and in Plume's text format: 1,000,000 reads and writes of 10,000 keys, in
+# transactions of 8 steps by 50 sessions, listed by session. In an altered copy, one read returns an older
+# value. Figures are for the whole process: CPU time (best of ROUNDS) and peak memory.
 #
 #   read-committed, awdit-read-committed   1.3 s
 #   read-atomic, awdit-read-atomic         1.9 s
 #   causal, causal-convergence             5 s         all within 500 MB
 set -eu
-program=${1:?usage: scripts/bench-levels.sh PROGRAM}
+program=${1:?usage: scripts/bench/levels.sh PROGRAM}
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 
-# A process of its own, because a child inherits the peak memory of its parent.
+# Generated in a separate process, because a child inherits the peak memory of its parent.
 python3 - "$out" <<'PYTHON'
 import random
 import sys
@@ -24,7 +24,7 @@ import sys
 TRANSACTIONS, STEPS, SESSIONS, KEYS = 125_000, 8, 50, 10_000
 rng = random.Random(30)
 held, sessions, altered = [0] * KEYS, [[] for _ in range(SESSIONS)], None
-# Of each key, the other keys that its last writer wrote, with their values.
+# For each key, the other keys and values that its last writer wrote.
 beside = [{} for _ in range(KEYS)]
 for number in range(TRANSACTIONS):
     session = rng.randrange(SESSIONS)
@@ -55,7 +55,7 @@ import subprocess
 import sys
 
 program, out, rounds = sys.argv[1], sys.argv[2], int(sys.argv[3])
-# The level, its bar in seconds, and the exit code for the twin: Adya's read committed allows old reads.
+# Columns: level, limit in seconds, exit code for the altered copy (Adya's read committed allows old reads).
 LEVELS = [
     ("read-committed", 1.3, 0),
     ("awdit-read-committed", 1.3, 1),

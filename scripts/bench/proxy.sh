@@ -1,12 +1,10 @@
 #!/bin/sh
-# Measures what the proxies between the nodes cost: a direct connection, a plain copy loop and our
-# proxy by turns in one run, and how exact short delays are. Takes two minutes once built. Exit 1
-# when a bar is not met.
+# Measures the overhead of the proxies, against a direct connection and a plain copy loop, and the accuracy
+# of short delays. Takes two minutes. Exit 1 if a limit is exceeded.
 #
-# First with everything on one processor, where a round trip shows what a proxy does and not how
-# long it takes to wake another processor; then on all of them.
+# Runs first on one core, where a round trip does not include waking another core, and then on all cores.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 cargo build --quiet --release -p splitbrain --example bench_proxy
 bench=target/release/examples/bench_proxy
 [ -x "$bench" ] || bench=${CARGO_TARGET_DIR:?}/release/examples/bench_proxy

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Read throughput of the store against its number of nodes.
+# Measures the read throughput of the built-in store by cluster size.
 #
-# Usage: scripts/bench-reads.sh [ROUNDS] [SECONDS]      (5 rounds of 3 s a cell)
+# Usage: scripts/bench/reads.sh [ROUNDS] [SECONDS]      (5 rounds of 3 s a cell)
 #
 # Clusters of 1, 3 and 5 nodes, profile raft, 64 clients, 10 000 keys, 256-byte values:
 #   read-index  linearizable, all clients at the leader
@@ -9,17 +9,17 @@
 #   local       consistency=local, clients spread over all nodes
 #   any         reads=any, clients spread over all nodes
 #
-# All nodes and the clients share this machine, so more nodes answer more only while processors are
-# free; the table says how many there are. Prints every cell and the medians. A cell in which other
-# programs took more than 10 % of the machine is void; without three valid cells there is no median.
+# Nodes and clients share this machine, so more nodes help only while there are idle cores. Prints every
+# measurement and the medians. A measurement is discarded if other programs used more than 10 % of the CPU;
+# a median needs three.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 rounds=${1:-5} seconds=${2:-3}
 foreign_max=10 clients=64
 command -v curl >/dev/null || { echo "curl: not found on PATH" >&2; exit 2; }
 . scripts/bench/cluster.sh
 
-# Starts so many nodes; what follows goes to each as flags.
+# Starts $1 nodes. Further arguments are passed to each node.
 start_nodes() {
   local count=$1 n m peers
   shift
@@ -32,7 +32,7 @@ start_nodes() {
   done
 }
 
-# The number of the one that leads so many nodes.
+# Prints the number of the leader among $1 nodes.
 leader_among() {
   local n
   for _ in $(seq 300); do

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Shows by how much replays miss the times of a recorded run: records a run with some thirty faults by
-# chance, replays it TIMES times by role and as often by name, and prints order and times of each.
-# Usage: scripts/bench-replay.sh [TIMES] [SEED]      (3 times, seed 1; about a minute and a half each)
-# Exit 1 when an order differs or a fault misses by more than 50 ms. It wants a quiet machine.
-# SPLITBRAIN=FILE takes that program instead of building one.
+# Measures the timing accuracy of replays: records a run with about thirty random faults, replays it TIMES
+# times by role and by name, and prints the order and times of the faults.
+# Usage: scripts/bench/replay.sh [TIMES] [SEED]      (3 times, seed 1; about a minute and a half each)
+# Exit 1 if the order differs or a fault is off by more than 50 ms. Needs an idle machine.
+# SPLITBRAIN=FILE uses that binary instead of building one.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 times=${1:-3} seed=${2:-1}
 if [ -z "${SPLITBRAIN:-}" ]; then cargo build --release --quiet; fi
 splitbrain=$(realpath "${SPLITBRAIN:-target/release/splitbrain}")

@@ -1,26 +1,26 @@
 #!/usr/bin/env bash
-# Compares the built-in store with etcd: three nodes each on this machine, in turn, A/B/A/B.
+# Compares the built-in store with etcd, alternating between local clusters of three nodes.
 #
-# Usage: scripts/bench-store.sh [ROUNDS] [SECONDS] [LOAD]      (5 rounds of 3 s a cell)
-#   LOAD, such as 'put 1', is the only one then, and async is left out.
+# Usage: scripts/bench/store.sh [ROUNDS] [SECONDS] [LOAD]      (5 rounds of 3 s a cell)
+#   LOAD, such as 'put 1', selects one load and skips async.
 #
-# store: profile raft, everything on, HTTP/JSON. etcd: the one on PATH with its defaults, gRPC, its
-# best interface; etcd-json: the same by its JSON gateway. async: the store with
-# replication=async, what a majority costs. All: fsync on every node, 10 000 keys, 256-byte values,
-# one connection a client, all requests to the leader, one second of warming up. Prints every cell,
-# and for each kind of load the median over the rounds of the ratio within a round.
+# store: profile raft over HTTP/JSON. etcd: the one on PATH with its defaults, over gRPC. etcd-json: the
+# same through its JSON gateway. async: the store with replication=async, to show the cost of a majority.
+# All use fsync on every node, 10 000 keys, 256-byte values, one connection per client, all requests to the
+# leader, and one second of warm-up. Prints every measurement, and for each load the median of the per-round
+# ratios.
 #
-# A cell in which other programs took more than 10 % of the machine is void, and so is its ratio.
-# With fewer than five ratios for a kind of load there is no result: exit 3.
+# A measurement and its ratio are discarded if other programs used more than 10 % of the CPU. Exit 3 if a
+# load has fewer than five ratios.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 rounds=${1:-5} seconds=${2:-3} only=${3:-}
 foreign_max=10
 command -v etcd >/dev/null || { echo "etcd: not found on PATH; help: install etcd-server" >&2; exit 2; }
 command -v curl >/dev/null || { echo "curl: not found on PATH" >&2; exit 2; }
 . scripts/bench/cluster.sh
 
-# What is asked of a target.
+# Prints the loads for a target.
 loads_of() {
   if [ -n "$only" ]; then
     printf '%s\n' "$only"
@@ -51,26 +51,26 @@ for round in $(seq "$rounds"); do
   targets=(store etcd etcd-json)
   [ -n "$only" ] || targets+=(async)
   for target in "${targets[@]}"; do
-    start $target
+    start "$target"
     case $target in etcd*) leader=$(leader_of etcd) ;; *) leader=$(leader_of store) ;; esac
     speaks=$target
-    [ $target != async ] || speaks=store
+    [ "$target" != async ] || speaks=store
     while read -r operation clients; do
       arguments=()
       for pid in "${pids[@]}"; do arguments+=(--pid "$pid"); done
       numbers=$("$load" load --target "$speaks" --address $ip:2100"$leader" --operation "$operation" \
         --clients "$clients" --seconds "$seconds" "${arguments[@]}")
       read -r rate p50 p99 foreign <<<"$numbers"
-      printf '%-6s %-8s %-10s %10s %9s %9s %9s\n' "$round" "$operation-$clients" $target \
+      printf '%-6s %-8s %-10s %10s %9s %9s %9s\n' "$round" "$operation-$clients" "$target" \
         "$rate" "$p50" "$p99" "$foreign"
       echo "$round $operation-$clients $target $rate $p99 $foreign" >>"$out/cells"
-    done < <(loads_of $target)
+    done < <(loads_of "$target")
     stop
     clear_data
   done
 done
 
-# One ratio per round, load and other target, from cells that other programs left alone.
+# One ratio per round, load and other target, from the measurements that were not discarded.
 awk -v most="$foreign_max" '
   $6 > most { void[$1, $2, $3] = 1 }
   { rate[$1, $2, $3] = $4; p99[$1, $2, $3] = $5; rounds[$1]; if ($3 != "store") pair[$2 " " $3] }

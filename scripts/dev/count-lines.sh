@@ -1,12 +1,11 @@
 #!/usr/bin/env bash
-# How much code there is: lines of Rust in each crate, and in each folder of the harness.
+# Counts the lines of Rust in each crate, and in each directory of the harness.
 #
-# Counted are lines under src/ that are neither blank nor comments. Test modules (`mod tests {` at the
-# end of a file, and files that are tests as a whole) are left out.
+# Only lines under src/ count, without blank lines, comments, `mod tests` and test files.
 #
-# Usage: scripts/count-lines.sh [REVISION]     default: the files as they are
+# Usage: scripts/dev/count-lines.sh [REVISION]     default: the working tree
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 if [ -n "${1:-}" ]; then
   copy=$(mktemp -d)
   trap 'rm -rf "$copy"' EXIT

@@ -1,19 +1,18 @@
 #!/usr/bin/env bash
-# Fuzzes the checkers against judges that try every order, in batches that can be gone on with.
+# Fuzzes the checkers against brute-force checkers that try every order, in resumable batches.
 #
-# Usage: scripts/fuzz-checker.sh [--part I/N] [SECONDS] [MODEL]...      (60 s for each of all models)
+# Usage: scripts/dev/fuzz-checker.sh [--part I/N] [SECONDS] [MODEL]...      (60 s for each of all models)
 #
-# --part 2/5 takes every fifth seed, from the second on, so that five machines share the work. Put their
-# records into one file, and `FUZZ_RECORD=FILE scripts/fuzz-checker.sh 0` counts them together.
+# --part 2/5 takes every fifth seed, starting with the second, so that five machines can share the work.
+# Concatenate their records, and `FUZZ_RECORD=FILE scripts/dev/fuzz-checker.sh 0` prints the totals.
 #
-# The model "parsers" is none: it reads damaged files with every reader, and its impossible ones are those
-# that were refused.
+# The pseudo-model "parsers" feeds damaged files to every reader; there, "impossible" means rejected.
 #
-# Every batch has a seed of its own, the next one above the last of its model, and leaves a line in the record:
-# model, seed, histories, how many of them are impossible. A disagreement prints the history and ends
-# with exit 1. The record is target/proofs/fuzz-checker.txt, or FUZZ_RECORD. Batches of BATCH=20000.
+# Each batch (BATCH=20000 histories) uses the next unused seed of its model, and appends a line to the
+# record: model, seed, histories, impossible histories. A disagreement prints the history and exits with 1.
+# The record is target/proofs/fuzz-checker.txt, or FUZZ_RECORD.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 part=1 parts=1
 if [ "${1:-}" = --part ]; then
   part=${2%/*} parts=${2#*/}

@@ -1,21 +1,21 @@
 #!/usr/bin/env bash
-# Do the tests of the checkers notice a mistake? Changes one operator, condition or arm after the other,
-# and lists the changes that no test notices. Each takes about half a minute; there are some 3900.
+# Mutation testing of the checkers: lists the changed operators, conditions and match arms that no test
+# detects. There are about 3900 mutants, and each takes about half a minute.
 #
-# Usage: scripts/mutate-checkers.sh [PART/OF]     every 40th by default: 1/40
+# Usage: scripts/dev/mutate-checkers.sh [PART/OF]     every 40th by default: 1/40
 # Needs: cargo install cargo-mutants cargo-nextest
 #
-# What no test noticed in the parts 7/600 and 17/60 (the first half of it), and why that is so:
-#   counter/additions.rs, queue.rs  a place in the order of events too many or too few: no two events share one
-#   frontier/search.rs              a sum with what is 0 except in a checker that is wrong on purpose
-#   counter/additions.rs            which additions are named beside a read that saw too little of them
-#   transactions/mod.rs             how many appends are counted in the table of checkers
+# Surviving mutants in part 7/600 and the first half of 17/60, and why they survive:
+#   counter/additions.rs, queue.rs  off by one in the event order; no two events share a position
+#   frontier/search.rs              a term that is 0 except in a deliberately broken checker
+#   counter/additions.rs            the choice of additions listed with a read that is too low
+#   transactions/mod.rs             the count of appends in the table of checkers
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 part=${1:-1/40}
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
-# cargo-mutants counts parts from zero. It ends with 2 if a change was missed, which is what is asked for.
+# cargo-mutants numbers parts from zero. Its exit code 2, for a surviving mutant, is expected here.
 code=0
 cargo mutants --package splitbrain-workloads --file 'workloads/src/checker/**' --test-tool nextest \
   --baseline skip --timeout 180 --sharding round-robin --shard "$((${part%/*} - 1))/${part#*/}" \

@@ -1,19 +1,18 @@
 #!/usr/bin/env bash
-# Kills the harness with SIGKILL again and again, in every phase of a run, and looks one second later
-# for anything it started. Every third time two clusters run side by side, and every third time the nodes
-# have networks and file systems of their own.
-# Usage: scripts/prove-clean.sh [TIMES] [FROM]      (60 times, the rounds from number 0)
-# A round is a kill that was one: a harness that had ended before is not counted. Phases are read from
-# the run's own events: start, ready, load (with its restarts, cuts and heals), close-clients, heal,
-# quiesce, final reads, and what comes behind them: checking, report. Two of them last less than a
-# millisecond, so there the harness is run in slices (SIGSTOP, SIGCONT) until its event is there,
-# and killed as it stands. The last line says how many of each there were. Processes are those whose
-# working directory lies in this proof's own folder, so several proofs run beside each other. Exit 1 when one is left; it is named.
-# SPLITBRAIN=FILE takes that program instead of building one.
+# Kills the harness with SIGKILL in every phase of a run, and checks one second later that none of its
+# processes is left. A third of the rounds run two clusters in parallel, and a third give the nodes their
+# own network namespaces and file systems.
+#
+# Usage: scripts/dev/prove-clean.sh [TIMES] [FROM]      (60 rounds, numbered from 0)
+#
+# A round counts only if the harness was still running. Phases are read from the run's events. Two of them
+# last less than a millisecond, so there the harness is stepped with SIGSTOP and SIGCONT until the event
+# appears. The last line of output counts the kills by phase. Exit 1, naming the process, if one is left.
+# SPLITBRAIN=FILE uses that binary instead of building one.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 times=${1:-60} from=${2:-0}
-left_in=$PWD/scripts/left-in.sh
+left_in=$PWD/scripts/dev/left-in.sh
 if [ -z "${SPLITBRAIN:-}" ]; then cargo build --release --quiet; fi
 splitbrain=$(realpath "${SPLITBRAIN:-target/release/splitbrain}")
 folder=$(realpath "$(mktemp -d)")
@@ -31,26 +30,26 @@ runs:
     faults:
       - kill: { node: follower, every: 700ms, for: 300ms }
       - partition: { isolate: leader, at: 1300ms, for: 1500ms }
-      # Still in force when the load ends, so that the heal has something to do.
+      # Still active when the load ends, so that the heal phase has work to do.
       - kill: { node: n1, at: 2500ms, for: 3s }
 SUITE
-# The same with a network and a file system of our own for every node, as other stores have them.
-{ sed -e '/^disk:/d' -e 's/^name: .*/name: apart/' workloads/targets/store.yaml; echo 'links: namespaces'; } >"$work/store.yaml"
+# The same suite with a network namespace and the FUSE layer for each node, as real stores use them.
+{ sed -e '/^disk:/d' -e 's/^name: .*/name: apart/' workloads/stores/builtin/target.yaml; echo 'links: namespaces'; } >"$work/store.yaml"
 sed -e 's/^target: .*/target: store.yaml/' "$work/busy.yaml" >"$work/apart.yaml"
 echo '      - disk-slow: { node: n2, by: 5ms, at: 500ms, for: 3s }' >>"$work/apart.yaml"
-# What two clusters at a time are made of.
+# The suite for two clusters in parallel.
 (cd "$work" && "$splitbrain" run busy.yaml --quiet --out recorded >/dev/null 2>&1) || true
 
-# The phases, and how far into each the kill may come (ms). The load is the longest by far.
+# The phases, and the latest time of the kill within each (ms).
 phases=(spawn start load load heal quiesce final-reads stopped load ready close-clients)
 reach=(40 500 2900 2900 40 300 25 60 2900 1 1)
 
-# The last phase that the run has reached, by its own events, which a pattern names.
+# Prints the last phase in the run's events.
 # shellcheck disable=SC2086
 reached() { sed -n 's/.*"event":{"phase":"\([a-z-]*\)"}}.*/\1/p' $events 2>/dev/null | tail -n 1; }
 
-# Leaves the harness stopped in a phase. From the phase before on it runs in slices of some fifty
-# microseconds, stopped in between and looked at, so that a phase that is longer is not missed.
+# Leaves the harness stopped in the given phase. From the previous phase on, it runs in steps of about 50
+# microseconds, so that no longer phase is missed.
 stop_at() {
   perl -e '
     my ($pid, $before, $phase, $file) = @ARGV;
@@ -59,13 +58,13 @@ stop_at() {
     until (open $events, "<", (glob $file)[0] // "") { exit 1 if time > $until; select undef, undef, undef, 0.001; }
     while (time < $until) {
       my $sliced = $reached->($before);
-      # Looked at only when it has come to a stop, so that nothing is written behind the look.
+      # Read the events only after it has stopped, so that none is written after the check.
       kill "STOP", $pid if $sliced;
       select undef, undef, undef, $sliced ? 0.0001 : 0.0005;
       if (sysread $events, my $more, 65536) { $seen = substr($seen . $more, -70000); }
       exit 0 if $sliced && $reached->($phase);
       exit kill("CONT", $pid) if $reached->("stopped");
-      # It runs while this counts: a sleep would last as long as others like.
+      # A busy loop, because a sleep could last much longer.
       if ($sliced) { kill "CONT", $pid; for (1 .. 1500) { } }
     }
     exit 1' "$harness" "$1" "$2" "$events"
@@ -75,7 +74,7 @@ declare -A count
 done_=0 round=$from tries=0
 while [ "$done_" -lt "$times" ]; do
   phase=${phases[round % ${#phases[@]}]}
-  # Spread evenly over the phase, in an order that repeats with no other period of this script.
+  # Spread the kills evenly over the phase, with a period that no other cycle in this script shares.
   offset=$((round * 617 % reach[round % ${#phases[@]}]))
   if [ $((round % 3)) = 2 ]; then
     (cd "$work" && exec "$splitbrain" repro recorded/latest -n 2 -j 2 --quiet --out runs) >/dev/null 2>&1 &
@@ -85,7 +84,8 @@ while [ "$done_" -lt "$times" ]; do
     (cd "$work" && exec "$splitbrain" run "$suite.yaml" --quiet --out runs) >/dev/null 2>&1 &
     run=busy
   fi
-  # A pattern: the only folder there is named by the time at which it is made.
+  # A glob, because the run directory is named after its start time.
+  # shellcheck disable=SC2125
   events=$work/runs/2*/$run/events.jsonl
   harness=$!
   if [ "$phase" = ready ]; then
@@ -105,7 +105,7 @@ while [ "$done_" -lt "$times" ]; do
   wait "$harness" 2>/dev/null || code=$?
   harness=
   sleep 1
-  # This script itself stays out of the folder, so whatever is in it belongs to a run.
+  # This script never enters the directory, so every process in it belongs to a run.
   after=$("$left_in" "$folder")
   if [ -n "$after" ]; then
     printf 'round %4d  killed in %s, %d ms after %s: left behind\n' "$round" "$(reached)" "$offset" "$phase"
@@ -120,7 +120,7 @@ while [ "$done_" -lt "$times" ]; do
     printf 'round %4d  killed in %-12s  %2d processes before, none after\n' "$round" "${was:-spawn}" "$before"
   fi
   rm -rf "$work/runs"
-  # A phase of a few hundred microseconds may be over before the stop; it is tried again, not for ever.
+  # A very short phase may end before the harness stops. Retry a limited number of times.
   case $phase in
     ready | close-clients)
       if [ "${was:-}" != "$phase" ] && [ "$tries" -lt 20 ]; then tries=$((tries + 1)); continue; fi ;;

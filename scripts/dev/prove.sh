@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Long proofs in batches of at most ten minutes each, resumable: what is done stands in a file, one
-# line per batch, and is not done again. The docs quote that file.
+# Runs the long checks in batches of at most ten minutes. Finished batches are recorded in a file, which the
+# docs quote, and are not run again.
+# shellcheck disable=SC2317 # The commands of the batches call the functions.
 #
-# Usage: scripts/prove.sh [--file FILE] [--list] [BATCH...]
-#   BATCH is a name or a pattern such as 'simulation-*'; without one, everything that is missing.
+# Usage: scripts/dev/prove.sh [--file FILE] [--list] [BATCH...]
+#   BATCH is a name or a pattern such as 'simulation-*'; the default is all unfinished batches.
 #   The file is docs/proofs.tsv by default: date, commit, batch, result, seconds, figure.
-# Exit 0 when every batch asked for is proven, 1 when one failed: its output stands beside the file.
+# Exit 0 if all requested batches passed, 1 otherwise. Their output is in target/proofs/.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 file=docs/proofs.tsv list=
 while [ $# -gt 0 ]; do
   case $1 in
@@ -17,10 +18,9 @@ while [ $# -gt 0 ]; do
   esac
 done
 
-# One line a batch: its name, then the command. The last line that a command prints is its figure.
-# A new kind of proof is a new line here.
+# Prints one line per batch: name and command. The command's last line of output is recorded as its figure.
 batches() {
-  # Ten thousand schedules of the simulation a batch, against the invariants of the Raft paper.
+  # Ten thousand simulated schedules per batch, checked against the invariants of the Raft paper.
   for part in $(seq 1 10); do
     printf 'simulation-raft-%02d\tsimulate raft %d %d\n' "$part" $((part * 10000)) 10000
   done
@@ -28,12 +28,13 @@ batches() {
     election=most-recent reads=lease replication=sync; do
     printf 'simulation-%s\tsimulate raft,%s 0 5000\n' "$switches" "$switches"
   done
-  # The same while an operator changes the members and disks are lost, or their syncs fail.
+  # The same with membership changes, lost disks and failing syncs.
   for part in $(seq 1 4); do
     printf 'simulation-members-wipes-%02d\tsimulate raft %d 5000 members wipes\n' "$part" $((part * 5000))
   done
   printf 'simulation-members-failing-syncs\tsimulate raft,snapshot-entries=20 0 5000 members failing-syncs\n'
-  # Every order of events in small clusters: nodes, disks, and how much of what may happen.
+  # Model checking of small clusters. The arguments are nodes, disk speed, and a limit for each kind of
+  # event.
   for cluster in '2 slow suspicions=3 heartbeats=1 writes=1 crashes=1' \
     '2 slow suspicions=2 writes=2 crashes=2 losses=1' \
     '3 prompt suspicions=2 writes=1' '3 prompt suspicions=2 crashes=1' \
@@ -46,8 +47,8 @@ batches() {
   done
   # Every seeded bug of the core and of the log.
   printf 'bugs-core\tnode_tests bug\n'
-  # The checkers against judges that try every order: ten million small histories of each model, of
-  # which at least a third are impossible, a million a batch with a seed of its own.
+  # The checkers against brute force: ten million small histories per model, at least a third of them
+  # invalid, in batches of a million.
   for part in $(seq 1 10); do
     for model in register set repeats residue list transactions idempotent-retry counter queue unique-ids bank \
       sessions old-reads key-value multi-register mutex sums fifo-queue unordered-queue \
@@ -55,11 +56,11 @@ batches() {
       printf 'fuzz-%s-%02d\tfuzz %s %d 1000000\n' "$model" "$part" "$model" "$part"
     done
   done
-  # An hour of damaged files for the readers: three million take a processor 45 s.
+  # An hour of damaged files for the readers; three million take 45 s on one core.
   for part in $(seq 1 80); do
     printf 'fuzz-parsers-%02d\tfuzz parsers %d 3000000\n' "$part" "$part"
   done
-  # Three gigabytes of events that nobody did, through every reader that takes them.
+  # Three gigabytes of events without a client, through every reader that accepts them.
   printf 'garbage\tgarbage\n'
   # Seeded bugs and unsafe profiles on live clusters, twenty runs of each.
   for part in acknowledge-before-replication elect-by-half accept-lower-epoch \
@@ -69,14 +70,14 @@ batches() {
     redis-sentinel mysql-async mysql-semi-sync async; do
     printf 'selftest-%s\tselftest %s\n' "$part" "$part"
   done
-  # The raft profile under faults by chance, two hundred plans, each another.
+  # The raft profile under two hundred different plans of random faults.
   for part in $(seq 0 4); do printf 'by-chance-%d\tby_chance %d 40\n' "$part" $((7000 + part)); done
   # The harness is killed in every phase, sixty times a batch; batches may run side by side.
   for part in $(seq 0 19); do
-    printf 'killed-%02d\tscripts/prove-clean.sh 60 %d\n' "$part" $((part * 60))
+    printf 'killed-%02d\tscripts/dev/prove-clean.sh 60 %d\n' "$part" $((part * 60))
   done
-  # The release gate whole, fifty seeds.
-  for part in $(seq 0 9); do printf 'gate-%02d\tscripts/soak.sh 5 %d\n' "$part" $((1 + part * 5)); done
+  # The whole release gate with fifty seeds.
+  for part in $(seq 0 9); do printf 'gate-%02d\tscripts/dev/soak.sh 5 %d\n' "$part" $((1 + part * 5)); done
 }
 
 simulate() { # SETTINGS FIRST COUNT [members] [wipes] [failing-syncs]
@@ -135,7 +136,6 @@ while IFS=$'\t' read -r name command; do
   fi
   [ -z "$proven" ] || continue
   began=$SECONDS log=target/proofs/$name.log result=proven
-  # shellcheck disable=SC2086
   export -f simulate model node_tests by_chance selftest fuzz garbage judge_tests
   timeout 600 bash -c "set -euo pipefail; $command" >"$log" 2>&1 </dev/null || result=failed
   [ "$result" = proven ] || failed=1

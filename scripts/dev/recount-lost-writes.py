@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Counts the lost writes of recorded runs once more, from their histories alone, and compares the numbers with
+"""Recounts the lost writes of recorded runs from their histories alone, and compares the numbers with
 those of the reports. It shares no code with Splitbrain.
 
 An acknowledged write is certainly lost in two cases:
 - No final read of a set has its element.
 - The final read of its key has no value, or one whose write was acknowledged before this one began.
 
-Usage: scripts/recount-lost-writes.py DIRECTORY...     the --out of earlier runs, such as runs
-Exit code 1: a report has another number.
+Usage: scripts/dev/recount-lost-writes.py DIRECTORY...     the --out of earlier runs, such as runs
+Exit 1 if a report has a different number.
 """
 
 import gzip

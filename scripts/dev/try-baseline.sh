@@ -1,27 +1,27 @@
 #!/usr/bin/env bash
-# Does `splitbrain gate --baseline` know chance from a regression? Compares runs of one build with each
-# other, which must raise no alarm, and with runs that recover half as fast, which must.
-# Other work on the machine belongs to it. Takes about fifteen minutes.
+# Checks that `splitbrain gate --baseline` tells noise from a regression. Runs of the same build must raise
+# no alarm, and runs that recover half as fast must raise one. Other load on the machine is part of the
+# test. Takes about fifteen minutes.
 #
-# Usage: scripts/try-baseline.sh [SAME] [SLOWER]      so many comparisons of each (20 and 10)
-# SUITE=NAME takes another suite, such as one of a real store. Nothing makes that one slower, so it takes only SAME.
-# SPLITBRAIN=FILE takes that program instead of building one.
-# Exit 1 when an alarm was false or one is missing.
+# Usage: scripts/dev/try-baseline.sh [SAME] [SLOWER]      the number of comparisons of each kind (20 and 10)
+# SUITE=NAME uses another suite, such as that of a real store; then only SAME applies.
+# SPLITBRAIN=FILE uses that binary instead of building one.
+# Exit 1 after a false or a missed alarm.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 same=${1:-20} slower=${2:-10}
 if [ -z "${SPLITBRAIN:-}" ]; then cargo build --quiet --locked; fi
 splitbrain=$(realpath "${SPLITBRAIN:-target/debug/splitbrain}")
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 
-# Two builds of one store differ in what their programs do, and in nothing that a suite says.
+# Imitate two builds of a store: the programs differ, and the suite is the same.
 cat >"$out/node" <<SH
 #!/bin/sh
 exec "$splitbrain" node "\$@" --set "election-timeout=\$(cat "$out/election-timeout")"
 SH
 chmod +x "$out/node"
-# The connections of such a leader stay open, so the others wait for the election timeout.
+# A paused leader keeps its connections open, so the other nodes wait for the election timeout.
 cat >"$out/suite.yaml" <<'YAML'
 suite: leader-silent
 target:
@@ -61,6 +61,6 @@ compare() { # name, election timeout, number of comparisons, expected exit code
   [ "$right" = "$3" ] || failed=1
 }
 compare usual 300ms "$same" 0
-# Clients wait for more than an election: with this election timeout they wait twice as long.
+# This election timeout doubles the time that clients wait, which includes more than the election.
 compare slower 1s "$slower" 1
 exit $failed

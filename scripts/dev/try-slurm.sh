@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Sends a suite of 40 runs in as many parts through Slurm and joins them: the verdict must be that of the whole suite on
-# one machine, and without one of the parts it must not be a pass.
-# Usage: [PARTS=40] scripts/try-slurm.sh    (as root; needs `apt-get install slurmctld slurmd slurm-client munge`)
-# It starts a Slurm of its own on loopback, with two jobs at a time, and ends it again.
-# SPLITBRAIN=FILE takes that program instead of building one.
+# Runs a suite of 40 runs as 40 Slurm jobs and merges the results. The verdict must equal that of the whole
+# suite on one machine, and must not be a pass if a part is missing.
+# Usage: [PARTS=40] scripts/dev/try-slurm.sh    (as root; needs `apt-get install slurmctld slurmd slurm-client munge`)
+# Starts a temporary Slurm on loopback, which runs two jobs at a time.
+# SPLITBRAIN=FILE uses that binary instead of building one.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 if [ -z "${SPLITBRAIN:-}" ]; then cargo build --quiet; fi
 splitbrain=$(realpath "${SPLITBRAIN:-target/debug/splitbrain}")
 folder=$(realpath "$(mktemp -d)")
@@ -19,12 +19,12 @@ parts=${PARTS:-40}
   echo "target: store"
   echo "defaults: { clients: 3, rate: 150, duration: 2s }"
   echo "runs:"
-  for part in $(seq $parts); do
+  for part in $(seq "$parts"); do
     echo "- { name: run-$part, workload: { register: { keys: 2 } }, faults: [{ pause: { node: follower, at: 700ms, for: 300ms } }] }"
   done
 } >suite.yaml
 
-# Slurm, as small as it can be. Both daemons listen on loopback alone.
+# A minimal Slurm. Both daemons listen on loopback only.
 chmod 711 .  # munged refuses a socket that not everybody can reach
 mkdir state spool
 head -c 128 /dev/urandom >munge.key
@@ -69,13 +69,13 @@ fi
 
 cat >part.sh <<'JOB'
 #!/bin/sh
-# A part that fails is no failure of Slurm: its folder has the verdict.
+# A failed part is not a Slurm failure: its verdict is in its directory.
 "$SPLITBRAIN" run suite.yaml --seed 7 --quiet --out "parts/$SLURM_ARRAY_TASK_ID" \
   --part "$SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT" || true
 JOB
-SPLITBRAIN=$splitbrain sbatch --wait --array=1-$parts --output=part-%a.log part.sh
+SPLITBRAIN=$splitbrain sbatch --wait --array="1-$parts" --output=part-%a.log part.sh
 
-# Prints what a command ended with.
+# Prints the exit code of a command.
 code() { "$@" >last.txt 2>&1 && echo 0 || echo $?; }
 whole=$(code "$splitbrain" run suite.yaml --seed 7 --quiet)
 merged=$(code "$splitbrain" merge parts/*/latest)

@@ -1,21 +1,21 @@
 #!/usr/bin/env bash
-# Runs suites of real stores side by side, and counts how often each one passed.
+# Runs suites of real stores in parallel, and counts how often each one passed.
 #
-# Usage: scripts/try-stores.sh DIRECTORY SUITE...
+# Usage: scripts/dev/try-stores.sh DIRECTORY SUITE...
 # A suite is what follows `splitbrain run`, such as `redis` or `'nats --only leader-killed'`.
 # TIMES=N runs each suite N times (1), JOBS=N runs N suites at a time (3: they wait most of the time).
-# SPLITBRAIN=FILE takes that program instead of building one. scripts/install-targets.sh installs the stores.
+# SPLITBRAIN=FILE uses that binary instead of building one. scripts/install-targets.sh installs the stores.
 # The runs stay in DIRECTORY, for `splitbrain runs --verdicts`. Exit 1 when a suite did not pass.
 set -eu -o pipefail
-[ $# -ge 2 ] || { echo "usage: scripts/try-stores.sh DIRECTORY SUITE..." >&2; exit 2; }
-root=$(dirname "$0")/..
+[ $# -ge 2 ] || { echo "usage: scripts/dev/try-stores.sh DIRECTORY SUITE..." >&2; exit 2; }
+root=$(dirname "$0")/../..
 if [ -z "${SPLITBRAIN:-}" ]; then cargo build --quiet --locked --manifest-path "$root/Cargo.toml"; fi
 export SPLITBRAIN=${SPLITBRAIN:-$root/target/debug/splitbrain} out=$1
 shift
 results=$(mktemp)
 trap 'rm "$results"' EXIT
 
-# One line for each run: the suite, the exit code and the seconds. A report is shown only if it is no pass.
+# Prints the suite, the exit code and the seconds. The report is shown only if the suite did not pass.
 run() {
   local began=$SECONDS code=0 report words
   read -ra words <<<"$1"
@@ -24,7 +24,7 @@ run() {
   printf '%s\t%s\t%s\n' "$1" "$code" $((SECONDS - began))
 }
 export -f run
-# shellcheck disable=SC2016 # The inner shell fills this in.
+# shellcheck disable=SC2016 # The inner shell expands this.
 for _ in $(seq "${TIMES:-1}"); do printf '%s\n' "$@"; done |
   xargs -d '\n' -n 1 -P "${JOBS:-3}" bash -c 'run "$1"' - >"$results"
 

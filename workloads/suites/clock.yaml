@@ -6,8 +6,8 @@ target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 9, rate: 450, duration: 7s, timeout: 1s }
 runs:
-  # The leader's clock is 10 % too slow, so its lease of 500 ms lasts 556 ms. Its followers have
-  # promised to vote for nobody else for 600 ms. The margin covers the drift.
+  # The leader's clock is 10 % too slow, so its lease of 500 ms lasts 556 ms. Its followers have promised
+  # not to vote for another node for 600 ms. The margin covers the drift.
   - name: drift-within-the-margin-of-a-lease
     target: { store: { profile: raft, set: { election-timeout: 600ms, reads: lease, lease-margin: 100ms } } }
     workload: { register: { keys: 2, reads: 90, compare-and-sets: 0 } }

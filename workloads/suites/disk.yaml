@@ -39,7 +39,7 @@ runs:
       - disk-loss: { node: all, at: 5s, for: 300ms }
     gates: { recovery: "<= 5s", lost-writes: "= 0" }
 
-  # Files of followers are damaged in every possible way. A node refuses them, or gets what it lacks
+  # Files of followers are damaged in every possible way. A node rejects them, or fetches the missing data
   # from the others.
   - name: damaged-files
     workload: set
@@ -50,7 +50,8 @@ runs:
       - disk-rollback: { node: follower, age: 1s, at: 7s, for: 1s }
     gates: { lost-writes: "= 0" }
 
-  # A node can mend its snapshot from its log until it has cut the log, so the fault waits for that.
+  # A node can rebuild its snapshot from its log until it has compacted the log, so the fault waits for
+  # that.
   - name: damaged-snapshot
     target: { store: { nodes: 3, profile: raft, set: { snapshot-entries: 20 } } }
     workload: set
@@ -58,7 +59,7 @@ runs:
       - disk-flip: { node: follower, files: snapshot, when: { acknowledged: 200 }, for: 1s, at_most: 4s }
     gates: { lost-writes: "= 0" }
 
-  # A store on a single disk has lost what an old copy of that disk lacks.
+  # A single node loses the writes that are newer than the restored copy of its disk.
   - name: canary-single-disk-rolled-back
     target: { store: { nodes: 1, profile: raft } }
     workload: set

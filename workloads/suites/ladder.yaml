@@ -1,5 +1,5 @@
-# What each kind of acknowledgement costs: clusters with 2 ms of delay on every link between nodes.
-# This is not a gate. `scripts/bench-ladder.sh` starts each cluster with `splitbrain cluster up` and
+# The latency of each acknowledgement level, with 2 ms of delay on every link between nodes.
+# This is not a gate. `scripts/bench/ladder.sh` starts each cluster with `splitbrain cluster up` and
 # measures one client at the leader.
 suite: ladder
 target:

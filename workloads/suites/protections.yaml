@@ -60,7 +60,7 @@ runs:
       - partition: { isolate: leader, at: 1s, until: { other_leader: true }, at_most: 3s }
     gates: { lost-writes: "= 0" }
 
-  # The leader waits only for n3, but n3 is the leader. So it waits for nobody.
+  # The leader waits only for n3, but n3 is the leader. So it waits for no other node.
   - name: sync-with-one-standby
     target: { store: { profile: raft, set: { replication: sync, standbys: n3, election: bully } } }
     workload: set
@@ -165,7 +165,7 @@ runs:
       - kill: { node: leader, at: 1s, until: { other_leader: true }, at_most: 5s }
     gates: { lost-writes: "= 0" }
 
-  # Short times to wait for the answers of other nodes, in elections and after a start.
+  # Short timeouts for the answers of other nodes, in elections and after a start.
   - name: short-patience
     target: { store: { profile: raft, set: { election: most-recent, heartbeat: 25ms, election-timeout: 200ms, ask-window: 60ms, start-grace: 500ms } } }
     workload: set
@@ -182,7 +182,7 @@ runs:
       - kill: { node: leader, at: 1s, for: 1s }
     gates: { lost-writes: "= 0" }
 
-  # The tolerated silence follows the silences observed so far. So a slow leader is not suspected at
+  # The failure detector adapts to the observed heartbeat intervals, so a slow leader is not suspected at
   # once.
   - name: adaptive-suspicion
     target: { store: { profile: raft, set: { suspicion: adaptive, suspicion-max: 1s } } }
@@ -318,9 +318,9 @@ runs:
     expect: { fail-without-faults: stale-read }
     control: { store: { profile: raft, set: { reads: read-index } } }
 
-  # In the control each read says how much the client has seen, and a node waits until it has that.
-  # Here the clients do not say it. So they miss their own writes on a node that does not know yet
-  # that they are committed.
+  # In the control each read carries the client's last position, and a node waits until it has applied it.
+  # Here reads carry no position, so clients miss their own writes on a node that does not yet know that
+  # they are committed.
   - name: sessions-without-positions
     target: { store: { profile: raft, weak-reads: as-local } }
     workload: { sessions: { consistency: session, reads: 80 } }
@@ -339,8 +339,7 @@ runs:
       - partition: { isolate: follower, at: 3500ms, for: 1s }
       - kill: { node: follower, at: 6s, for: 500ms }
 
-  # A follower that is cut off answers with old data, because the reads do not say how old the data
-  # may be.
+  # A follower that is cut off returns stale data, because the reads set no bound on staleness.
   - name: reads-without-a-bound
     target: { store: { profile: raft, weak-reads: as-local } }
     workload: { bounded-reads: { within-ms: 800 } }
@@ -395,7 +394,7 @@ runs:
 
   # --- profiles that imitate real systems ---
 
-  # A master that was paused continues to acknowledge writes until somebody tells it to stop.
+  # A master that was paused continues to acknowledge writes until it is demoted.
   - name: redis-sentinel
     target: { store: { profile: redis-sentinel } }
     workload: set

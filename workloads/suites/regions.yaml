@@ -1,4 +1,4 @@
-# Five nodes in three regions: what does a write pay, and what does the loss of a region cost?
+# Five nodes in three regions: the latency of writes, and the effect of losing a region.
 suite: regions
 target: { store: { nodes: 5, profile: raft } }
 regions:

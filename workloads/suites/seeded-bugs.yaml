@@ -135,7 +135,7 @@ runs:
     expect: { fail: divergence }
     control: { store: { nodes: 3 } }
 
-  # Two clients swap the same value at the same time, and both are told that they did.
+  # Two clients swap the same value at the same time, and both succeed.
   - name: compare-before-replication
     target: { store: { bug: compare-before-replication } }
     workload: { register: { keys: 1, reads: 20, compare-and-sets: 60 } }

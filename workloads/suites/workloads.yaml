@@ -102,7 +102,7 @@ runs:
     expect: { fail: incompatible-order }
     control: { store: { profile: raft, set: { replication: quorum } } }
 
-  # Two leaders count up from the same sum.
+  # Two leaders increment from the same value.
   - name: canary-counter
     target: { store: { profile: raft, set: { replication: async } } }
     workload: counter
@@ -132,7 +132,7 @@ runs:
     expect: { fail: read-your-writes }
     control: { store: { profile: raft, set: { replication: quorum, reads: leader } } }
 
-  # Two leaders give out the same elements.
+  # Two leaders dequeue the same elements.
   - name: canary-queue
     target: { store: { profile: raft, set: { replication: async } } }
     workload: queue

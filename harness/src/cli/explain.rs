@@ -12,7 +12,6 @@ use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::workload::WORKLOADS;
 
 use super::{Ended, ExplainArgs, Failure, list, print, terms};
-use crate::config::embedded;
 use crate::faults::KINDS;
 use crate::store::catalog::{self, Bug, Profile, StoreMetadata, Switch};
 use crate::suite;
@@ -55,7 +54,7 @@ fn topic<'a>(name: impl ToString, text: impl Fn() -> String + 'a) -> Topic<'a> {
 
 /// Each word of the glossary with its explanation, without the links to other pages.
 fn glossary() -> impl Iterator<Item = (&'static str, String)> {
-    embedded::file("docs", "glossary.md").1.lines().filter_map(|line| {
+    include_str!("../../../docs/glossary.md").lines().filter_map(|line| {
         let (word, text) = line.strip_prefix("- **")?.split_once("**: ")?;
         let mut parts = text.split(" ([");
         let mut plain = parts.next().unwrap_or_default().to_string();

@@ -1,25 +1,22 @@
-//! The texts that come with the program: suites, descriptions of targets, and the pages that `explain` prints.
-//! `build.rs` has their list.
+//! The files of `workloads/stores/`, which `build.rs` embeds in the binary.
 
-/// Paths in the repository and texts, each followed by a zero byte.
-static TEXTS: &str = include_str!(concat!(env!("OUT_DIR"), "/texts.txt"));
+/// The path below `workloads/stores/` and the contents of each file, sorted by store.
+static FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/stores.rs"));
 
-/// The files in a folder of the repository, in the order of the list: their names and their texts.
-pub(crate) fn files(folder: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let mut parts = TEXTS.split_terminator('\0');
-    let all = std::iter::from_fn(move || Some((parts.next()?, parts.next()?)));
-    all.filter_map(move |(path, text)| {
-        let (of, file) = path.rsplit_once('/')?;
-        (of == folder).then_some((file, text))
-    })
+/// Returns the directory name and the text of each store's `target.yaml`.
+pub(crate) fn descriptions() -> impl Iterator<Item = (&'static str, &'static str)> {
+    FILES.iter().filter_map(|(path, text)| Some((path.strip_suffix("/target.yaml")?, *text)))
 }
 
-/// One of these files.
-///
-/// # Panics
-///
-/// When the list lacks it.
-pub(crate) fn file(folder: &str, name: &str) -> (&'static str, &'static str) {
-    let found = files(folder).find(|(file, _)| *file == name);
-    found.unwrap_or_else(|| panic!("{folder}/{name} does not come with the program"))
+/// Returns the file name and the text of each suite of each store.
+pub(crate) fn suites() -> impl Iterator<Item = (&'static str, &'static str)> {
+    FILES.iter().filter_map(|(path, text)| Some((path.split_once("/suites/")?.1, *text)))
+}
+
+/// Returns a file from the directory of a store.
+pub(crate) fn file(store: &str, name: &str) -> Option<&'static str> {
+    FILES
+        .iter()
+        .find(|(path, _)| path.split_once('/') == Some((store, name)))
+        .map(|(_, text)| *text)
 }

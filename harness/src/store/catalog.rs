@@ -9,16 +9,30 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use super::description::Description;
+use super::description::{Description, to_json};
+use super::like::inline_files;
 use super::{SetupError, Target};
-use crate::config::embedded;
+use crate::config::{embedded, from_json};
 use crate::store::spec::{TargetKind, TargetSpec};
 
-/// The descriptions of the targets that suites may name without bringing them along.
+/// The name of the built-in store.
+const BUILTIN: &str = "store";
+
+/// Returns the embedded descriptions, which suites can use by name. The built-in store is the first.
 fn known() -> impl Iterator<Item = Description> {
-    embedded::files("workloads/targets").map(|(file, text)| {
-        Description::parse(text).unwrap_or_else(|error| panic!("{file}: {error}"))
-    })
+    let load = |(store, text)| {
+        let description = Description::parse(text).map_err(|error| error.to_string())?;
+        let mut json = to_json(&description);
+        let read =
+            |name: &str| embedded::file(store, name).map(String::from).ok_or("no such file".into());
+        inline_files(&mut json, &read)?;
+        from_json::<Description>(&json)
+    };
+    let mut all: Vec<Description> = embedded::descriptions()
+        .map(|file| load(file).unwrap_or_else(|error| panic!("{}/target.yaml: {error}", file.0)))
+        .collect();
+    all.sort_by_key(|description| description.name() != BUILTIN);
+    all.into_iter()
 }
 
 /// Makes ready the target of a suite: finds its program and asks for its version.

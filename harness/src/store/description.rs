@@ -23,6 +23,9 @@ use crate::config::from_json;
 use crate::config::units::Time;
 use crate::store::files::{FilePattern, FileRole};
 
+/// The script that assigns [`Description::vars`].
+pub(super) const VARS_FILE: &str = "vars.sh";
+
 /// A store under test. Every text is a template; see docs/targets.md for the names in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
@@ -54,6 +57,10 @@ pub struct Description {
     pub env: BTreeMap<String, String>,
     /// Files that are written into the folder of a node before its first start.
     pub files: BTreeMap<String, String>,
+    /// Files from the description's directory, which are moved into `files` when it is loaded.
+    pub include: Vec<String>,
+    /// Shell variables for scripts. They are written to `vars.sh` in each node's directory.
+    pub vars: BTreeMap<String, String>,
     /// Commands that run once for each node, before its first start.
     pub before: Vec<String>,
     /// What is asked once, after the first start of all nodes: requests and commands.

@@ -51,15 +51,14 @@ fn scope(path: &[&str]) -> Scope {
         _ => Scope::Constant(&[]),
     };
     match path {
-        ["name" | "like" | "about" | "install" | "refuses" | "when", ..] | ["set", _, "about"] => {
-            Scope::Prose
-        }
+        ["name" | "like" | "about" | "install" | "include" | "refuses" | "when", ..]
+        | ["set", _, "about"] => Scope::Prose,
         ["set", ..] => Scope::Setting,
         ["version" | "check"] => Scope::BeforeCluster,
         ["disk"] => Scope::Constant(&["folder"]),
         ["clock"] => Scope::Constant(&["file"]),
         ["run" | "first" | "spare" | "console" | "backup" | "driver"]
-        | ["sidecars" | "env" | "files" | "before" | "after", _]
+        | ["sidecars" | "env" | "vars" | "files" | "before" | "after", _]
         | ["services", _, "run"] => Scope::Node(&[]),
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
         ["add" | "remove", key, ..] => of_operator(key, &["timeout-ms", "member"]),

@@ -3,7 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
+use serde_json::Value as Json;
+
 use crate::config::{self, Document, DocumentError, Problem, from_json, similar};
+use crate::results::nofollow::{Access, Dir};
 use crate::store::description::{Description, to_json};
 use crate::store::keys::anchor_files;
 use crate::store::merge::merge;
@@ -30,19 +33,28 @@ impl Source<'_> {
         let directory = Path::new(&self.document.file).parent().unwrap_or(Path::new(""));
         let anchored = |mut json| {
             anchor_files(&mut json, directory);
-            json
+            inline_files(&mut json, &|name| read(&directory.join(name))).map(|()| json).map_err(
+                |why| {
+                    self.error(
+                        "include",
+                        why,
+                        "name a file in the directory of the description".into(),
+                    )
+                },
+            )
         };
         let whole = match &self.own.like {
             Some(like) => {
                 let mut whole = to_json(&self.base(like, directory, kinds, including)?);
                 let own = serde_json::to_value(Description { like: None, ..self.own.clone() });
                 let written = self.document.root.follow(&self.at);
-                merge(&mut whole, &anchored(written.written_in(&own.expect("plain data"))));
+                merge(&mut whole, &anchored(written.written_in(&own.expect("plain data")))?);
                 whole
             }
-            None => anchored(to_json(self.own)),
+            None => anchored(to_json(self.own))?,
         };
-        from_json(&whole).map_err(|why| self.error(why, "docs/targets.md explains `like`".into()))
+        from_json(&whole)
+            .map_err(|why| self.error("like", why, "docs/targets.md explains `like`".into()))
     }
 
     fn base(
@@ -60,21 +72,22 @@ impl Source<'_> {
             [including, Path::new(&self.document.file).canonicalize().ok().as_slice()].concat();
         if file.canonicalize().is_ok_and(|file| including.contains(&file)) {
             let message = format!("`like: {like}` leads back to this description");
-            return Err(self.error(message, "remove one `like` of the cycle".into()));
+            return Err(self.error("like", message, "remove one `like` of the cycle".into()));
         }
         in_file(&file, kinds, &including)?.ok_or_else(|| {
             let names = kinds.iter().map(|kind| kind.name.as_str());
             let help =
                 "name a target of `splitbrain list targets`, or a .yaml file beside this one";
             self.error(
+                "like",
                 format!("there is no description `{like}`"),
                 similar(like, names, help).unwrap_or_default(),
             )
         })
     }
 
-    fn error(&self, message: String, help: String) -> DocumentError {
-        let problem = Problem::new(self.at.key("like"), message);
+    fn error(&self, key: &str, message: String, help: String) -> DocumentError {
+        let problem = Problem::new(self.at.key(key), message);
         self.document.error(Problem { help: Some(help), ..problem })
     }
 }
@@ -94,4 +107,33 @@ pub(crate) fn in_file(
         .whole(kinds, including)?;
     let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
     Ok(Some(Description { name: own.name.or(stem), ..whole }))
+}
+
+/// Replaces `include` by entries of `files`, so that a saved plan depends on no other file.
+pub(super) fn inline_files(
+    description: &mut Json,
+    read: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<(), String> {
+    let names = description.as_object_mut().and_then(|keys| keys.remove("include"));
+    for name in names.iter().filter_map(Json::as_array).flatten().filter_map(Json::as_str) {
+        let text = match name.contains('/') {
+            true => Err("expected a file name, got a path".to_string()),
+            false if description["files"].get(name).is_some() => {
+                Err("it is already in `files`".into())
+            }
+            false => read(name),
+        };
+        description["files"][name] =
+            text.map_err(|why| format!("cannot include `{name}`: {why}"))?.into();
+    }
+    Ok(())
+}
+
+/// Reads an included file. It must not be a symbolic link: `validate` runs on untrusted suites, and could
+/// otherwise be made to quote any file of the user.
+fn read(file: &Path) -> Result<String, String> {
+    let file = std::path::absolute(file).map_err(|error| error.to_string())?;
+    let (directory, name) = file.parent().zip(file.file_name()).ok_or("it is not a file")?;
+    let opened = Dir::trusted(directory).and_then(|directory| directory.file(name, Access::Read));
+    opened.and_then(std::io::read_to_string).map_err(|error| error.to_string())
 }

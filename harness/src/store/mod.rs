@@ -1,7 +1,7 @@
 //! The system under test: how to start it, reach it and talk to it.
 //!
 //! Every store is a [`Description`]: data, which suites bring along or name. The built-in store and
-//! the others that are known by name have theirs in `workloads/targets/`. A target knows no fault, no
+//! the others that are known by name have theirs in `workloads/stores/`. A target knows no fault, no
 //! workload and no checker, and it starts nothing by itself: `run` asks it for command lines and hands
 //! them to the reaper.
 

@@ -13,6 +13,7 @@
 //! A line is split into words before values are put in, so a value is never more than one argument. In
 //! scripts, [`shell`] does the same. `problems` refuses the names that have no meaning here.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use nix::unistd::{User, geteuid};
@@ -164,6 +165,17 @@ impl Names<'_> {
             |line: &str| self.copies(&self.with_lists_in_words(line, false)).join("\n") + "\n";
         let text: String = text.lines().map(line).collect();
         if is_script { self.script(&text) } else { Ok(self.text(&text)) }
+    }
+
+    /// Returns a script that assigns the expanded templates to shell variables.
+    pub(super) fn assignments(&self, vars: &BTreeMap<String, String>) -> Result<String, String> {
+        let line = |(name, template): (&String, &String)| {
+            format!(
+                "{name}='{}'\n",
+                self.with_lists_in_words(template, true).replace('\'', r"'\''")
+            )
+        };
+        self.script(&vars.iter().map(line).collect::<String>())
     }
 
     /// A template in which each word with a list is repeated: with spaces if it ends in `...`, and with
@@ -325,8 +337,6 @@ fn user() -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
     use crate::store::{Endpoints, Sidecar};
 
@@ -408,6 +418,18 @@ mod tests {
             with_names(|names| names.file(text, true)).unwrap(),
             "splitbrain_1='a b'; kv --sync=no --name \"${splitbrain_1}\"  -p \"${SPLITBRAIN_PASSWORD?}\"\n"
         );
+    }
+
+    #[test]
+    fn variables_reach_a_script_unchanged() {
+        let vars =
+            [("A", "it's $(exit) {options}"), ("B", "{others.id}... {all.id}"), ("C", "{bug}")];
+        let vars = vars.map(|(name, template)| (name.to_string(), template.to_string()));
+        let script =
+            with_names(|names| names.assignments(&vars.into())).unwrap() + r#"echo "$A|$B|$C""#;
+        let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+        let expected = "it's $(exit) --sync=no --name 'a b'|1 3 1,2,3|\n";
+        assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
     }
 
     #[test]

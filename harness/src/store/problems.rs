@@ -5,10 +5,10 @@ use std::path::Path;
 
 use splitbrain_workloads::operation::{NodeId, OpKind};
 
-use super::description::{Description, Links, to_json};
+use super::description::{Description, Links, VARS_FILE, to_json};
 use super::keys::{self, Scope};
 use super::request::Request;
-use super::template;
+use super::{shell, template};
 use crate::config::nearest;
 use crate::results::nofollow;
 use crate::store::spec::TargetSpec;
@@ -105,6 +105,15 @@ impl NameChecker<'_> {
         }
         if self.description.set.contains_key("splitbrain") {
             add(&["set", "splitbrain"], "`splitbrain` cannot be the name of a setting".into());
+        }
+        if !self.description.include.is_empty() {
+            add(&["include"], "`include` cannot depend on a setting; use `files`".into());
+        }
+        for name in self.description.vars.keys().filter(|name| !shell::is_variable_name(name)) {
+            add(&["vars", name], format!("`{name}` is not the name of a shell variable"));
+        }
+        if files.contains_key(VARS_FILE) && !self.description.vars.is_empty() {
+            add(&["vars"], format!("`vars` would replace the file `{VARS_FILE}`"));
         }
         let files = files.keys().map(|name| ("files", name));
         let processes = sidecars.keys().map(|name| ("sidecars", name));
@@ -223,8 +232,7 @@ impl NameChecker<'_> {
 
     fn has(&self, name: &str, scope: Scope) -> bool {
         if let Some(variable) = name.strip_prefix(template::ENVIRONMENT) {
-            let is_word = variable.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-            return is_word && variable.starts_with(|c: char| !c.is_ascii_digit());
+            return shell::is_variable_name(variable);
         }
         let is_of_a_process = match scope {
             Scope::Node(more) => self.is_of_a_process(name, more.contains(&"member")),
@@ -238,7 +246,9 @@ impl NameChecker<'_> {
         let (place, mut names) = match scope {
             Scope::Prose | Scope::Setting => return ("in the value of a setting", Vec::new()),
             Scope::Constant(more) => ("here, where only settings are filled in", more.to_vec()),
-            Scope::BeforeCluster => ("before there is a cluster", BEFORE_CLUSTER.to_vec()),
+            Scope::BeforeCluster => {
+                ("before there is a cluster", [&BEFORE_CLUSTER[..], &["folder"]].concat())
+            }
             Scope::Node(more) => {
                 let names = [more, &ADDRESSES, &OF_A_PROCESS, &BEFORE_CLUSTER, &OF_THE_CLUSTER];
                 ("in a command, a file or a request to a node", names.concat())

@@ -79,6 +79,12 @@ pub(super) fn is_script_file<'t>(
         || callers.any(is_called_in)
 }
 
+/// Returns whether a string is a valid variable name.
+pub(super) fn is_variable_name(name: &str) -> bool {
+    name.starts_with(|c: char| !c.is_ascii_digit())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+}
+
 /// Whether a value means itself everywhere in a script.
 fn is_plain(value: &str) -> bool {
     value.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,=@+%".contains(c))

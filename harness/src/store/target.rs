@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Capability, NodeId};
 
 use super::clock::{ClockControl, NodeClock};
-use super::description::{Description, to_json};
+use super::description::{Description, VARS_FILE, to_json};
 use super::driver::DriverClient;
 use super::faketime::{self, Faketime};
 use super::http::{self, HttpClient};
@@ -28,6 +29,7 @@ use super::{
     Sidecar, Topology,
 };
 use super::{keys, role, shell, template};
+use crate::results::nofollow::Dir;
 use crate::results::secret;
 use crate::store::spec::TargetSpec;
 
@@ -82,15 +84,20 @@ impl Target {
         if let Some(words) = line(&description.driver)? {
             found(&words[0])?;
         }
-        let version = match line(&description.version)? {
-            Some(words) => version_in(&output(&words).map_err(unusable).map_err(missing)?),
+        let version = match &description.version {
+            Some(line) => {
+                version_in(&run_early(line, spec, &description).map_err(unusable).map_err(missing)?)
+            }
             None => String::new(),
         };
-        let progress = match line(&description.check)? {
-            Some(words) => {
+        let progress = match &description.check {
+            Some(line) => {
                 let refused =
                     |why| format!("the target `{}` refuses these settings: {why}", spec.kind);
-                let answer = Response::new(0, output(&words).map_err(refused).map_err(unusable)?);
+                let answer = Response::new(
+                    0,
+                    run_early(line, spec, &description).map_err(refused).map_err(unusable)?,
+                );
                 description.progress || answer.find("/progress") == Json::Bool(true)
             }
             None => description.progress,
@@ -306,7 +313,11 @@ impl Target {
                 names.file(text, is_script).map_err(|why| anyhow::anyhow!("{name}: {why}"))?;
             Ok((name.clone(), text))
         };
-        self.description.files.iter().map(file).collect()
+        let Description { files, vars, .. } = &*self.description;
+        let vars = (!vars.is_empty()).then(|| {
+            Ok((VARS_FILE.to_string(), names.assignments(vars).map_err(anyhow::Error::msg)?))
+        });
+        files.iter().map(file).chain(vars).collect()
     }
 
     /// Returns the arguments that enable the store's own disk fault layer, which is controlled through
@@ -552,7 +563,7 @@ fn version_in(text: &str) -> String {
     let line = text.lines().next().unwrap_or_default();
     let is_version =
         |word: &&str| word.trim_start_matches('v').starts_with(|c: char| c.is_ascii_digit());
-    line.split_whitespace().find(is_version).unwrap_or(line).to_string()
+    line.split([' ', '\t', '=']).find(is_version).unwrap_or(line).to_string()
 }
 
 /// Runs the `check` of a description, if it has one. Settings from the environment are only checked when
@@ -564,7 +575,29 @@ fn version_in(text: &str) -> String {
 pub(crate) fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
     let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
     let Some(check) = description.check.as_ref().filter(|_| is_known) else { return Ok(()) };
-    let nowhere = Topology::default();
-    let names = Names { topology: &nowhere, node: NodeId(1), spec, member: None };
-    output(&names.words(check)?).map(drop)
+    run_early(check, spec, description).map(drop)
+}
+
+/// Runs `version` or `check`, before any node exists, and returns its output. Here `{folder}` is a
+/// temporary directory with those `files` that have no placeholders.
+fn run_early(line: &str, spec: &TargetSpec, description: &Description) -> Result<String, String> {
+    let write_files = || -> std::io::Result<_> {
+        let private = std::fs::Permissions::from_mode(0o700);
+        let directory = tempfile::Builder::new().permissions(private).tempdir()?;
+        let opened = Dir::trusted(directory.path())?;
+        for (name, text) in &description.files {
+            if template::names(text).is_empty() {
+                opened.write(name, template::text(text, &|_| None).as_bytes())?;
+            }
+        }
+        Ok(directory)
+    };
+    let directory = template::names(line).contains(&"folder").then(write_files).transpose();
+    let directory = directory.map_err(|error| format!("cannot write temporary files: {error}"))?;
+    let line = match &directory {
+        Some(directory) => line.replace("{folder}", &template::of_path(directory.path())),
+        None => line.to_string(),
+    };
+    let names = Names { topology: &Topology::default(), node: NodeId(1), spec, member: None };
+    output(&names.words(&line)?)
 }

@@ -1,10 +1,8 @@
 //! The long texts that `explain` prints. They are in docs/manual.md, so that people can also read
 //! them without the program.
 
-use crate::config::embedded;
-
 fn manual() -> &'static str {
-    embedded::file("docs", "manual.md").1
+    include_str!("../../../docs/manual.md")
 }
 
 /// Every name that the manual explains, with its text, in the order of the page.

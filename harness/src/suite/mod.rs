@@ -313,7 +313,10 @@ fn complete_targets(
 
 /// The suites of stores that are broken on purpose: their file names and texts.
 pub fn canaries() -> [(&'static str, &'static str); 2] {
-    ["seeded-bugs.yaml", "protections.yaml"].map(|file| embedded::file(FOLDER, file))
+    [
+        ("seeded-bugs.yaml", include_str!("../../../workloads/suites/seeded-bugs.yaml")),
+        ("protections.yaml", include_str!("../../../workloads/suites/protections.yaml")),
+    ]
 }
 
 /// A suite that comes with the program, by the name of its file without `.yaml`: the name of that file,
@@ -324,13 +327,10 @@ pub fn named(name: &str) -> Option<(&'static str, &'static str)> {
 
 /// The suites that can be run by name: their file names and texts.
 pub fn shipped() -> impl Iterator<Item = (&'static str, &'static str)> {
-    embedded::files(FOLDER).filter(|suite| !canaries().contains(suite))
+    std::iter::once(builtin()).chain(embedded::suites())
 }
 
 /// The built-in release gate: its file name and its text.
 pub fn builtin() -> (&'static str, &'static str) {
-    embedded::file(FOLDER, "release.yaml")
+    ("release.yaml", include_str!("../../../workloads/suites/release.yaml"))
 }
-
-/// Where the suites are in the repository.
-const FOLDER: &str = "workloads/suites";

@@ -1,5 +1,5 @@
 //! Damaged files against every reader: none may panic, and what is refused must be refused with a
-//! line that the file has. `scripts/fuzz-checker.sh 600 parsers` runs as many as somebody has time for.
+//! line that the file has. `scripts/dev/fuzz-checker.sh 600 parsers` runs as many as somebody has time for.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -1,6 +1,6 @@
 //! Gigabytes of garbage against every reader: it must be refused after at most some megabytes, with line
 //! and column, or, where it is none, such as events of nobody, be read in little memory.
-//! `scripts/prove.sh garbage` reads all of it and says how much memory that took.
+//! `scripts/dev/prove.sh garbage` reads all of it and says how much memory that took.
 
 use std::io::{BufReader, Read, Write};
 
@@ -117,7 +117,7 @@ fn a_gigabyte_of_garbage_is_refused_with_its_place_before_much_of_it_is_read() {
 
 /// What is read to its end although nothing comes of it.
 #[test]
-#[ignore = "reads three gigabytes; see scripts/prove.sh"]
+#[ignore = "reads three gigabytes; see scripts/dev/prove.sh"]
 fn gigabytes_of_what_nobody_did_are_read_in_little_memory() {
     let nemesis = "{:process :nemesis, :type :info, :f :start, :value nil}\n";
     let cases = [
@@ -141,5 +141,5 @@ fn gigabytes_of_what_nobody_did_are_read_in_little_memory() {
         peak.split_whitespace().nth(1).and_then(|kb| kb.parse().ok()).unwrap_or(0) / 1024;
     assert!(peak < 256, "{peak} MB at most");
     let figure = format!("3 GiB of what nobody did were read in at most {peak} MB\n");
-    std::io::stderr().write_all(figure.as_bytes()).expect("a figure for scripts/prove.sh");
+    std::io::stderr().write_all(figure.as_bytes()).expect("a figure for scripts/dev/prove.sh");
 }

@@ -116,7 +116,7 @@ when:
           PUT: null
           POST: /statement
           body: { statement: "set {key} = {value} where now() < {deadline-us}", value: null }
-          # It was evaluated when the client had given up already: nothing was written.
+          # The statement was evaluated after the client's deadline, so nothing was written.
           fails: [{ status: 200, /value: "" }]
   weak-reads: { as-local: { consistency: { session: local, bounded: local } } }
   clocks: { libfaketime: { clock: libfaketime } }

@@ -1,11 +1,12 @@
-# The demo program of go-dqlite 1.11, a key-value store on dqlite (package go-dqlite of Debian). It tells
-# its peers where it listens, so each node has a network of its own.
-# Requests always get status 200; an error is a text that begins with `Error: `.
+# The demo program of go-dqlite 1.11 (Debian package go-dqlite). A node advertises its listen address, so
+# each needs its own network namespace. The status is always 200; errors begin with `Error: `.
+name: dqlite-demo
+about: the key-value demo of dqlite, which replicates SQLite with Raft
 run: dqlite-demo --api {client} --db {peer} --dir {data} [--join {seed.peer}]
 links: namespaces
 one-by-one: true
 before: ["mkdir -p {data}"]
-install: "install it: sudo apt-get install go-dqlite (Debian)"
+install: "install it: scripts/install-targets.sh dqlite-demo"
 ready: { GET: /none, ok: { text: no rows in result set } }
 http:
   read: { GET: "/{key}", absent: { text: no rows in result set } }

@@ -1,5 +1,5 @@
-# etcd 3.4 and later, by the JSON gateway of its v3 API. Sources: the API reference (`/v3/kv`,
-# `/v3/maintenance/status`) and `etcd --help`. Every etcd announces one address for its peers.
+# etcd 3.4 and later, through the JSON gateway of its v3 API. Sources: the API reference (`/v3/kv`,
+# `/v3/maintenance/status`) and `etcd --help`. A member advertises one address to all its peers.
 name: etcd
 about: etcd, through its v3 JSON gateway; the program etcd must be on PATH
 set:
@@ -24,25 +24,9 @@ refuses:
   wipe: a member that has lost its data does not start again; it must be replaced by a new one
   promote: in etcd only the leader can hand over its leadership; no other member can be told to lead
 
-# A snapshot of one member, restored to a cluster of its own, which listens on sockets in a folder.
 backup: sh {folder}/backup.sh
-files:
-  backup.sh: |
-    set -eu
-    export ETCDCTL_API=3
-    mkdir {folder}/backup
-    cd {folder}/backup
-    {
-        # A member answers this read when it has everything that was acknowledged before.
-        [ {snapshot} = as-is ] || until etcdctl --endpoints http://{client} get x; do sleep 0.1; done
-        etcdctl --endpoints http://{client} snapshot save snapshot
-        etcdctl snapshot restore snapshot --data-dir copy
-    } >log 2>&1 || { cat log; exit 1; }
-    {program} --data-dir copy --listen-client-urls unix://copy:1 --advertise-client-urls unix://copy:1 \
-        --listen-peer-urls unix://copy:2 --logger zap >>log 2>&1 &
-    trap 'kill $!' EXIT
-    until etcdctl --endpoints unix://copy:1 endpoint health >>log 2>&1; do sleep 0.1; done
-    etcdctl --endpoints unix://copy:1 get --prefix '' | paste -d ' ' - -
+include: [backup.sh]
+vars: { DIR: "{folder}", CLIENT: "{client}", PROGRAM: "{program}", SNAPSHOT: "{snapshot}" }
 
 status: { POST: /v3/maintenance/status, body: {} }
 id: /header/member_id
@@ -94,7 +78,7 @@ http:
     value: /response_range/kvs/0/value:base64
 consistency: { linearizable: false, local: true }
 ok: { /header: "*" }
-# etcd refuses the first before it proposes anything, and does nothing under a lease that is over.
+# etcd returns both errors before it changes anything.
 fails:
   - { /error: "etcdserver: too many requests" }
   - { /error: "etcdserver: requested lease not found" }

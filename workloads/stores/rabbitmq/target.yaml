@@ -1,6 +1,6 @@
-# RabbitMQ 4 with a quorum queue or a classic queue. Sources: the manual (https://www.rabbitmq.com/docs,
-# quorum queues, clustering and configuration) and runs. Nodes ask epmd for the ports of the others;
-# peers.erl answers with those of the proxies.
+# RabbitMQ 4 with a quorum queue or a classic queue. Sources: the manual (https://www.rabbitmq.com/docs:
+# quorum queues, clustering, configuration) and experiments. Nodes look up each other's ports in epmd;
+# peers.erl returns the ports of the proxies instead.
 name: rabbitmq
 about: RabbitMQ with a quorum queue or a classic queue; clients publish with confirms
 set:
@@ -22,7 +22,7 @@ env:
   RABBITMQ_ENABLED_PLUGINS_FILE: "{folder}/plugins"
   RABBITMQ_MNESIA_BASE: "{data}"
   RABBITMQ_LOGS: "-"
-  # Without a shell that would outlive a kill of the server.
+  # Avoids a wrapper shell that would survive a kill of the server.
   RUNNING_UNDER_SYSTEMD: "true"
   RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: >-
     -pa {folder} -epmd_module peers -start_epmd false -kernel inet_dist_use_interface {127,0,0,1} +S 2:2 +sbwt none
@@ -30,67 +30,16 @@ env:
 after:
   - command: sh {folder}/joined.sh {all.folder}/stdout.log...
   - driver: prepare
-# On two idle cores the cluster is up after 10 s. Each node computes for some seconds.
+# Start-up is CPU-bound, and takes 10 s on two idle cores.
 start-timeout: 150s
 exits: [0]
 on-disk: { log: "*/quorum/*.wal", data: "*/quorum/*.segment", metadata: "*/quorum/*.dets" }
-version: >-
-  sh -c 'cd "$(dirname "$(readlink -f "$(command -v rabbitmq-server)")")/..";
-  ls -d plugins/rabbit-4* lib/*/plugins/rabbit-4* 2>/dev/null | sed "s/.*-//"'
+version: sh {folder}/version.sh
 install: "install it: scripts/install-targets.sh rabbitmq"
 
 driver: splitbrain-rabbitmq --queue {queue} --messages {messages}
 can: [atomic-list]
 
-files:
-  plugins: |
-    [].
-  rabbitmq.conf: |
-    listeners.tcp.1 = {client}
-    cluster_formation.peer_discovery_backend = classic_config
-    cluster_formation.classic_config.nodes.{all.id} = {all.node}@localhost
-    default_user = splitbrain
-    default_pass = {cluster.password}
-    net_ticktime = 3
-    log.console.level = info
-  # The program on PATH insists on being root. What it starts lies beside it, or below it in Debian's package.
-  server.sh: |
-    folder=$(dirname "$(readlink -f "$(command -v rabbitmq-server)")")
-    set -- "$folder"/../lib/rabbitmq_server-*/sbin
-    [ -d "$1" ] && folder=$1
-    exec "$folder/rabbitmq-server"
-  joined.sh: |
-    for log; do
-      grep -q 'Server startup complete' "$log" || { sleep 0.3; exit 1; }
-    done
-  prepare.sh: |
-    set -e
-    cd {folder}
-    # The cookie allows running any command as the user of the server.
-    (umask 377; echo {cluster.password} >.erlang.cookie)
-    [ {node} = n1 ] || exec cp ../n1/peers.beam .
-    erlc peers.erl
-  peers.erl: |
-    -module(peers).
-    -compile([export_all, nowarn_export_all]).
-    start_link() -> erl_epmd:start_link().
-    register_node(Name, Port) -> erl_epmd:register_node(Name, Port).
-    register_node(Name, Port, Driver) -> erl_epmd:register_node(Name, Port, Driver).
-    names() -> erl_epmd:names().
-    names(Host) -> erl_epmd:names(Host).
-    listen_port_please(Name, Host) -> erl_epmd:listen_port_please(Name, Host).
-    port_please(Name, Host) -> erl_epmd:port_please(Name, Host).
-    port_please(Name, Host, Timeout) -> erl_epmd:port_please(Name, Host, Timeout).
-    %% A command of an operator has no PEERS, and reaches the nodes themselves.
-    address_please(Name, Host, Family) ->
-        Peers = [string:split(Peer, "=") || Peer <- string:lexemes(os:getenv("PEERS", ""), ",")],
-        case [Address || [Peer, Address] <- Peers, Peer =:= Name] of
-            [] -> erl_epmd:address_please(Name, Host, Family);
-            [Address] ->
-                [Ip, Port] = string:split(Address, ":"),
-                {ok, Parsed} = inet:parse_address(Ip),
-                case erl_epmd:port_please(Name, Host) of
-                    {port, _, Version} -> {ok, Parsed, list_to_integer(Port), Version};
-                    _ -> {error, nxdomain}
-                end
-        end.
+include: [prepare.sh, server.sh, joined.sh, version.sh, rabbitmq.conf, peers.erl]
+files: { plugins: "[]." }
+vars: { DIR: "{folder}", NODE: "{node}", COOKIE: "{cluster.password}" }

@@ -17,7 +17,7 @@ runs:
       - { fault: clock-drift, form: fast }
       - { fault: clock-drift, form: slow }
 
-  # The leader is cut off, and its slow clock says that hardly any time has passed.
+  # The leader is cut off, and by its slow clock hardly any time passes.
   - name: slow-leader-cut-off
     workload: { register: { keys: 2, reads: 90, compare-and-sets: 0 } }
     timeout: 200ms

@@ -1,4 +1,4 @@
-# Writes and syncs fail. A node that does not know what is on its disk must end.
+# Writes and syncs fail. A node that no longer knows the state of its disk must exit.
 suite: disk-error
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }

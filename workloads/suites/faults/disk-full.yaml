@@ -13,8 +13,7 @@ runs:
     require:
       - { fault: disk-full, form: growth, hits: leader }
 
-  # Every write needs space, so the leader cannot store anything. It ends, and another node becomes
-  # leader.
+  # Every write needs space, so the leader cannot store anything. It exits, and another node becomes leader.
   - name: no-space-at-all
     workload: set
     faults:

@@ -1,4 +1,4 @@
-# The leader loses its connections, and the other ends are not told.
+# The leader's connections are dropped, and the other ends are not notified.
 suite: half-open
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 7s, timeout: 1s }

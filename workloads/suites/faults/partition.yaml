@@ -39,7 +39,7 @@ runs:
     require:
       - { fault: partition, form: one-way, hits: leader }
 
-  # Again and again the cluster is split, each time in other halves.
+  # The cluster is split repeatedly, each time into different halves.
   - name: flapping-halves
     workload: set
     faults:
@@ -60,8 +60,7 @@ runs:
       - { fault: partition, form: groups }
       - { fault: partition, form: links }
 
-  # First each of five nodes hears a majority, and no two the same one. Then one node connects two
-  # sides.
+  # First each of five nodes sees a different majority. Then one node bridges two sides.
   - name: rings-and-bridges
     target: { store: { nodes: 5, profile: raft } }
     workload: { register: { keys: 8 } }

@@ -1,4 +1,4 @@
-# SIGSTOP: the leader stands still until another node leads, and then continues.
+# SIGSTOP: the leader is paused until another node leads, and then continues.
 suite: pause
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }

@@ -1,4 +1,4 @@
-# SIGTERM: the leader is told to end.
+# SIGTERM: the leader shuts down gracefully.
 suite: stop
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }

@@ -1,4 +1,4 @@
-//! Histories in Jepsen's EDN, of a right store under busy clients, for `scripts/bench-checker.sh`.
+//! Histories in Jepsen's EDN, of a right store under busy clients, for `scripts/bench/checker.sh`.
 //!
 //! Every operation takes effect at one moment between its two events. Of those that write, some are
 //! never answered, and half of these never happen. One read may be altered, so that no order explains it.

@@ -1,4 +1,4 @@
-//! How fast the judge is. Each command prints one line of numbers; `scripts/bench-checker.sh` runs
+//! How fast the judge is. Each command prints one line of numbers; `scripts/bench/checker.sh` runs
 //! them all and holds them against the bars.
 
 mod events;

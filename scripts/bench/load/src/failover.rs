@@ -4,7 +4,7 @@
 //! Each survivor has a client that sends one write after the other and waits a little after a
 //! refusal. The clock starts before the signal is sent. No client asks anything before the kernel
 //! shows the victim stopped or dead, so that no answer can be one that the victim had given. The
-//! first acknowledgement of any client ends the trial. Started by `scripts/bench-failover.sh`.
+//! first acknowledgement of any client ends the trial. Started by `scripts/bench/failover.sh`.
 //!
 //! ```text
 //! milliseconds, load of other programs in percent of the machine

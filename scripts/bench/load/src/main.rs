@@ -3,7 +3,7 @@
 //!
 //! Every client has a connection of its own and sends its next request when the last one was
 //! answered. An answer that is not a success ends the run: errors are not throughput. It is started
-//! by `scripts/bench-store.sh`, once for every cell of its table, and by `bench-footprint.sh`.
+//! by `scripts/bench/store.sh`, once for every cell of its table, and by `footprint.sh`.
 //!
 //! ```text
 //! requests per second, p50 ms, p99 ms, load of other programs in percent of the machine

@@ -1,4 +1,4 @@
-//! A driver for MariaDB. workloads/targets/mariadb.yaml makes the tables `pairs`, `lists` and `promotions`.
+//! A driver for MariaDB. workloads/stores/mariadb/target.yaml makes the tables `pairs`, `lists` and `promotions`.
 //! Transactions have the isolation level of the server.
 
 use mysql_async::prelude::{FromRow, Queryable, StatementLike};

@@ -1,4 +1,4 @@
-//! A driver for PostgreSQL. Its tables are `pairs` and `lists`; workloads/targets/postgres.yaml makes them.
+//! A driver for PostgreSQL. Its tables are `pairs` and `lists`; workloads/stores/postgres/target.yaml makes them.
 
 use std::future::poll_fn;
 use std::mem::take;

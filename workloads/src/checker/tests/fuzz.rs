@@ -1,7 +1,7 @@
 //! The checkers against judges that try every order, over as many random small histories as somebody
 //! has time for; and the same with bugs seeded in the checkers, which must be found.
 //!
-//! `scripts/fuzz-checker.sh` runs [`a_batch_of_random_histories_is_judged_as_every_order_judges_it`]
+//! `scripts/dev/fuzz-checker.sh` runs [`a_batch_of_random_histories_is_judged_as_every_order_judges_it`]
 //! again and again, each time with another seed, and keeps count.
 
 use std::fs::OpenOptions;
@@ -154,7 +154,7 @@ fn every_bug_seeded_in_a_checker_is_found() {
 
 /// Takes `SPLITBRAIN_FUZZ="MODEL SEED CASES"`, and leaves a line in the file `SPLITBRAIN_FUZZ_RECORD`.
 #[test]
-#[ignore = "runs as long as it is told to; see scripts/fuzz-checker.sh"]
+#[ignore = "runs as long as it is told to; see scripts/dev/fuzz-checker.sh"]
 fn a_batch_of_random_histories_is_judged_as_every_order_judges_it() {
     let told = std::env::var("SPLITBRAIN_FUZZ").expect("SPLITBRAIN_FUZZ=\"MODEL SEED CASES\"");
     let record = std::env::var("SPLITBRAIN_FUZZ_RECORD").expect("SPLITBRAIN_FUZZ_RECORD=FILE");

@@ -1,10 +1,10 @@
-# antietcd writes its whole database for every change, so it is asked for little.
+# antietcd under a low load, because it rewrites its whole database for every change.
 #
-# `leader-cut-off` fails in some runs, by a race of antietcd 1.3: a node gives up its locks when it has
-# won an election. A change that it had begun before then finds no lock to release, throws
-# "BUG: revision N not locked" (antilocker.js), and the node ends.
+# `leader-cut-off` sometimes fails because of a race in antietcd 1.3: a node drops its locks when it wins an
+# election. A change that began earlier then finds no lock to release, throws "BUG: revision N not locked"
+# (antilocker.js), and the node exits.
 suite: antietcd
-target: ../targets/antietcd.yaml
+target: antietcd
 defaults: { clients: 6, rate: 60, duration: 12s, timeout: 2s }
 runs:
   - name: leader-cut-off

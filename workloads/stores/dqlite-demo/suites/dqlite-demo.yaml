@@ -1,6 +1,6 @@
-# Nobody can tell which node leads, so faults hit nodes by chance.
+# The demo of dqlite, with faults on random nodes, because it does not report its leader.
 suite: dqlite-demo
-target: ../targets/dqlite-demo.yaml
+target: dqlite-demo
 defaults: { clients: 6, rate: 100, duration: 14s, timeout: 2s }
 runs:
   - name: node-cut-off

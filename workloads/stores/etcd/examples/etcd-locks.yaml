@@ -1,6 +1,10 @@
-# Locks on etcd. They take several requests each, so a driver asks for them, and Python must be installed.
+# Locks on etcd. Each lock operation takes several requests, so this suite uses a driver, in Python.
 suite: etcd-locks
-target: ../targets/etcd-locks.yaml
+target:
+  name: etcd-locks
+  like: etcd
+  driver: python3 ./etcd_locks.py
+  can: [lock, fencing-token, local-read]
 defaults: { clients: 9, rate: 300, duration: 14s, timeout: 1500ms }
 runs:
   # A lock is a key with a lease. etcd counts leases in whole seconds, and the shortest is two

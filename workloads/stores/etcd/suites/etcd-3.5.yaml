@@ -1,4 +1,4 @@
-# etcd 3.5 with its default timeouts: three runs of the suite `etcd`, which says what they show.
+# etcd 3.5 with its default timeouts. The suite `etcd` explains these three runs.
 suite: etcd-3.5
 target: { etcd: { program: etcd-3.5 } }
 defaults: { clients: 9, rate: 300, duration: 9s, timeout: 1500ms }

@@ -1,5 +1,5 @@
-# etcd forgets old revisions several times a second, as it does every five minutes under Kubernetes, while
-# one member after the other is killed and started again. At the end all members must hold the same data.
+# etcd compacts several times a second while its members are killed and restarted in turn. Kubernetes
+# compacts every five minutes. At the end all members must hold the same data.
 suite: etcd-compaction
 target: { etcd: { options: --auto-compaction-retention=100ms } }
 defaults: { clients: 24, rate: 3000, duration: 45s, timeout: 1500ms }

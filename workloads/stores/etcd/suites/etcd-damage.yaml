@@ -1,5 +1,5 @@
-# Files of one member of etcd are damaged while it is down. It must refuse them or get the right data from
-# the others. The database has no checksums, so a changed digit in it is served: the last run fails.
+# Files of one etcd member are damaged while it is down. It must reject them or recover the data from the
+# others. The database has no checksums, so a changed digit in it is served, and the last run fails.
 suite: etcd-damage
 target: etcd
 defaults: { clients: 9, rate: 100, duration: 8s, timeout: 1500ms }

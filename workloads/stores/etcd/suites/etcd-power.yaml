@@ -1,6 +1,6 @@
-# The power fails at all nodes of etcd at once. etcd syncs every write before it acknowledges it. With
-# `--unsafe-no-fsync` it does not, and only what the kernel has written back by itself is left: what is
-# older than 30 s. That option needs etcd 3.4.10 or later.
+# All etcd nodes lose power at once. etcd syncs every write before acknowledging it. With
+# `--unsafe-no-fsync` (etcd 3.4.10 or later) only data older than 30 s survives, which the kernel has
+# written back by itself.
 suite: etcd-power
 target: etcd
 defaults: { clients: 9, rate: 50, duration: 42s, timeout: 1500ms }

@@ -1,8 +1,8 @@
 # etcd with its default timeouts. An election takes one to two seconds, so the cluster does not
 # serve for about that long after it has lost its leader.
 #
-# `--pre-vote` is the default since etcd 3.5. Without it, a member whose log is shorter than that of the
-# others can start one election after the other. It wins none, and keeps the others from starting theirs.
+# `--pre-vote` is the default since etcd 3.5. Without it, a member with a shorter log can start elections
+# repeatedly. It wins none, and keeps the others from starting theirs.
 suite: etcd
 target:
   etcd: { nodes: 3, options: --pre-vote }
@@ -22,10 +22,10 @@ runs:
       - partition: { isolate: leader, scope: peers, at: 2s, for: 4s }
     gates: { recovery: "<= 6s", lost-writes: "= 0" }
 
-  # The leader is not allowed to write to any file. It ends, and another node becomes leader.
+  # Every file write of the leader fails. It exits, and another node becomes leader.
   - name: leader-may-not-write
     workload: { register: { keys: 8 } }
-    # The old leader is started again. On a busy disk that takes seconds, and then clients must still ask.
+    # Restarting the old leader takes seconds on a busy disk, and the load must continue after that.
     duration: 13s
     faults:
       - disk-full: { node: leader, refuses: writes, at: 2s, for: 2s }

@@ -1,11 +1,11 @@
-# MariaDB with Galera. Each client stays at one node, and every node takes writes. docs/stores/galera.md
-# explains the results.
+# MariaDB with Galera, where every node accepts writes. Each client uses one node. ../README.md explains the
+# results.
 suite: galera
 target: galera
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
 runs:
-  # All servers die at once, as in a rack without power, and none of them has written its log at every
-  # commit. With the default of one second between two writes of the log, some runs lose nothing.
+  # All servers are killed at once, and none flushes its log at every commit. With the default flush
+  # interval of one second, some runs lose nothing.
   - name: all-killed
     target: { set: { flush: 0, flush-every: 60 } }
     workload: { set: { lists: 0 } }
@@ -13,15 +13,15 @@ runs:
     expect: { fail: lost-write }
     control: { set: { flush: 1 } }
 
-  # A node that is cut off refuses its clients, and gets later what it has missed.
+  # An isolated node rejects its clients, and catches up later.
   - name: node-cut-off
     target: { set: { sync-wait: 1 } }
     workload: { register: { keys: 8 } }
     faults: [{ partition: { isolate: n1, at: 1s, for: 4s } }]
     gates: { lost-writes: "= 0" }
 
-  # `FOR UPDATE` locks rows at one server only. So two transactions at two servers can each miss what the
-  # other one writes. With a single server nothing is missed.
+  # `FOR UPDATE` locks rows on one server only, so two transactions on different servers can each miss the
+  # other's writes. The control has a single server.
   - name: canary-transactions
     target: { set: { transaction-reads: for-update } }
     workload: { append: { steps: 4 } }

@@ -1,5 +1,5 @@
-# MariaDB with a primary, two replicas, and an operator who promotes a replica when the primary is gone.
-# Nobody tells the clients of the old primary. docs/stores/mariadb.md explains the results.
+# MariaDB with a primary, two replicas, and an operator who promotes a replica when the primary fails.
+# Clients of the old primary are not redirected. ../README.md explains the results.
 suite: mariadb
 target: mariadb
 defaults: { clients: 9, rate: 200, duration: 7s, timeout: 1s }
@@ -14,7 +14,7 @@ runs:
     expect: { fail: lost-write }
     control: { set: { semi-sync: 1 } }
 
-  # A semi-synchronous primary that hears of no replica for long enough goes on without them.
+  # A semi-synchronous primary falls back to asynchronous replication when no replica answers in time.
   - name: semi-sync-timeout
     target: { set: { semi-sync: 1, semi-sync-timeout: 500 } }
     workload: { set: { lists: 0 } }
@@ -25,15 +25,15 @@ runs:
     expect: { fail: lost-write }
     control: { set: { semi-sync-timeout: 10000 } }
 
-  # A replica that is cut off goes on answering reads. The report shows its `Seconds_Behind_Master` beside
-  # the age of what clients read.
+  # An isolated replica keeps serving reads. The report compares its `Seconds_Behind_Master` with the
+  # staleness that clients observe.
   - name: replica-cut-off
     workload: { bounded-reads: { within-ms: 4000 } }
     duration: 5500ms
     faults: [{ partition: { isolate: n3, scope: peers, at: 1s, for: 2s } }]
     gates: { lag: "<= 4s" }
 
-  # A dump of a replica has what the replica has applied. This one is two seconds behind.
+  # A dump of a replica contains only what it has applied, and this replica is two seconds behind.
   - name: canary-backup
     target: { set: { replica-delay: 2, backup-of: replica } }
     workload: { set: { lists: 0 } }
@@ -43,7 +43,7 @@ runs:
     control: { set: { backup-of: primary } }
 
   # With the default isolation, repeatable read, a transaction can read a row and then write it without
-  # having seen what another one has written in between.
+  # seeing a concurrent update.
   - name: canary-transactions
     workload: { append: { steps: 4 } }
     rate: 400

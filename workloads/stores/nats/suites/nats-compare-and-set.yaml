@@ -1,7 +1,6 @@
-# Compare-and-sets in a bucket of NATS JetStream, without any fault. This suite fails with versions that
-# have the bug https://github.com/nats-io/nats-server/issues/4320, such as 2.9.10: of two clients that
-# replace the same value at the same time, both are told that they did. It was fixed in 2.9.21; with
-# 2.10.27 the suite passes.
+# Compare-and-sets in a NATS JetStream bucket, without faults. The suite fails with versions that have the
+# bug https://github.com/nats-io/nats-server/issues/4320, such as 2.9.10: two concurrent swaps of the same
+# value both succeed. The bug was fixed in 2.9.21, and 2.10.27 passes.
 suite: nats-compare-and-set
 target: { nats: { reads: leader } }
 runs:

@@ -1,5 +1,5 @@
-# One bit changes on the disk of each server, each time in another message, so two servers have every message
-# undamaged, and nothing may be lost. Version 2.9.10 loses everything; with 2.10.27 the suite passes.
+# One bit flips on the disk of each NATS server, each time in a different message. Two intact copies of
+# every message remain, so nothing may be lost. Version 2.9.10 loses everything, and 2.10.27 passes.
 # Jepsen found such losses in 2.12.1 too: https://github.com/nats-io/nats-server/issues/7549
 suite: nats-damage
 target: { nats: { reads: leader } }

@@ -1,6 +1,5 @@
-# The power fails at all servers of NATS at once. By default they sync their files every 2 minutes, so only
-# what the kernel has written back by itself is left: what is older than 30 s. `sync: always` needs NATS
-# 2.10 or later.
+# All NATS servers lose power at once. By default they sync every 2 minutes, so only data older than 30 s
+# survives, which the kernel has written back by itself. `sync: always` needs NATS 2.10 or later.
 suite: nats-power
 target: { nats: { program: nats-2.10, reads: leader } }
 defaults: { clients: 9, rate: 50, duration: 46s, timeout: 1500ms }

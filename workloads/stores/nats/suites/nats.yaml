@@ -1,5 +1,5 @@
-# A key-value bucket of NATS JetStream. Writes are replicated by Raft. But the client libraries make
-# buckets of which any replica answers reads, also one that is cut off.
+# A key-value bucket of NATS JetStream. Writes are replicated by Raft, but the client libraries create
+# buckets in which any replica serves reads, even an isolated one.
 suite: nats
 target: { nats: { reads: leader } }
 defaults: { clients: 9, rate: 150, duration: 12s, timeout: 1500ms }
@@ -10,10 +10,10 @@ runs:
     faults: [{ kill: { node: leader, at: 2s, for: 3s } }]
     gates: { lost-writes: "= 0" }
 
-  # A replica can also be late without any fault, if the machine is busy.
+  # On a busy machine a replica can also lag without any fault.
   - name: canary-follower-cut-off
     target: { set: { reads: any } }
-    # One in three requests of every client goes to the cut-off replica or needs it, and waits in vain.
+    # A third of each client's requests go to the isolated replica or need it, and time out.
     clients: 18
     timeout: 500ms
     workload: { register: { keys: 4, reads: 85, compare-and-sets: 0 } }

@@ -1,10 +1,10 @@
-# More of what can happen to PostgreSQL with Patroni. n4 is etcd, n5 the agent of n1, the first primary.
+# More failures of PostgreSQL with Patroni. n4 is etcd, and n5 is the agent of n1, the first primary.
 suite: patroni-failover
 target: patroni
 defaults: { clients: 9, rate: 200, duration: 13s, timeout: 1s }
 runs:
-  # Synchronous replication that is not strict does not survive the loss of an agent. When the agent
-  # starts again, it makes the replication asynchronous until it has seen who leads.
+  # Non-strict synchronous mode loses writes when an agent is killed: the restarted agent makes replication
+  # asynchronous until it knows the leader.
   - name: canary-agent-killed
     target: { set: { synchronous-mode: true } }
     workload: { set: { lists: 0 } }
@@ -27,13 +27,13 @@ runs:
     faults: [{ partition: { links: [n1->n4, n4->n1], at: 1s, for: 7s } }]
     gates: { lost-writes: "= 0" }
 
-  # Nobody reaches etcd. Without `failsafe_mode` there is no primary until it is back.
+  # No node reaches etcd. Without `failsafe_mode` there is no primary until the partition heals.
   - name: etcd-cut-off
     workload: { set: { lists: 0 } }
     faults: [{ partition: { isolate: n4, at: 1s, for: 7s } }]
     gates: { lost-writes: "= 0" }
 
-  # etcd answers late, and then only trickles. The primary keeps its key.
+  # The links to etcd get high latency, then low bandwidth. The primary keeps its leader key.
   - name: etcd-slow
     workload: { set: { lists: 0 } }
     faults:

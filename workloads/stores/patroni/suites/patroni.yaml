@@ -1,11 +1,11 @@
-# PostgreSQL with Patroni. Each client stays at one node, whoever leads. n5 is the agent of n1, the first
-# primary. docs/stores/patroni.md explains the results.
+# PostgreSQL with Patroni. Each client uses one node, even if it is not the leader. n5 is the agent of n1,
+# the first primary. ../README.md explains the results.
 suite: patroni
 target: patroni
 defaults: { clients: 9, rate: 200, duration: 13s, timeout: 1s }
 runs:
-  # The agent of the primary dies, and its server lives on: nobody demotes it. Another node is promoted
-  # when the key of the leader expires. So there are two primaries until the agent is back.
+  # The primary's agent is killed, so nothing demotes its server. Another node is promoted when the leader
+  # key expires, and there are two primaries until the agent restarts.
   - name: agent-killed
     # Strictness has an effect only with the synchronous mode of the control.
     target: { set: { synchronous-mode-strict: true } }

@@ -1,11 +1,11 @@
-# Mistakes of an operator of PostgreSQL, which synchronous replication does not make up for.
-# docs/stores/postgres.md explains the results.
+# Operator mistakes that synchronous replication in PostgreSQL does not protect against. ../README.md
+# explains the results.
 suite: postgres-failover
 target: { postgres: { synchronous: "ANY 1 (n1, n2, n3)" } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
 runs:
-  # The machine of the old primary boots and starts the server as it is. So there are two primaries, and the
-  # old one answers reads with old data. The control runs `pg_rewind` first, and starts a standby.
+  # The old primary restarts unchanged, so there are two primaries, and the old one serves stale reads. The
+  # control runs `pg_rewind` first, and restarts it as a standby.
   - name: canary-old-primary-returns
     target: { set: { return: as-is } }
     workload: { register: { keys: 8, reads: 80, compare-and-sets: 0 } }
@@ -15,7 +15,7 @@ runs:
     expect: { fail: stale-read }
     control: { set: { return: rewind } }
 
-  # `synchronous_commit = local` switches the wait for a standby off, whatever `synchronous_standby_names` says.
+  # `synchronous_commit = local` disables the wait for a standby, regardless of `synchronous_standby_names`.
   - name: canary-primary-cut-off
     target: { set: { commit: local } }
     workload: { set: { lists: 0 } }

@@ -1,5 +1,5 @@
-# The power fails at all nodes of PostgreSQL at once, and the primary comes back as the primary. With
-# `synchronous_commit = off` it has acknowledged writes that its disk does not have.
+# All PostgreSQL nodes lose power at once, and the primary restarts as the primary. With `synchronous_commit
+# = off` it has acknowledged writes that are not on its disk.
 suite: postgres-power
 target: postgres
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }

@@ -1,5 +1,5 @@
-# PostgreSQL with a primary, two standbys, and an operator who promotes a standby when the primary is
-# gone. Nobody tells the clients of the old primary. docs/stores/postgres.md explains the results.
+# PostgreSQL with a primary, two standbys, and an operator who promotes a standby when the primary fails.
+# Clients of the old primary are not redirected. ../README.md explains the results.
 suite: postgres
 target: { postgres: { isolation: serializable } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
@@ -14,7 +14,7 @@ runs:
     expect: { fail: lost-write }
     control: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
 
-  # The primary stands still until another one leads, and then goes on as if nothing had happened.
+  # The primary is paused until a standby is promoted, and then continues as a primary.
   - name: primary-paused
     workload: { set: { lists: 0 } }
     faults:
@@ -24,7 +24,7 @@ runs:
     expect: { fail: lost-write }
     control: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
 
-  # A standby that is cut off goes on answering reads. What they return is as old as the cut is long.
+  # An isolated standby keeps serving reads, which grow staler for as long as the partition lasts.
   - name: standby-cut-off
     workload: { bounded-reads: { within-ms: 4000 } }
     duration: 5500ms
@@ -55,8 +55,8 @@ runs:
       - kill: { node: n1, at: 2s, for: 2s }
       - promote: { node: follower, at: 2500ms, for: 2s }
 
-  # The default of PostgreSQL is read committed. Then a transaction can read a row, and change it without
-  # having seen what another one has written in between.
+  # With the default isolation, read committed, a transaction can read a row and then write it without
+  # seeing a concurrent update.
   - name: canary-transactions
     target: { set: { isolation: read-committed } }
     workload: { append: { steps: 4 } }

@@ -1,5 +1,5 @@
-# A durable queue of RabbitMQ, declared at n1. Each client stays at one node, and counts a message as
-# written when it was confirmed. At the end a consumer takes out everything.
+# A durable RabbitMQ queue, declared at n1. Each client uses one node, and a message counts as written when
+# it is confirmed. At the end a consumer drains the queue.
 suite: rabbitmq
 target: rabbitmq
 defaults: { clients: 9, rate: 100, duration: 6s, timeout: 2s }

@@ -1,18 +1,18 @@
-# More of what can happen to Redis with Sentinel. docs/stores/redis.md explains the results.
+# More failures of Redis with Sentinel. ../README.md explains the results.
 suite: redis-failover
 target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
 runs:
-  # The operator says SENTINEL FAILOVER, and nothing is broken. The Sentinel promotes a replica and does not
-  # stop the old master first. The promoted replica confirms no write of the old master, so WAIT 2 keeps all.
+  # SENTINEL FAILOVER on a healthy cluster promotes a replica without stopping the old master first. The
+  # promoted replica confirms no more writes of the old master, so WAIT 2 loses nothing.
   - name: canary-sentinel-failover
     workload: { set: { lists: 0 } }
     faults: [{ promote: { node: follower, at: 2s, for: 3s } }]
     expect: { fail: lost-write }
     control: { set: { wait: 2 } }
 
-  # The master restarts before the Sentinels miss it. Without a log it comes back empty, and the replicas
-  # copy that.
+  # The master restarts before the Sentinels detect the failure. Without a log it restarts empty, and the
+  # replicas copy that state.
   - name: canary-master-restarts
     target: { set: { appendonly: "no" } }
     workload: { set: { lists: 0 } }
@@ -21,8 +21,8 @@ runs:
     expect: { fail: lost-write }
     control: { set: { appendonly: "yes" } }
 
-  # A replica that is cut off goes on answering reads. The report shows how many bytes its
-  # `master_repl_offset` is behind, beside the age of what clients read.
+  # An isolated replica keeps serving reads. The report compares the lag of its `master_repl_offset`, in
+  # bytes, with the staleness that clients observe.
   - name: replica-cut-off
     workload: { bounded-reads: { within-ms: 4000 } }
     duration: 5500ms

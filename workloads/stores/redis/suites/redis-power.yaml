@@ -1,5 +1,5 @@
-# The power fails at all nodes of Redis at once. What a master has acknowledged and not yet synced is
-# gone, and no replica can help. By default Redis syncs its log once per second.
+# All Redis nodes lose power at once. Acknowledged writes that were not synced are lost on every node. By
+# default Redis syncs its log once per second.
 suite: redis-power
 target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }

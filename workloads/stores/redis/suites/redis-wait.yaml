@@ -1,6 +1,6 @@
-# Redis with WAIT 1, and a paused master that goes on at the moment of the failover. The third node has not
-# heard of the new master yet and still follows the old one. So WAIT 1 holds there, until the Sentinels
-# send the third node to the new master. Only WAIT 2, which needs all three nodes, keeps these writes.
+# Redis with WAIT 1, and a paused master that resumes at the moment of the failover. The third node still
+# follows the old master, and satisfies its WAIT 1 until the Sentinels reconfigure it. Only WAIT 2, which
+# needs all three nodes, keeps these writes.
 suite: redis-wait
 target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 14s, timeout: 1s }

@@ -1,8 +1,8 @@
-# Redis with Sentinel, and clients that each stay at one node instead of asking a Sentinel for the master.
-# A master acknowledges writes that no replica has. In both canaries the old master comes back when
-# another one leads already. It goes on taking writes for some ten seconds, until the Sentinels make it a
-# replica and these writes are gone. The controls wait for a replica (WAIT 1), and lose nothing. Reads are
-# left out: an old master answers them with old data.
+# Redis with Sentinel, and clients that each use one node instead of asking a Sentinel for the master. A
+# master acknowledges writes that no replica has. In both canaries the old master returns after a failover
+# and accepts writes for about ten seconds. They are lost when the Sentinels make it a replica. The controls
+# wait for a replica (WAIT 1), and lose nothing. There are no reads, because an old master would serve stale
+# data.
 suite: redis
 target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 12s, timeout: 1s }
@@ -21,7 +21,7 @@ runs:
     expect: { fail: lost-write }
     control: { set: { wait: 1 } }
 
-  # A replica that is cut off sends a snapshot of the data that it has. The master's has everything.
+  # A snapshot of an isolated replica lacks recent writes. The control takes a snapshot of the master.
   - name: canary-backup
     target: { set: { backup-of: replica } }
     workload: { set: { lists: 0 } }

@@ -1,4 +1,4 @@
-# Valkey with Sentinel: two runs of the suite of Redis, which says what they show.
+# Valkey with Sentinel. The suite `redis` explains these two runs.
 suite: valkey
 target:
   name: valkey

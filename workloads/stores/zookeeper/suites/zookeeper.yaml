@@ -1,5 +1,5 @@
-# ZooKeeper. Writes are replicated to a majority. But every server answers reads itself, so one that is
-# cut off answers them with old data, until it notices. The control sends `sync` before each read.
+# ZooKeeper with and without `sync` before reads. Writes are replicated to a majority, but every server
+# serves reads locally, so an isolated one returns stale data until it detects the partition.
 suite: zookeeper
 target: { zookeeper: { reads: sync } }
 defaults: { clients: 9, rate: 150, duration: 10s, timeout: 1500ms }
@@ -14,11 +14,11 @@ runs:
     faults: [{ partition: { isolate: leader, scope: peers, at: 2s, for: 5s } }]
     gates: { lost-writes: "= 0" }
 
-  # A server can also be late without any fault, if the machine is busy.
+  # On a busy machine a server can also lag without any fault.
   - name: canary-follower-cut-off
     target: { set: { reads: plain } }
-    # Whoever writes to the server that is cut off waits in vain and reads no more. So there are many
-    # clients and few writes.
+    # A client that writes to the isolated server blocks and stops reading, so there are many clients and
+    # few writes.
     clients: 18
     workload: { register: { keys: 2, reads: 95, compare-and-sets: 0 } }
     faults: [{ partition: { isolate: follower, scope: peers, at: 2s, for: 4s } }]

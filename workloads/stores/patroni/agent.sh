@@ -1,0 +1,17 @@
+#!/bin/sh
+# Starts Patroni, which starts PostgreSQL.
+. "${0%/*}/vars.sh"
+# PostgreSQL refuses to run as root.
+if [ "$(id -u)" = 0 ]; then
+    chown -h postgres "$DIR/patroni.yml" "$DIR"
+    exec setpriv --reuid=postgres --regid=postgres --init-groups --pdeathsig=KILL sh "$0"
+fi
+# The first node creates the cluster, and the others copy it.
+until [ "$NODE" = n1 ] || [ -e "$FIRST_DIR/data" ]; do
+    sleep 0.1
+done
+# Debian does not put the server programs on PATH.
+PATH=$PATH:$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
+# Makes splitbrain count the server as a process of the node, so that it survives a kill of the agent.
+export SPLITBRAIN_FOLDER="$DIR"
+exec "$PROGRAM" "$DIR/patroni.yml"

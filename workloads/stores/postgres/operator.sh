@@ -1,0 +1,139 @@
+#!/bin/sh
+# Does what a human operator would do on one node: operator.sh COMMAND [ARGUMENT...]
+set -eu
+. "${0%/*}/vars.sh"
+# Debian does not put the server programs on PATH.
+PATH=$PATH:$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
+# PostgreSQL refuses to run as root.
+if [ "$(id -u)" = 0 ]; then
+    chown postgres "$DIR"
+    exec setpriv --reuid=postgres --regid=postgres --init-groups --pdeathsig=KILL sh "$0" "$@"
+fi
+cd "$DIR"
+export PGCONNECT_TIMEOUT=2 PGPASSWORD="$PASSWORD"
+
+# query HOST PORT SQL
+query() {
+    psql -X -A -t -h "$1" -p "$2" -U postgres -c "$3" </dev/null
+}
+
+# Prints one line `NODE HOST PORT` for each other node.
+peers() {
+    for peer in $PEERS; do echo "$peer"; done | tr '=:' '  '
+}
+
+# follow NODE: makes this server a standby of NODE from its next start or reload.
+follow() {
+    peers | while read -r node host port; do
+        [ "$node" != "$1" ] ||
+            echo "primary_conninfo = 'host=$host port=$port user=postgres application_name=$NODE'"
+    done >primary.conf
+    touch data/standby.signal
+}
+
+# Prints `NODE HOST PORT` of another node that is a primary, if there is one.
+primary() {
+    peers | while read -r node host port; do
+        [ "$(query "$host" "$port" 'SELECT pg_is_in_recovery()')" != f ] || echo "$node $host $port"
+    done | head -n 1
+}
+
+# Restarts replication on all standbys: from the node $new, or from the old primary if that is empty.
+rejoin() {
+    for standby in */data/standby.signal; do
+        sh "$PWD/${standby%%/*}/operator.sh" join "$new" || true
+    done
+}
+
+case $1 in
+prepare)
+    if [ "$NODE" = n1 ]; then
+        # The method `password` leaves the hashing to the server, so clients reconnect quickly.
+        echo "$PGPASSWORD" | initdb -D data -U postgres -A password --pwfile=/dev/stdin \
+            -E UTF8 --no-locale --data-checksums --no-sync
+    else
+        pg_basebackup -D data -h "$FIRST_HOST" -p "$FIRST_PORT" -U postgres -c fast --no-sync
+        follow n1
+    fi
+    ;;
+tables)
+    query "$HOST" "$PORT" '
+        CREATE TABLE IF NOT EXISTS pairs (key text COLLATE "C" PRIMARY KEY, value bigint);
+        CREATE TABLE IF NOT EXISTS lists (key text PRIMARY KEY, items bigint[])'
+    ;;
+start)
+    shift
+    # `promote` checks the age of this file.
+    [ -e data/standby.signal ] || touch primary-started
+    # A node that was down may have missed a promotion.
+    node=
+    [ "$RETURN" = as-is ] || read -r node host port <<END || true
+$(primary)
+END
+    if [ -n "$node" ]; then
+        # A replaced primary discards the commits that the new one lacks. Before PostgreSQL 16,
+        # pg_rewind notices a promotion only after the next checkpoint.
+        if [ ! -e data/standby.signal ]; then
+            cp postgresql.conf data
+            query "$host" "$port" CHECKPOINT
+            pg_rewind -D data --no-sync \
+                --source-server="host=$host port=$port user=postgres dbname=postgres"
+        fi
+        follow "$node"
+    fi
+    # pg_basebackup and pg_rewind copy the primary's configuration.
+    cp postgresql.conf data
+    exec postgres -D data -h "$HOST" -p "$PORT" "$@"
+    ;;
+backup)
+    # The copy runs as a separate server on a Unix socket, whose path must be short.
+    copy=$(mktemp -d)
+    {
+        pg_basebackup -D "$copy/data" -h "$HOST" -p "$PORT" -U postgres -c fast --no-sync
+        pg_ctl start -D "$copy/data" -l "$copy/log" \
+            -o "-c listen_addresses= -c unix_socket_directories=$copy -c synchronous_standby_names="
+    } >backup.log 2>&1 || { cat backup.log "$copy/log"; exit 1; }
+    psql -X -A -t -F ' ' -h "$copy" -p "$PORT" -U postgres -c 'SELECT * FROM pairs' </dev/null
+    pg_ctl stop -s -m immediate -D "$copy/data"
+    rm -r "$copy"
+    ;;
+leave)
+    # Stops receiving WAL, so that this standby confirms no more commits, and prints its position.
+    echo "primary_conninfo = ''" >>primary.conf
+    pg_ctl reload -s -D data
+    until [ "$(query "$HOST" "$PORT" 'SELECT count(*) FROM pg_stat_wal_receiver')" = 0 ]; do
+        sleep 0.02
+    done
+    query "$HOST" "$PORT" "SELECT greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0'"
+    ;;
+join)
+    if [ -n "$2" ]; then follow "$2"; else sed -i "/''/d" primary.conf; fi
+    pg_ctl reload -s -D data
+    ;;
+promote)
+    touch promotion
+    cd ..
+    new=
+    trap rejoin EXIT
+    standbys=
+    for standby in */data/standby.signal; do
+        node=${standby%%/*}
+        if received=$(timeout 5 sh "$PWD/$node/operator.sh" leave); then
+            standbys="$standbys$received $node;"
+        elif [ -n "$SYNCHRONOUS" ]; then
+            # That standby may be the only one with an acknowledged commit.
+            echo "$node does not answer, so no other standby is promoted" >&2
+            exit 1
+        fi
+    done
+    # The old primary may have restarted in the meantime.
+    if [ -n "$(find ./*/primary-started -newer "$NODE/promotion")" ]; then
+        echo "the old primary has started again, so no standby is promoted" >&2
+        exit 1
+    fi
+    # The most advanced standby has every commit that any standby has confirmed.
+    most_advanced=$(echo "$standbys" | tr ';' '\n' | sort -rn | sed -n '1s/.* //p')
+    pg_ctl promote -s -D "$PWD/$most_advanced/data"
+    new=$most_advanced
+    ;;
+esac
