@@ -1,18 +1,17 @@
-//! How much the tests try that try many cases: a tenth in `cargo test`, all with
-//! `SPLITBRAIN_LONG_TESTS=1`, as CI does, and N times as many with `SPLITBRAIN_LONG_TESTS=N`.
+//! The number of cases in randomized tests: a tenth by default, all with `SPLITBRAIN_LONG_TESTS=1`
+//! (as in CI), and N times as many with `SPLITBRAIN_LONG_TESTS=N`.
 
-/// How many times all cases are tried; `None` for a tenth of them.
-fn wanted() -> Option<usize> {
+fn multiplier() -> Option<usize> {
     let times = std::env::var("SPLITBRAIN_LONG_TESTS").ok()?;
     Some(times.parse().expect("SPLITBRAIN_LONG_TESTS is a number"))
 }
 
-/// Whether all cases are tried.
+/// Returns whether the full number of cases is requested.
 pub(crate) fn are_wanted() -> bool {
-    wanted().is_some()
+    multiplier().is_some()
 }
 
-/// How many cases to try, where all of them are `long`.
+/// Returns how many cases to try in a test whose full number is `long`.
 pub(crate) fn cases(long: usize) -> usize {
-    wanted().map_or(long.div_ceil(10), |times| times * long)
+    multiplier().map_or(long.div_ceil(10), |times| times * long)
 }

@@ -1,9 +1,8 @@
-//! Randomness: named streams of one seed.
+//! Named random streams, derived from one seed.
 //!
-//! Each user of randomness draws from a stream of its own name, so that adding a client does not
-//! reshuffle the faults. The generator is xoshiro256++ from `rand_xoshiro`, whose algorithm is
-//! fixed; what is drawn with it may change with a release of `rand`, which is why a run writes its
-//! concrete plan down and replay follows the plan, not the seed.
+//! Each consumer has its own stream, so adding a client does not change the faults. The generator,
+//! xoshiro256++, is fixed, but the sampling algorithms may change with a release of `rand`. A run
+//! therefore saves its concrete plan, and a replay follows the plan instead of the seed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,7 +11,7 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 use serde::{Deserialize, Serialize};
 
-/// The generator that streams are made of.
+/// A random number generator.
 pub type Stream = Xoshiro256PlusPlus;
 
 /// The root of all randomness of a run, written in hexadecimal.
@@ -21,15 +20,15 @@ pub type Stream = Xoshiro256PlusPlus;
 pub struct Seed(pub u64);
 
 impl Seed {
-    /// The stream of a name, such as `nemesis` or `client-3`.
+    /// Returns the stream with a name such as `nemesis` or `client-3`.
     pub fn stream(self, name: &str) -> Stream {
         Stream::seed_from_u64(self.child(name).0)
     }
 
-    /// A seed of its own for a part with streams of its own, such as one run of a suite.
+    /// Derives the seed for a component with its own streams, such as one run of a suite.
     pub fn child(self, name: &str) -> Seed {
-        // FNV-1a, 64 bits, over the root and the name: fixed by its specification, and good
-        // enough to keep names apart; xoshiro's own seeding mixes the result.
+        // 64-bit FNV-1a: stable across releases, and good enough to separate names, because
+        // xoshiro's seeding mixes the result.
         let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
         for byte in self.0.to_le_bytes().iter().chain(name.as_bytes()) {
             hash ^= u64::from(*byte);
@@ -88,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_reads_what_it_writes() {
+    fn a_seed_round_trips_through_its_string() {
         for seed in [Seed(0), Seed(42), Seed(u64::MAX)] {
             assert_eq!(seed.to_string().parse(), Ok(seed));
         }

@@ -79,7 +79,7 @@ fn head(checked: &Checked<'_>) -> Vec<String> {
             };
             ("FAIL", format!("{refuted}: {}", found.join(", ")))
         }
-        Verdict::Unknown if !history.complete && !history.is_beginning() => (
+        Verdict::Unknown if !history.complete && !history.is_prefix() => (
             "NOT JUDGED",
             "the file is cut off: its trailer is missing, and so are events before its end"
                 .to_string(),

@@ -1,8 +1,8 @@
-//! Holds a history against the levels of consistency of [`crate::history::level`]: one that somebody asks
-//! for, or all of them, to say which promise a store keeps that does not keep the strongest one.
+//! Checks a history against the levels of [`crate::history::level`].
 //!
-//! `splitbrain check --consistency` and suites ask for one with [`judge`]; reports say with [`standing`]
-//! "serializable, but not strict-serializable: c2 missed x=1, which c1 wrote ...".
+//! [`judge`] decides one level. [`summarize_levels`] finds the strongest levels that hold and the
+//! weakest that do not: "serializable, but not strict-serializable: c2 missed x=1, which c1 wrote
+//! ...".
 
 use std::fmt;
 
@@ -18,8 +18,8 @@ use crate::history::level::{self, Bound, LEVELS, Level, LevelSpec, Rule, Scope};
 use crate::operation::{Key, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
-/// Judges a history by a level alone. An empty or cut-off history gives `unknown`, as does one that the
-/// level says nothing about.
+/// Checks one level. Returns `Unknown` for an empty history, for a truncated one without a
+/// violation, and for a data type to which the level does not apply.
 pub fn judge(history: &History, level: Level) -> Judgement {
     let beginning = truncated::as_whole(history);
     let name = level.name();
@@ -28,7 +28,7 @@ pub fn judge(history: &History, level: Level) -> Judgement {
             by_dependencies(history, level)
         }
         (Rule::Session(kind), _) => match sessions::check_one(history, kind.into()) {
-            // It may follow from what else is known.
+            // The guarantee may still follow from a stronger level.
             unknown if unknown.verdict == Verdict::Unknown => by_dependencies(history, level),
             judgement => judgement,
         },
@@ -36,15 +36,15 @@ pub fn judge(history: &History, level: Level) -> Judgement {
         (Rule::Stale, Some(Bound::Age(age))) => bounded::check(name, history, Some(age)),
         (Rule::Stale, _) => bounded::check(name, history, None),
         (Rule::Linearizable, _) if !has_transactions(history) => {
-            Judgement { checker: name.to_string(), ..each_object(history) }
+            Judgement { checker: name.to_string(), ..linearizability(history) }
         }
         _ => by_dependencies(history, level),
     };
     guarded(name, history, beginning.as_ref(), |history| {
-        let judgement = match of_bank(history, level) {
+        let judgement = match judge_bank(history, level) {
             Some(judgement) => judgement,
             None if history.header.kind == Kind::Set && !level.applies_to_sets() => {
-                of_set(history, level)
+                judge_set(history, level)
             }
             None => judge(history),
         };
@@ -53,27 +53,30 @@ pub fn judge(history: &History, level: Level) -> Judgement {
                 "a transaction missed something, which this level allows if it read by a condition";
             return Judgement::unknown(name, why);
         }
-        if judgement.verdict == Verdict::Unknown && nobody_asked(history) {
-            return Judgement { checker: name.to_string(), ..each_object(history) };
+        if judgement.verdict == Verdict::Unknown && has_only_writes(history) {
+            return Judgement { checker: name.to_string(), ..linearizability(history) };
         }
         judgement
     })
 }
 
-/// Whether clients only wrote single objects, which every level allows.
-fn nobody_asked(history: &History) -> bool {
-    history.operations.iter().all(|it| matches!(it.op, Op::Write { .. } | Op::Delete { .. }))
+/// Returns whether clients only wrote single objects. Such a history has nothing to check.
+fn has_only_writes(history: &History) -> bool {
+    history
+        .operations
+        .iter()
+        .all(|operation| matches!(operation.op, Op::Write { .. } | Op::Delete { .. }))
 }
 
-/// Judges a set by what a read of each of its elements would have shown.
-fn of_set(history: &History, level: Level) -> Judgement {
+/// Checks a set by translating each element to a register.
+fn judge_set(history: &History, level: Level) -> Judgement {
     let registers = match elements::as_registers(history, |_| true) {
         Ok(registers) => registers,
         Err(why) => return Judgement::unknown(level.name(), why),
     };
     let judgement = judge(&registers, level);
     let Some(first) = judgement.anomalies.first() else { return judgement };
-    // The elements that prove it are told alone.
+    // Check again with only the counterexample's elements, for a shorter explanation.
     let writes = first.operations.iter().filter_map(|id| match &history.operation(*id).op {
         Op::Write { key, .. } => Some(key),
         _ => None,
@@ -88,9 +91,9 @@ fn of_set(history: &History, level: Level) -> Judgement {
     }
 }
 
-/// Judges a bank by a level that forbids to miss a transfer after another one was seen, so that all totals are
-/// right. `None` of another history or level.
-fn of_bank(history: &History, level: Level) -> Option<Judgement> {
+/// Checks a bank at a level that forbids read skew, and so implies correct totals. Returns `None`
+/// for other histories and levels.
+fn judge_bank(history: &History, level: Level) -> Option<Judgement> {
     let Rule::Cycles(_) = level.spec.rule else { return None };
     let judgement = bank::check_either(history)?;
     let name = level.name();
@@ -103,24 +106,28 @@ fn of_bank(history: &History, level: Level) -> Option<Judgement> {
     })
 }
 
-/// Whether a checker asks for the strongest level, so that it has nothing to say of a target that promises
-/// another one.
+/// Returns whether a checker checks the strongest level, so that a target's declared level replaces
+/// it.
 pub(super) fn replaces(checker: &str) -> bool {
     [linearizable::NAME, list::NAME, transactions::NAME].contains(&checker)
 }
 
-/// Whether one order of all operations of each object explains every answer.
-fn each_object(history: &History) -> Judgement {
+/// Checks linearizability with the checker for the history's data type.
+fn linearizability(history: &History) -> Judgement {
     let is_of_lists = |op: &Op| matches!(op, Op::Append { .. } | Op::ReadList { .. });
     let is_of_queues =
         |op: &Op| matches!(op, Op::Enqueue { .. } | Op::Dequeue { .. } | Op::ReadQueue { .. });
     if history.header.kind == Kind::Set {
         linearizable::check_set(history)
-    } else if history.operations.iter().any(|it| is_of_queues(&it.op)) {
+    } else if history.operations.iter().any(|operation| is_of_queues(&operation.op)) {
         queue::check(history)
-    } else if history.operations.iter().any(|it| matches!(it.op, Op::Increment { .. })) {
+    } else if history
+        .operations
+        .iter()
+        .any(|operation| matches!(operation.op, Op::Increment { .. }))
+    {
         counter::check(history)
-    } else if history.operations.iter().any(|it| is_of_lists(&it.op)) {
+    } else if history.operations.iter().any(|operation| is_of_lists(&operation.op)) {
         list::check(history)
     } else {
         linearizable::check_registers(history)
@@ -128,14 +135,14 @@ fn each_object(history: &History) -> Judgement {
 }
 
 fn has_transactions(history: &History) -> bool {
-    history.operations.iter().any(|it| matches!(it.op, Op::Transaction(_)))
+    history.operations.iter().any(|operation| matches!(operation.op, Op::Transaction(_)))
 }
 
 fn strongest_level(history: &History) -> &'static LevelSpec {
     if has_transactions(history) { &level::STRICT_SERIALIZABLE } else { &level::LINEARIZABLE }
 }
 
-/// Judges by what transactions read and wrote.
+/// Checks a level on the dependency graph, and falls back to a search if values repeat.
 fn by_dependencies(history: &History, level: Level) -> Judgement {
     let mut read = match Read::of(history) {
         Ok(read) => read,
@@ -144,7 +151,7 @@ fn by_dependencies(history: &History, level: Level) -> Judgement {
     let Some(why) = read.ambiguity().map(str::to_string) else {
         return read.judge_level(level.spec);
     };
-    // For the strongest levels the search is exact, and its counterexamples are the clearer ones.
+    // For the strongest levels the search is exact, and its counterexamples are clearer.
     let searched = level.is_strongest().then(|| by_search(history, level, why.clone()));
     if let Some(decided) = searched.clone().filter(|searched| searched.verdict != Verdict::Unknown)
     {
@@ -158,8 +165,8 @@ fn by_dependencies(history: &History, level: Level) -> Judgement {
     }
 }
 
-/// Judges what only trying orders can tell: one that explains every answer in time keeps every level, and
-/// without one the strongest level is broken. `why` says why nothing else is known.
+/// Searches for a linearization. If one exists, every level holds; if not, only the strongest level
+/// is refuted. `why` is the reason for an `Unknown` result.
 fn by_search(history: &History, level: Level, why: String) -> Judgement {
     let name = level.name();
     if history.header.lacks_real_time {
@@ -167,63 +174,63 @@ fn by_search(history: &History, level: Level, why: String) -> Judgement {
     }
     let judgement = match has_transactions(history) {
         true => rw_register::check(history),
-        false => each_object(history),
+        false => linearizability(history),
     };
     match judgement.verdict {
-        // Of single operations, one order for each object in real time is one for all.
+        // Linearizability is compositional, so an order for each object proves every level.
         Verdict::Pass => Judgement { checker: name.to_string(), ..judgement },
         _ if level.is_strongest() => Judgement { checker: name.to_string(), ..judgement },
         _ => Judgement::unknown(name, why),
     }
 }
 
-/// Which levels a history keeps.
+/// The consistency levels that a history satisfies and violates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LevelSummary {
-    /// The strongest levels that it keeps for certain.
+    /// The strongest levels that are proven to hold.
     pub proven: Vec<&'static str>,
-    /// The weakest levels that it does not keep.
+    /// The weakest levels that are violated.
     pub broken: Vec<&'static str>,
-    /// What happened that the first of them forbids.
+    /// The counterexample for the first level in `broken`.
     pub why: String,
-    /// Levels of which it was not found out.
+    /// The undecided levels.
     pub open: Vec<&'static str>,
-    /// Why not, if that has one reason.
+    /// The reason why they are undecided, if they share one.
     pub why_open: Option<String>,
 }
 
-/// The level of consistency that judgements with this verdict are about: the one that was asked for, or else
-/// the strongest that their checkers decide. `None` if that is no level, but for example the promise of a lock.
+/// Returns the level that the judgements with this verdict are about: the requested level, or else
+/// the strongest that their checkers decide. Returns `None` for properties that are not levels,
+/// such as mutual exclusion.
 pub fn judged(
     history: &History,
     judgements: &[Judgement],
     verdict: Verdict,
 ) -> Option<&'static str> {
-    let judgements = judgements.iter().filter(|it| it.verdict == verdict);
-    let names = judgements.map(|it| it.checker.as_str()).collect::<Vec<_>>();
-    let asked = LEVELS.iter().copied().find(|row| names.contains(&row.name));
+    let judgements = judgements.iter().filter(|judgement| judgement.verdict == verdict);
+    let names = judgements.map(|judgement| judgement.checker.as_str()).collect::<Vec<_>>();
+    let requested = LEVELS.iter().copied().find(|row| names.contains(&row.name));
     let decide = |name: &&str| replaces(name) || [counter::NAME, queue::NAME].contains(name);
-    match asked {
+    match requested {
         Some(row) => Some(row.name),
         None if !names.iter().any(decide) => None,
         None => Some(strongest_level(history).name),
     }
 }
 
-/// Finds out which levels a history of registers or lists keeps; `None` of a history of something else.
-/// `judgements` are those of its checkers, which ask for linearizability, or of transactions for strict
-/// serializability.
+/// Determines which levels a history of registers or lists satisfies; `None` for other histories.
+/// `judgements` must come from the checkers of the strongest level.
 pub fn summarize_levels(history: &History, judgements: &[Judgement]) -> Option<LevelSummary> {
     summarize_with(history, judgements, None)
 }
 
-/// The same of a history that may have been read already.
+/// Like [`summarize_levels`], but reuses an existing analysis of the transactions.
 pub(crate) fn summarize_with(
     history: &History,
     judgements: &[Judgement],
     read: Option<Read<'_>>,
 ) -> Option<LevelSummary> {
-    let is_of_them = |op: &Op| {
+    let has_levels = |op: &Op| {
         matches!(
             op,
             Op::Read { .. }
@@ -235,26 +242,31 @@ pub(crate) fn summarize_with(
                 | Op::Transaction(_)
         )
     };
-    let is_all_of_them = history.operations.iter().all(|it| is_of_them(&it.op));
-    if !history.complete || history.operations.is_empty() || !is_all_of_them {
+    let all_have_levels = history.operations.iter().all(|operation| has_levels(&operation.op));
+    if !history.complete || history.operations.is_empty() || !all_have_levels {
         return None;
     }
-    let LevelSpec { scope: of, name: first, .. } = *strongest_level(history);
-    if !judgements.iter().any(|it| replaces(&it.checker)) {
+    let LevelSpec { scope, name: first, .. } = *strongest_level(history);
+    if !judgements.iter().any(|judgement| replaces(&judgement.checker)) {
         return None;
     }
-    let strongest = judgements.iter().filter(|it| replaces(&it.checker)).map(|it| it.verdict);
+    let strongest = judgements
+        .iter()
+        .filter(|judgement| replaces(&judgement.checker))
+        .map(|judgement| judgement.verdict);
     let strongest = strongest.reduce(Verdict::and).unwrap_or(Verdict::Unknown);
     if strongest == Verdict::Pass {
         return Some(LevelSummary { proven: vec![first], ..LevelSummary::default() });
     }
-    let asked = LEVELS.iter().copied().filter(|row| row.scope == of || row.scope == Scope::Both);
-    let asked = asked.filter(|row| !matches!(row.rule, Rule::Atomicity | Rule::Stale));
-    // What every level forbids leaves nothing to find out.
-    let found = judgements.iter().flat_map(|it| it.found.keys());
-    let mut by_all = found.filter(|kind| asked.clone().all(|row| forbids(row, **kind)));
+    let candidates =
+        LEVELS.iter().copied().filter(|row| row.scope == scope || row.scope == Scope::Both);
+    let candidates = candidates.filter(|row| !matches!(row.rule, Rule::Atomicity | Rule::Stale));
+    // An anomaly that every level forbids settles all of them.
+    let found = judgements.iter().flat_map(|judgement| judgement.found.keys());
+    let mut by_all = found.filter(|kind| candidates.clone().all(|row| forbids(row, **kind)));
     if let Some(kind) = by_all.next() {
-        let name = if of == Scope::Transactions { forbidden_by(*kind).name } else { "any of them" };
+        let name =
+            if scope == Scope::Transactions { forbidden_by(*kind).name } else { "any of them" };
         let why = kind.meaning().to_string();
         return Some(LevelSummary { broken: vec![name], why, ..LevelSummary::default() });
     }
@@ -262,7 +274,7 @@ pub(crate) fn summarize_with(
         Ok(read) => read,
         Err(why) => {
             let is_broken = |name: &&'static str| strongest == Verdict::Fail && *name == first;
-            let (broken, open) = asked.map(|row| row.name).partition(is_broken);
+            let (broken, open) = candidates.map(|row| row.name).partition(is_broken);
             return Some(LevelSummary {
                 broken,
                 open,
@@ -272,13 +284,13 @@ pub(crate) fn summarize_with(
         }
     };
     levels.hurry();
-    let proof = if of == Scope::Operations { proof(history, judgements) } else { None };
-    let kept = asked.map(|row| {
+    let proof = if scope == Scope::Operations { proof(history, judgements) } else { None };
+    let kept = candidates.map(|row| {
         let is_broken = strongest == Verdict::Fail && row.name == first;
         match proof {
             Some(_) if is_broken => (row, Kept::named(AnomalyKind::NonLinearizable)),
             _ => match levels.kept(row) {
-                // What its checkers have proven is masked by nothing.
+                // A violation that the checkers have proven always stands.
                 Kept::Open | Kept::Yes if is_broken => {
                     (row, Kept::named(AnomalyKind::NonLinearizable))
                 }
@@ -287,10 +299,14 @@ pub(crate) fn summarize_with(
         }
     });
     let kept: Vec<(&LevelSpec, Kept)> = kept.collect();
-    let are = |is_it: fn(&Kept) -> bool| {
-        kept.iter().filter(move |(_, kept)| is_it(kept)).map(|(row, _)| *row).collect::<Vec<_>>()
+    let are = |predicate: fn(&Kept) -> bool| {
+        kept.iter()
+            .filter(move |(_, kept)| predicate(kept))
+            .map(|(row, _)| *row)
+            .collect::<Vec<_>>()
     };
-    let (yes, no) = (are(|it| *it == Kept::Yes), are(|it| matches!(it, Kept::No(_))));
+    let (yes, no) =
+        (are(|status| *status == Kept::Yes), are(|status| matches!(status, Kept::No(_))));
     let is_alone =
         |row: &LevelSpec, others: &[&LevelSpec], is_above: fn(&LevelSpec, &LevelSpec) -> bool| {
             !others.iter().any(|other| other.name != row.name && is_above(other, row))
@@ -318,10 +334,12 @@ pub(crate) fn summarize_with(
     })
 }
 
-/// Why an object is not linearizable, as the few operations show that prove it: faster than all of them.
+/// Explains a violation of linearizability from the counterexample alone, which is faster than
+/// analyzing the whole history.
 fn proof(history: &History, judgements: &[Judgement]) -> Option<String> {
-    let judgements = judgements.iter().filter(|it| replaces(&it.checker));
-    let small = minimal::part(history, judgements.flat_map(|it| &it.anomalies).next()?);
+    let judgements = judgements.iter().filter(|judgement| replaces(&judgement.checker));
+    let small =
+        minimal::part(history, judgements.flat_map(|judgement| &judgement.anomalies).next()?);
     let mut read = Read::of(&small).ok().filter(|read| read.ambiguity().is_none())?;
     match read.keeps(STRICT) {
         Kept::No(cycle) => Some(read.brief(&cycle)),
@@ -330,7 +348,7 @@ fn proof(history: &History, judgements: &[Judgement]) -> Option<String> {
 }
 
 impl LevelSummary {
-    /// A weaker level to ask for after the strongest one was refuted: one that the history keeps.
+    /// Returns a level that holds, to suggest after the strongest one was refuted.
     pub fn weaker(&self) -> Option<&'static str> {
         self.proven.first().copied()
     }
@@ -338,7 +356,7 @@ impl LevelSummary {
 
 impl fmt::Display for LevelSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Most people know the levels that hold for transactions whatever their order in time.
+        // Also name the level without real-time or session order, which is better known.
         let plain = |name: &str| {
             let plain = name.strip_prefix("strong-session-").or(name.strip_prefix("strong-"))?;
             Some(format!("{name}, and so {plain}"))

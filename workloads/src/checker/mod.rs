@@ -1,31 +1,25 @@
-//! Checkers: each reads a history, and nothing else, and says what may be said about it.
+//! Checkers: pure functions from a history to a [`Judgement`].
 //!
-//! | checker | decides | assumes |
+//! | checker | checks | assumes |
 //! |---|---|---|
-//! | [`linearizable`] | whether one order of all operations explains every answer | nothing |
-//! | [`lost_write`] | which acknowledged writes are gone at the end | final reads are right |
-//! | [`list`] | the same of lists that grow at the end, key by key | elements are unique |
-//! | [`transactions`] | whether one order of all transactions explains every answer | values are unique |
-//! | [`rw_register`] | the same of transactions on registers, by trying orders | nothing |
+//! | [`linearizable`] | linearizability of registers and sets | nothing |
+//! | [`list`] | linearizability of append-only lists | unique elements |
 //! | [`counter`] | linearizability of counters | increments by one |
-//! | [`unique_ids`] | whether an id was given out twice | nothing |
-//! | [`insertion_order`] | whether an element was seen without earlier ones | elements are unique |
-//! | [`log`] | what logs with offsets promise to producers and consumers | no message expires |
-//! | [`jobs`] | whether each job is done once | work is over at the last read |
-//! | [`watches`] | whether watchers see every change once and in order | values are unique |
-//! | [`bank`] | whether every read of all accounts has the same sum | transfers keep it |
-//! | [`sessions`] | what each client may expect after what it did before | a key has one writer |
-//! | [`queue`] | linearizability of queues | elements are unique, a read of what is left |
-//! | [`lock`] | lock safety and the order of fencing tokens | one clock |
-//! | [`agreement`] | whether all nodes hold the same at the end | local reads are local |
-//! | [`answers`] | whether every successful answer is a valid reply | nothing |
+//! | [`queue`] | linearizability of queues | unique elements, a final read |
+//! | [`transactions`] | serializability and weaker isolation levels | unique values |
+//! | [`rw_register`] | strict serializability on registers, by search | nothing |
+//! | [`staleness`] | bounds on stale reads | timestamps, or unique values |
+//! | [`sessions`] | session guarantees | one writer per key |
+//! | [`bank`] | that every read has the same total | transfers preserve it |
+//! | [`unique_ids`] | that no ID is issued twice | nothing |
+//! | [`insertion_order`] | that reads show a prefix of the insertions | unique elements |
+//! | [`lock`] | mutual exclusion and fencing tokens | one clock |
+//! | [`final_state`] | lost writes, and agreement of replicas | correct final reads |
+//! | [`streams`] | logs, jobs and watches | see each module |
+//! | [`answers`] | that successful responses are well-formed | nothing |
 //!
-//! [`consistency`] judges by the level of consistency that a store promises.
-//!
-//! [`minimal`] makes a history of the few operations that prove an anomaly, and [`brute_force`],
-//! which shares no code with any checker, judges that file again by trying every order.
-//! [`replay`] does the like for a pass: it walks along an order that a checker gives for it.
-//! `workload` says which checkers a workload has and calls [`run_all`].
+//! [`registry`] lists the checkers of each kind of history, and [`consistency`] chooses those for a
+//! level. [`recheck`] confirms their results with code that shares nothing with them.
 
 pub mod answers;
 pub mod bank;
@@ -101,13 +95,13 @@ pub(crate) fn needs_final_reads(checker: &str) -> bool {
     [final_state::lost_write::NAME, agreement::NAME].contains(&checker)
 }
 
-/// Judges a history that has its end with one checker.
+/// Runs one checker on a complete history.
 fn run(checker: &Checker, history: &History) -> Judgement {
     guarded(checker.name, history, None, checker.check)
 }
 
-/// Why a history cannot be judged at all, if so. Every checker asks first, so that one that is called
-/// by itself passes no half of a history either.
+/// Returns an `Unknown` judgement for an empty or truncated history. Every checker calls this
+/// first, so that a direct call cannot pass such a history either.
 fn unjudged(name: &str, history: &History) -> Option<Judgement> {
     let count = history.operations.len();
     if !history.complete {
@@ -123,24 +117,24 @@ fn unjudged(name: &str, history: &History) -> Option<Judgement> {
     (count == 0).then(|| Judgement::unknown(name, empty))
 }
 
-/// Judges what can be judged at all, and survives a checker that does not. `beginning` is what
-/// [`truncated::as_whole`] made of the history.
+/// Runs a checker, handling empty and truncated histories and panics. `prefix` is the result of
+/// [`truncated::as_whole`].
 fn guarded(
     name: &str,
     history: &History,
-    beginning: Option<&History>,
+    prefix: Option<&History>,
     check: impl Fn(&History) -> Judgement,
 ) -> Judgement {
     let check = |history: &History| {
         without_panic(|| check(history)).unwrap_or_else(|why| Judgement::unknown(name, why))
     };
     match history.complete {
-        false => truncated::judge(name, history, beginning, check),
+        false => truncated::judge(name, history, prefix, check),
         true => unjudged(name, history).unwrap_or_else(|| check(history)),
     }
 }
 
-/// Runs a checker; the error is the message of its panic.
+/// Runs `check`, and converts a panic to an error message.
 pub(crate) fn without_panic<T>(check: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(check)).map_err(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);

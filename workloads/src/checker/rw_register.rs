@@ -9,7 +9,7 @@ use super::support::explanation;
 use super::transactions;
 use super::transactions::Read;
 use crate::history::{History, Operation, OperationId};
-use crate::model::multi_register::{MultiRegister, Seen, Step as Asked, Text};
+use crate::model::multi_register::{MultiRegister, ReadValues, Step as ModelStep, Text};
 use crate::model::{Call, CallOf};
 use crate::names::counted;
 use crate::operation::{ClientId, Op, Outcome, Reply, Step, StepReply, Value};
@@ -113,13 +113,13 @@ fn call(operation: &Operation) -> Result<Option<CallOf<MultiRegister>>, String> 
     let mut input = Vec::with_capacity(transaction.then.len());
     for step in &transaction.then {
         input.push(match step {
-            Step::Read(key) => Asked::Read(key.clone()),
-            Step::Write(key, value) => Asked::Write(key.clone(), text(Some(*value))),
-            Step::Delete(key) => Asked::Write(key.clone(), text(None)),
+            Step::Read(key) => ModelStep::Read(key.clone()),
+            Step::Write(key, value) => ModelStep::Write(key.clone(), text(Some(*value))),
+            Step::Delete(key) => ModelStep::Write(key.clone(), text(None)),
             _ => return unfit(),
         });
     }
-    let output: Option<Seen> = match &operation.outcome {
+    let output: Option<ReadValues> = match &operation.outcome {
         Outcome::Fail(_) => return Ok(None),
         Outcome::Ok(Reply::Transacted { results, .. }) => Some(
             results

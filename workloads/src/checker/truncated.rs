@@ -3,7 +3,7 @@
 //! A file that was cut off is never passed: what is missing could change that. But a violation in the
 //! part before the cut stays one, however the run went on: what is open there may still happen, as in
 //! any history, and what was answered was answered. That holds as long as nothing is missing before the
-//! cut, which the numbers of the events tell ([`History::is_beginning`]).
+//! cut, which the numbers of the events tell ([`History::is_prefix`]).
 //!
 //! Two checkers judge only what is left at the end, and the end is missing: they say nothing. The others
 //! name a violation as far as they can see: what looks like a lost write may turn out to be a stale read.
@@ -20,7 +20,7 @@ use crate::verdict::{Judgement, Verdict};
 /// A history that is cut off as if that were its end, once for all checkers; `None` if it is not cut
 /// off, or if nothing can be said of it.
 pub(crate) fn as_whole(history: &History) -> Option<History> {
-    let some = !history.complete && history.is_beginning() && !history.operations.is_empty();
+    let some = !history.complete && history.is_prefix() && !history.operations.is_empty();
     some.then(|| History { complete: true, ..history.clone() })
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn judge(
         unknown.summary.push_str(why);
         unknown
     };
-    if !history.is_beginning() {
+    if !history.is_prefix() {
         return unknown("; earlier events are missing, too, so nothing in it can be checked");
     }
     if needs_final_reads(name) {
@@ -129,12 +129,12 @@ mod tests {
         let lines = whole.lines().filter(|line| !line.contains("\"end\"")).collect::<Vec<_>>();
         let holed = [&lines[..3], &lines[5..]].concat().join("\n");
         let holed = jsonl::read(holed.as_bytes()).unwrap();
-        assert!(!holed.complete && !holed.is_beginning());
+        assert!(!holed.complete && !holed.is_prefix());
         insta::assert_snapshot!(told(&holed), @"
         linearizable: unknown: the history is cut off after 3 operations: its trailer is missing; earlier events are missing, too, so nothing in it can be checked
         lost-write: unknown: the history is cut off after 3 operations: its trailer is missing; earlier events are missing, too, so nothing in it can be checked
         agreement: unknown: the history is cut off after 3 operations: its trailer is missing; earlier events are missing, too, so nothing in it can be checked
         ");
-        assert!(cut("register", STALE, 1).is_beginning());
+        assert!(cut("register", STALE, 1).is_prefix());
     }
 }

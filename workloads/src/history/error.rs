@@ -1,14 +1,13 @@
-//! Why a history could not be read: where, what was expected, what was found. Returned by every
-//! reader of `history`; the writers only have I/O errors.
+//! The errors of all history readers.
 
 use std::io;
 
 use super::FORMAT_VERSION;
 
-/// Why bytes are not a history.
+/// The reason why a history could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
-    /// There was not one byte.
+    /// The file has no bytes.
     #[error("the file is empty: expected a history")]
     Empty,
     /// The file ends inside its first line.
@@ -17,7 +16,7 @@ pub enum HistoryError {
          checked"
     )]
     HeaderCutOff,
-    /// It was written in a format that this build does not know.
+    /// The file has an unsupported format version.
     #[error(
         "line 1, column 1: expected a history of version {FORMAT_VERSION}, got version {found}\n  \
          = help: use the release of splitbrain that wrote the history"
@@ -26,34 +25,34 @@ pub enum HistoryError {
         /// The version in the header.
         found: u64,
     },
-    /// The first line belongs to no format that can be read.
+    /// The format could not be detected.
     #[error(
         "line 1, column 1: not a history: expected a header such as \
          {{\"history\":{FORMAT_VERSION},\"workload\":\"register\",\"nodes\":3}}, a line of \
          jepsen.util, or EDN, got {}",
-        told(found)
+        with_help(found)
     )]
     UnknownFormat {
-        /// The beginning of the first line, quoted.
+        /// A description of the start of the file.
         found: String,
     },
-    /// One line is wrong.
-    #[error("line {line}, column {column}: {}", told(what))]
+    /// A line is malformed or inconsistent.
+    #[error("line {line}, column {column}: {}", with_help(what))]
     Malformed {
-        /// Counted from one.
+        /// Starts at 1.
         line: u64,
-        /// In bytes, counted from one.
+        /// In bytes; starts at 1.
         column: u64,
-        /// What is wrong with it. May quote the file; shown on one line and shortened.
+        /// The problem. It may quote the file, so it is escaped and shortened for display.
         what: String,
     },
-    /// The file holds spaces and comments alone.
+    /// The file contains only whitespace and comments.
     #[error("the history is empty: expected at least one event")]
     NoEvent,
-    /// What the caller said of the history does not fit it.
-    #[error("{}", told(what))]
+    /// The caller's options do not fit the history.
+    #[error("{}", with_help(what))]
     Incompatible {
-        /// What does not fit.
+        /// The problem.
         what: String,
     },
     /// The input could not be read.
@@ -67,18 +66,18 @@ impl HistoryError {
     }
 }
 
-/// Most characters of what is shown of a message: what was expected is at its beginning, the next step
-/// at its end, and what a damaged file put between them may be as long as the file.
+/// How many characters of a long message are shown from its start and its end. The expectation is
+/// at the start and the help at the end; the quoted input between them can be arbitrarily long.
 const SHOWN_FIRST: usize = 400;
 const SHOWN_LAST: usize = 200;
 
-/// A message with its next step on a line of its own.
-fn told(what: &str) -> String {
+/// Formats a message, with its help on a separate line.
+fn with_help(what: &str) -> String {
     on_one_line(what).replace("; help: ", "\n  = help: ")
 }
 
-/// A message that may quote a file, without its line breaks and other control characters, which would
-/// make one error look like several.
+/// Escapes control characters and shortens a message, so that quoted input cannot look like several
+/// errors.
 fn on_one_line(what: &str) -> String {
     let mut shown = String::new();
     for character in what.chars() {
@@ -101,12 +100,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_file_says_is_shown_on_one_line_and_not_at_any_length() {
+    fn quoted_input_is_escaped_and_shortened() {
         let quoted =
             format!("expected a number, got :{}\n\u{7}end; help: write one", "[".repeat(9000));
-        let told = HistoryError::at_column(3, 7, quoted).to_string();
-        assert!(told.starts_with("line 3, column 7: expected a number, got :[[["), "{told}");
-        assert!(told.ends_with("[[[\\n\\u{7}end\n  = help: write one"), "{told}");
-        assert!(told.len() < 700 && told.lines().count() == 2, "{told}");
+        let message = HistoryError::at_column(3, 7, quoted).to_string();
+        assert!(message.starts_with("line 3, column 7: expected a number, got :[[["), "{message}");
+        assert!(message.ends_with("[[[\\n\\u{7}end\n  = help: write one"), "{message}");
+        assert!(message.len() < 700 && message.lines().count() == 2, "{message}");
     }
 }

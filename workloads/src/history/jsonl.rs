@@ -1,9 +1,7 @@
-//! The history file: JSON lines, as [`crate::history`] shows them.
+//! Reads and writes the JSON-lines format described in [`crate::history`].
 //!
-//! [`Writer`] writes a history while a run goes on, one whole line at a time, so that a crash
-//! tears at most the last one. [`read`] takes any bytes: what is wrong with a file is said with its
-//! line, and a file that merely ends too early becomes a history that knows it is not complete.
-//! The recorder of the harness calls the first, `splitbrain check` the second.
+//! [`Writer`] writes whole lines, so a crash tears at most the last one. [`read`] accepts arbitrary
+//! bytes: it reports errors with their line, and returns a truncated file as an incomplete history.
 
 use std::io::{self, BufRead, Read, Write};
 
@@ -17,32 +15,27 @@ use super::{
 };
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reason, Reply};
 
-/// The longest line that is read. A list of a million elements is about half of it; a longer line
-/// is a broken file, and must not take the memory of the reader with it.
+/// The maximum line length in bytes, which bounds memory use for damaged files. A list of a million
+/// elements needs about half of it.
 pub const LINE_MAX: usize = 16 << 20;
 
 /// Writes a history, event by event.
 pub struct Writer<W: Write> {
     inner: W,
-    /// The line being made: kept, so that writing allocates nothing.
+    /// A reused buffer for the current line.
     line: Vec<u8>,
     events: u64,
 }
 
 impl<W: Write> Writer<W> {
-    /// Begins a history with its header.
-    ///
-    /// # Errors
-    ///
-    /// Those of the inner writer, here and in every other method.
+    /// Starts a history by writing its header.
     pub fn new(inner: W, header: Header) -> io::Result<Self> {
         let mut writer = Writer { inner, line: Vec::with_capacity(256), events: 0 };
         writer.put(&header)?;
         Ok(writer)
     }
 
-    /// Writes down that a client is about to send an operation, for which somebody has `waited`.
-    /// `is_final` marks the reads at the end, linearizable and local ones.
+    /// Records an invocation. See [`Operation`] for `is_final` and `waited`.
     pub fn invoke(
         &mut self,
         stamp: Stamp,
@@ -57,7 +50,7 @@ impl<W: Write> Writer<W> {
         self.put(&InvokeLine { seq, us, client, node, is_final, waited, invoke: op })
     }
 
-    /// Writes down how the open operation of a client ended.
+    /// Records the completion of a client's open operation.
     pub fn complete(
         &mut self,
         stamp: Stamp,
@@ -68,12 +61,12 @@ impl<W: Write> Writer<W> {
         self.put(&CompleteLine { seq: stamp.seq, us: stamp.at, client, outcome })
     }
 
-    /// Hands what is buffered to the inner writer's flush.
+    /// Flushes the inner writer.
     pub fn flush(&mut self) -> io::Result<()> {
         self.inner.flush()
     }
 
-    /// Ends the history with its trailer, flushes, and gives the inner writer back.
+    /// Writes the trailer, flushes, and returns the inner writer.
     pub fn finish(mut self) -> io::Result<W> {
         let end = TrailerLine { end: Trailer { events: self.events } };
         self.put(&end)?;
@@ -89,12 +82,7 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Writes a whole history, with the sequence numbers it has. Operations that are still open at the
-/// end stay open.
-///
-/// # Errors
-///
-/// Those of the inner writer.
+/// Writes a whole history with its existing sequence numbers. Open operations stay open.
 pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
     let mut events = Vec::with_capacity(2 * history.operations.len());
     for operation in &history.operations {
@@ -117,15 +105,12 @@ pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
     writer.finish()
 }
 
-/// Reads a history.
-///
-/// A file without a trailer, or with a half last line, gives a history with `complete: false`; its open
-/// operations are `Info("open")`.
+/// Reads a history. If the trailer is missing or the last line is torn, the history has `complete:
+/// false`, and its open operations are `Info("open")`.
 ///
 /// # Errors
 ///
-/// [`HistoryError`] for an empty file, for bytes that are no history, for a history of another
-/// version and for one that contradicts itself, with the line.
+/// The file is empty, malformed, inconsistent, or of another format version.
 pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
     let mut bytes = Vec::new();
     let mut reader = match read_line(&mut input, &mut bytes, 1)? {
@@ -140,9 +125,11 @@ pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
         }
         reader.line = number;
         match parse::<AnyLine>(&bytes, number) {
-            Ok(event) => reader.take(event).map_err(|fault| fault.at(number, &bytes))?,
-            // The writer writes whole lines, so a last line without its end was cut off.
-            Err(_) if line == Line::Half => return Ok(reader.end()),
+            Ok(event) => {
+                reader.take(event).map_err(|event_error| event_error.at(number, &bytes))?
+            }
+            // The writer writes whole lines, so a last line without a line feed is truncated.
+            Err(_) if line == Line::Torn => return Ok(reader.end()),
             Err(error) => return Err(error),
         }
     }
@@ -150,12 +137,12 @@ pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Line {
-    /// Nothing is left.
+    /// The end of the input.
     None,
-    /// With its line feed.
+    /// A line that ends with a line feed.
     Whole,
     /// The input ended before a line feed.
-    Half,
+    Torn,
 }
 
 /// Reads one line without its line feed into `bytes`.
@@ -178,7 +165,7 @@ fn read_line(
             LINE_MAX + 1,
             format!("the line is longer than {LINE_MAX} bytes"),
         )),
-        Some(_) => Ok(Line::Half),
+        Some(_) => Ok(Line::Torn),
     }
 }
 
@@ -187,7 +174,7 @@ fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8], number: u64) -> Result<T, Hist
         HistoryError::at_column(number, error.valid_up_to() + 1, "expected UTF-8".to_string())
     })?;
     serde_json::from_str(text).map_err(|error| {
-        // serde_json ends its message with its own position, always on line one here.
+        // Drop serde_json's own position from the message: it is always line 1.
         let message = error.to_string();
         let what = match error.classify() {
             Category::Eof => "the line ends in the middle of an event".to_string(),
@@ -201,26 +188,26 @@ fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8], number: u64) -> Result<T, Hist
     })
 }
 
-/// What is wrong with an event that can be read, and the field that shows it.
-struct Fault {
+/// An inconsistency in a well-formed event, and the field at which to report it.
+struct EventError {
     field: &'static str,
     what: String,
 }
 
-impl Fault {
+impl EventError {
     fn at(self, line: u64, bytes: &[u8]) -> HistoryError {
         let name = format!("\"{}\":", self.field);
-        let column = bytes.windows(name.len()).position(|it| it == name.as_bytes());
-        // A field that is missing is missed where its event begins.
+        let column = bytes.windows(name.len()).position(|window| window == name.as_bytes());
+        // Report a missing field at the start of the line.
         HistoryError::at_column(line, column.unwrap_or(0) + 1, self.what)
     }
 }
 
-fn fault<T>(field: &'static str, what: String) -> Result<T, Fault> {
-    Err(Fault { field, what })
+fn event_error<T>(field: &'static str, what: String) -> Result<T, EventError> {
+    Err(EventError { field, what })
 }
 
-/// A history as far as it is read.
+/// The state of [`read`].
 struct Reader {
     header: Header,
     operations: Vec<Operation>,
@@ -229,23 +216,23 @@ struct Reader {
     line: u64,
     events: u64,
     last_seq: Option<u64>,
-    /// The line of the trailer, once it came.
+    /// The line of the trailer, once it has been read.
     trailer: Option<u64>,
 }
 
 enum ClientState {
     Idle,
-    /// Its open operation, and the line that opened it.
+    /// The client's open operation, and the line of its invocation.
     Open(OperationId, u64),
-    /// The line with the `info` after which the client may not go on.
-    Gone(u64),
+    /// The line of the `info` that retired the client.
+    Retired(u64),
 }
 
 impl Reader {
     fn begin(bytes: &[u8], line: Line) -> Result<Self, HistoryError> {
         let version: VersionLine = match parse(bytes, 1) {
             Ok(version) => version,
-            Err(_) if line == Line::Half => return Err(HistoryError::HeaderCutOff),
+            Err(_) if line == Line::Torn => return Err(HistoryError::HeaderCutOff),
             Err(error) => return Err(error),
         };
         if version.history != u64::from(FORMAT_VERSION) {
@@ -264,15 +251,21 @@ impl Reader {
         })
     }
 
-    fn take(&mut self, line: AnyLine) -> Result<(), Fault> {
+    fn take(&mut self, line: AnyLine) -> Result<(), EventError> {
         if let Some(trailer) = self.trailer {
-            return fault("seq", format!("expected nothing after the trailer of line {trailer}"));
+            return event_error(
+                "seq",
+                format!("expected nothing after the trailer of line {trailer}"),
+            );
         }
         let AnyLine { seq, us, client, node, is_final, waited, invoke, ok, fail, info, end } = line;
         if let Some(end) = end {
             let alone = seq.is_none() && us.is_none() && client.is_none();
             if !alone || invoke.is_some() || ok.is_some() || fail.is_some() || info.is_some() {
-                return fault("end", "expected a trailer with the field \"end\" only".to_string());
+                return event_error(
+                    "end",
+                    "expected a trailer with the field \"end\" only".to_string(),
+                );
             }
             if end.events != self.events {
                 let what = format!(
@@ -280,24 +273,24 @@ impl Reader {
                      duplicated, so the history cannot be checked",
                     end.events, self.events
                 );
-                return fault("end", what);
+                return event_error("end", what);
             }
             self.trailer = Some(self.line);
             self.complete = true;
             return Ok(());
         }
         let (Some(seq), Some(at), Some(client)) = (seq, us, client) else {
-            return fault("", "expected \"seq\", \"us\" and \"client\"".to_string());
+            return event_error("", "expected \"seq\", \"us\" and \"client\"".to_string());
         };
         if let Some(last) = self.last_seq.filter(|last| *last >= seq) {
             let what = format!(
                 "expected a \"seq\" greater than {last}, that of the event before, got {seq}"
             );
-            return fault("seq", what);
+            return event_error("seq", what);
         }
         if seq > SEQ_MAX {
             let what = format!("expected a \"seq\" of at most {SEQ_MAX}, got {seq}");
-            return fault("seq", what);
+            return event_error("seq", what);
         }
         self.last_seq = Some(seq);
         self.events += 1;
@@ -307,7 +300,7 @@ impl Reader {
             (None, Some(reply), None, None) => self.complete(stamp, client, Outcome::Ok(reply)),
             (None, None, Some(why), None) => self.complete(stamp, client, Outcome::Fail(why)),
             (None, None, None, Some(why)) => self.complete(stamp, client, Outcome::Info(why)),
-            _ => fault(
+            _ => event_error(
                 "",
                 "expected exactly one of \"invoke\", \"ok\", \"fail\" and \"info\"".to_string(),
             ),
@@ -322,7 +315,7 @@ impl Reader {
         is_final: bool,
         waited: Micros,
         op: Op,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), EventError> {
         match self.clients.get(&client) {
             None | Some(ClientState::Idle) => {}
             Some(ClientState::Open(_, line)) => {
@@ -330,18 +323,18 @@ impl Reader {
                     "client {client} invokes an operation, but its operation of line {line} is \
                      still open"
                 );
-                return fault("client", what);
+                return event_error("client", what);
             }
-            Some(ClientState::Gone(line)) => {
+            Some(ClientState::Retired(line)) => {
                 let what = format!(
                     "client {client} continues, but its operation of line {line} ended with \
                      \"info\" and may still be running; help: continue with a new client number"
                 );
-                return fault("client", what);
+                return event_error("client", what);
             }
         }
         let Ok(number) = u32::try_from(self.operations.len()) else {
-            return fault("invoke", format!("more than {} operations", u32::MAX));
+            return event_error("invoke", format!("more than {} operations", u32::MAX));
         };
         let id = OperationId(number);
         self.clients.insert(client, ClientState::Open(id, self.line));
@@ -359,24 +352,29 @@ impl Reader {
         Ok(())
     }
 
-    fn complete(&mut self, stamp: Stamp, client: ClientId, outcome: Outcome) -> Result<(), Fault> {
+    fn complete(
+        &mut self,
+        stamp: Stamp,
+        client: ClientId,
+        outcome: Outcome,
+    ) -> Result<(), EventError> {
         let Some(ClientState::Open(id, _)) = self.clients.get(&client) else {
             let what = format!(
                 "client {client} ends an operation that it has not begun; help: a line before this \
                  one may be missing"
             );
-            return fault("client", what);
+            return event_error("client", what);
         };
         let operation = &mut self.operations[id.0 as usize];
         if let Outcome::Ok(reply) = &outcome
             && !operation.op.is_answered_by(reply)
         {
             let what = format!("this reply does not fit the operation \"{}\"", operation.op);
-            return fault("ok", what);
+            return event_error("ok", what);
         }
         operation.completed = Some(stamp);
         let after = match outcome {
-            Outcome::Info(_) => ClientState::Gone(self.line),
+            Outcome::Info(_) => ClientState::Retired(self.line),
             Outcome::Ok(_) | Outcome::Fail(_) => ClientState::Idle,
         };
         operation.outcome = outcome;
@@ -413,7 +411,7 @@ struct CompleteLine<'a> {
     seq: u64,
     us: Micros,
     client: ClientId,
-    /// Its variants are the fields `ok`, `fail` and `info`.
+    /// Flattens to the field `ok`, `fail` or `info`.
     #[serde(flatten)]
     outcome: &'a Outcome,
 }
@@ -429,13 +427,13 @@ struct Trailer {
     events: u64,
 }
 
-/// The header as far as every version has it.
+/// The part of the header that all format versions share.
 #[derive(Deserialize)]
 struct VersionLine {
     history: u64,
 }
 
-/// Every line after the header, with the fields of all kinds.
+/// Any line after the header: an invocation, a completion or the trailer.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AnyLine {

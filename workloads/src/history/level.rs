@@ -1,4 +1,4 @@
-//! Levels of consistency as data: how each is called, which others it implies, and what it forbids.
+//! Consistency levels as data: their names, their implications, and how each is decided.
 //!
 //! ```text
 //!                        strict-serializable
@@ -19,15 +19,15 @@
 //!            read-uncommitted
 //! ```
 //!
-//! Levels of transactions are those of A. Adya, "Weak Consistency" (1999), which says them as cycles of
-//! dependencies that may not be: a history keeps a level if its objects have version orders without
-//! such a cycle. Snapshot isolation forbids what A. Cerone and A. Gotsman prove of it, "Analysing
-//! Snapshot Isolation" (2016). The map is that of jepsen.io/consistency.
+//! Transactional levels follow A. Adya, "Weak Consistency" (1999), who defines them by forbidden
+//! dependency cycles: a history satisfies a level if some version order has no such cycle. Snapshot
+//! isolation follows A. Cerone and A. Gotsman, "Analysing Snapshot Isolation" (2016). The hierarchy
+//! is that of jepsen.io/consistency.
 //!
-//! An operation on one object counts as a transaction of one step, so a history of registers can be
-//! asked for a level of transactions: strict serializability of such a history is linearizability.
+//! A single-object operation counts as a one-step transaction, so transactional levels also apply
+//! to registers. Strict serializability then equals linearizability.
 //!
-//! [`crate::checker::consistency`] judges by this table. A new level is a row.
+//! [`crate::checker::consistency`] interprets the table. To add a level, add a row.
 
 use std::fmt;
 use std::str::FromStr;
@@ -37,22 +37,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::Micros;
 
-/// What orders two operations beside what they read and wrote.
+/// The edges that a cycle may use in addition to data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// Nothing.
+    /// None.
     Dependencies,
-    /// One client made them one after the other.
+    /// Session order: one client issued the two operations in sequence.
     Sessions,
-    /// One ended before the other began.
+    /// Real-time order: one operation completed before the other was invoked.
     RealTime,
 }
 
-/// How many anti-dependencies a forbidden cycle has: a transaction missed what the next one wrote.
+/// The anti-dependency (rw) edges that a forbidden cycle may contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
 pub(crate) enum Missed {
     None,
-    /// One at most.
+    /// At most one.
     One,
     /// Any number, but never two in a row.
     Apart,
@@ -62,7 +62,7 @@ pub(crate) enum Missed {
 /// The cycles that a level forbids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Cycles {
-    /// Whether reading what another one wrote is a dependency. It always is, but for dirty writes.
+    /// Whether read dependencies (wr) count. Only the check for dirty writes (G0) excludes them.
     pub(crate) reads: bool,
     pub(crate) missed: Missed,
     pub(crate) order: Order,
@@ -73,11 +73,12 @@ pub(crate) struct Cycles {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Visible {
     None,
-    /// Those that an earlier step of its transaction read from.
+    /// The transactions that an earlier step of the reader read from.
     ReadEarlier,
-    /// Those that any step of its transaction read from, and with sessions the earlier ones of its session.
+    /// The transactions that any step of the reader read from; with sessions, also the session's
+    /// earlier ones.
     ReadFrom,
-    /// Those that lead to its transaction through any chain of reads and sessions.
+    /// The transactions that precede the reader through any chain of reads and session order.
     CausalPast,
 }
 
@@ -89,46 +90,47 @@ pub(crate) enum Guarantee {
     ReadYourWrites,
 }
 
-/// How it is found out whether a history keeps a level.
+/// The condition that decides a level.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Rule {
-    /// Its transactions have no such cycle. For registers this needs a search.
+    /// The dependency graph has no such cycle. For registers, this needs a search for the version
+    /// order.
     Cycles(Cycles),
-    /// The transactions overwrite each other in one order.
+    /// Write dependencies have no cycle.
     WriteOrder,
-    /// There is one order of commits in which each read returns the newest write that is visible to it, or
-    /// a later one. With `sessions` it keeps the order of each session.
+    /// Some commit order makes each read return the newest write that is visible to it, or a later
+    /// one. With `sessions`, the commit order must respect session order.
     CommitOrder { visible: Visible, sessions: bool },
-    /// Each client has its own order of all writes that explains its answers and keeps causality.
+    /// Each client has its own order of all writes that explains its reads and respects causality.
     CausalMemory,
-    /// The same, but it only keeps the order in which each client wrote.
+    /// Like `CausalMemory`, but the orders only respect each client's write order.
     Pram,
     /// Causal convergence or causal memory holds.
     Causal,
-    /// No two transactions wrote an object after both had read the same version of it.
+    /// No two transactions read the same version of an object and then both wrote it.
     LostUpdates,
-    /// One order of all operations of each object explains every answer.
+    /// Each object is linearizable.
     Linearizable,
-    /// The same for reads that may be old: by no more than the bound, if there is one.
+    /// Like `Linearizable`, but reads may be stale, up to the level's bound if it has one.
     Stale,
-    /// Each read saw one of the last versions.
+    /// Each read returned one of the last k versions.
     Atomicity,
-    /// No session breaks this guarantee.
+    /// No session violates this guarantee.
     Session(Guarantee),
-    /// Nothing but what follows from other levels, or from a read that missed what the writer of another value
-    /// had read before.
+    /// Writes-follow-reads has no exact check. It is proven by a stronger level, and refuted by a
+    /// read that misses what the writer of another observed value had read.
     Implied,
 }
 
-/// Of which histories one speaks by a level. All can be asked of all.
+/// The histories whose level summary mentions a level. Any level can be requested for any history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// Of transactions over several objects.
+    /// Histories of multi-object transactions.
     Transactions,
-    /// Of operations on one object each.
+    /// Histories of single-object operations.
     Operations,
     Both,
-    /// Reports name it only if it was asked for.
+    /// None: the level is checked only on request.
     OnRequest,
 }
 
@@ -250,10 +252,10 @@ levels! {
         "transactions overwrite each other in one order";
     WRITES_FOLLOW_READS ["writes-follow-reads", "session-causality"], Operations,
         Rule::Implied, implies [],
-        "whoever sees a write sees what its writer had read before";
+        "a client that sees a write sees what its writer had read before";
     PRAM ["pram", "fifo"], Operations,
         Rule::Pram, implies [MONOTONIC_READS, MONOTONIC_WRITES, READ_YOUR_WRITES],
-        "everybody sees the writes of each client in their order";
+        "every client sees the writes of each client in their order";
     MONOTONIC_READS ["monotonic-reads"], Operations,
         Rule::Session(Guarantee::MonotonicReads), implies [],
         "a session never reads a value older than one it has read before";
@@ -274,7 +276,7 @@ levels! {
         "reads return one of the last K writes (may stay undecided if writes overlap)";
 }
 
-/// A level, with its bound if it has one.
+/// A consistency level, with its bound if it has one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Level {
@@ -282,17 +284,18 @@ pub struct Level {
     pub(crate) bound: Option<Bound>,
 }
 
-/// What a level leaves to whoever promises it.
+/// The parameter of a level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bound {
-    /// How old a read may be. Not zero: that would be linearizability.
+    /// The maximum staleness of a read. Never zero, which would be linearizability.
     Age(Micros),
-    /// How many last writes a read may return. At least two: one would be linearizability.
+    /// The number of latest writes that a read may return. At least 2, since 1 would be
+    /// linearizability.
     Versions(u32),
 }
 
 impl Level {
-    /// Whether it says how old a read may be, which only a history with times shows.
+    /// Returns whether the level has a time bound, so that checking it needs timestamps.
     pub fn needs_times(&self) -> bool {
         matches!(self.bound, Some(Bound::Age(_)))
     }
@@ -430,7 +433,7 @@ impl FromStr for Level {
     }
 }
 
-/// A time such as `500ms`, not zero.
+/// Parses a non-zero time such as `500ms`.
 fn age(text: &str) -> Result<Micros, String> {
     let wrong = || {
         format!(

@@ -1,11 +1,10 @@
-//! A history: all operations of a run, in the one order in which the recorder saw them.
+//! Histories: all operations of a run, in the order in which the recorder observed their events.
 //!
-//! Two operations are ordered in real time when one's completion has a smaller sequence number
-//! than the other's invocation; otherwise they are concurrent. Clocks order nothing: the
-//! microseconds are for people.
+//! One operation precedes another in real time if its completion has a smaller sequence number than
+//! the other's invocation. Otherwise they are concurrent. Timestamps never order operations.
 //!
-//! The file format is JSON lines ([`jsonl`]). A header, one line per event, and a trailer that
-//! holds the count, so that a cut-off file is known:
+//! The file format is JSON lines ([`jsonl`]): a header, one line per event, and a trailer with the
+//! number of events, which reveals truncation.
 //!
 //! ```text
 //! {"history":1,"workload":"register","nodes":3}
@@ -16,7 +15,7 @@
 //! {"end":{"events":4}}
 //! ```
 //!
-//! `waited` stands only where every client was busy when the operation was to be sent.
+//! `waited` is present only if all clients were busy when the operation was due.
 
 mod error;
 pub mod jsonl;
@@ -28,7 +27,7 @@ use serde::{Deserialize, Serialize};
 
 pub use error::HistoryError;
 pub use kind::Kind;
-pub use operations::{Disorder, Operations, SEQ_MAX};
+pub use operations::{InvalidOperations, Operations, SEQ_MAX};
 
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reply};
 use level::Level;
@@ -40,30 +39,31 @@ pub const FORMAT_VERSION: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Header {
-    /// [`FORMAT_VERSION`] of the writer.
+    /// The writer's [`FORMAT_VERSION`].
     pub history: u32,
-    /// Name of the workload, which says which checkers apply.
+    /// The kind of history, which determines the checkers.
     #[serde(rename = "workload")]
     pub kind: Kind,
-    /// How many nodes the target had.
+    /// The number of nodes of the target.
     pub nodes: u16,
-    /// What the target promises, if that is not the strongest level.
+    /// The target's consistency level, if it is not the strongest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
-    /// Whether some reads are of rows that match a condition.
+    /// Whether the history contains predicate reads.
     #[serde(skip)]
     pub reads_by_condition: bool,
-    /// Why the operations say less than the file, so that no order of them is a proof.
+    /// Why the history must not pass: the importer had to drop information that could reveal a
+    /// violation.
     #[serde(skip)]
     pub no_pass_reason: Option<String>,
-    /// Whether the file orders only the operations of each client. The order of the events of different
-    /// clients is then arbitrary, and no verdict may depend on it.
+    /// Whether the file orders only each client's own operations. The order between clients is then
+    /// arbitrary, and no verdict may depend on it.
     #[serde(skip)]
     pub lacks_real_time: bool,
 }
 
 impl Header {
-    /// The header of a history of this build, of a target that promises the strongest level.
+    /// Creates a header for a target that promises the strongest level.
     pub fn new(kind: impl Into<Kind>, nodes: u16) -> Header {
         Header {
             history: FORMAT_VERSION,
@@ -77,17 +77,17 @@ impl Header {
     }
 }
 
-/// The position of an operation in its history, by order of invocation, from zero.
+/// The index of an operation in its history, in invocation order, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct OperationId(pub u32);
 
-/// When the recorder saw something.
+/// The time of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
-    /// Place in the one order of the run.
+    /// The event's position in the total order of the run.
     pub seq: u64,
-    /// Time since the start of the run. For people and measures; it orders nothing.
+    /// The time since the start of the run, for reports and measurements.
     pub at: Micros,
 }
 
@@ -99,39 +99,38 @@ pub struct Stamp {
 pub struct Micros(pub u64);
 
 impl Micros {
-    /// In seconds, for display and plots.
+    /// Returns the time in seconds.
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e6
     }
 }
 
-/// One operation of a client, from invocation to what its client last knew of it.
+/// One operation of a client: its request, its timing and its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// Its place by order of invocation.
+    /// The index in the history.
     pub id: OperationId,
-    /// Who called.
+    /// The calling client.
     pub client: ClientId,
-    /// The node the client talked to, where that is known.
+    /// The node that the client contacted, if known.
     pub node: Option<NodeId>,
-    /// What was asked.
+    /// The request.
     pub op: Op,
-    /// Whether it is one of the reads at the end, after the heal, of what is left.
+    /// Whether this is one of the final reads after the heal.
     pub is_final: bool,
-    /// How long whoever wanted it had waited for a free client before. Zero where a client was free,
-    /// and where clients ask as fast as they can.
+    /// How long the operation was queued for a free client. Always zero in a closed-loop run.
     pub waited: Micros,
-    /// Before the first byte was sent.
+    /// Taken before the first byte was sent.
     pub invoked: Stamp,
-    /// After the last byte of the answer was read, or when the client gave up; `None` when the
-    /// history ends first. Of an operation that ended [`Outcome::Info`] it is no upper bound.
+    /// Taken after the last byte of the response was read, or when the client gave up; `None` if
+    /// the history ends first. An [`Outcome::Info`] operation may still take effect later.
     pub completed: Option<Stamp>,
-    /// How it ended. An operation that was still open at the end is `Info("open")`.
+    /// The outcome. An operation that was still open at the end is `Info("open")`.
     pub outcome: Outcome,
 }
 
 impl Operation {
-    /// The answer, if the operation certainly happened.
+    /// Returns the reply of a successful operation.
     pub fn reply(&self) -> Option<&Reply> {
         match &self.outcome {
             Outcome::Ok(reply) => Some(reply),
@@ -139,8 +138,8 @@ impl Operation {
         }
     }
 
-    /// The end of the operation in real-time order: for [`Outcome::Ok`] and [`Outcome::Fail`] its
-    /// completion, else `None`, which is "after everything".
+    /// Returns the sequence number by which the operation had certainly finished; `None` if it is
+    /// indeterminate.
     pub fn ended(&self) -> Option<u64> {
         match self.outcome {
             Outcome::Ok(_) | Outcome::Fail(_) => self.completed.map(|stamp| stamp.seq),
@@ -152,27 +151,23 @@ impl Operation {
 /// All operations of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History {
-    /// What the file says of itself.
+    /// The first line of the file.
     pub header: Header,
-    /// By order of invocation; `operations[i].id == i`.
+    /// In invocation order: `operations[i].id == i`.
     pub operations: Operations,
-    /// Whether the trailer was there. A checker must not pass a history that is cut off.
+    /// Whether the trailer was present. A checker must not pass a truncated history.
     pub complete: bool,
 }
 
 impl History {
-    /// The operation of an id of this history.
-    ///
-    /// # Panics
-    ///
-    /// If the id is of another, longer history.
+    /// Returns the operation with an ID from this history.
     pub fn operation(&self, id: OperationId) -> &Operation {
         &self.operations[id.0 as usize]
     }
 
-    /// How many operations clients asked for. What was there at first counts as none.
+    /// Returns the number of operations, not counting those that set up initial values.
     pub fn client_operations(&self) -> usize {
-        let initial = self.operations.iter().take_while(|it| it.client == ClientId::INITIAL);
+        let initial = self.operations.iter().take_while(|op| op.client == ClientId::INITIAL);
         self.operations.len() - initial.count()
     }
 
@@ -183,12 +178,13 @@ impl History {
         History { header, operations: Operations::in_order(operations), complete: self.complete }
     }
 
-    /// The beginning of a history whose other events are missing, whatever numbers the places had.
+    /// Marks the history as truncated, and renumbers its events so that [`History::is_prefix`]
+    /// holds.
     pub(crate) fn into_truncated(self) -> Self {
         let mut operations = self.operations.into_vec();
         let mut stamps: Vec<&mut Stamp> = operations
             .iter_mut()
-            .flat_map(|it| [Some(&mut it.invoked), it.completed.as_mut()].into_iter().flatten())
+            .flat_map(|op| [Some(&mut op.invoked), op.completed.as_mut()].into_iter().flatten())
             .collect();
         stamps.sort_unstable_by_key(|stamp| stamp.seq);
         for (stamp, seq) in stamps.into_iter().zip(0..) {
@@ -197,13 +193,13 @@ impl History {
         History { operations: Operations::in_order(operations), complete: false, ..self }
     }
 
-    /// Whether no event is missing before its last one: our recorder numbers them one by one, from
-    /// zero. Of a history that is cut off, only such a beginning proves anything.
-    pub fn is_beginning(&self) -> bool {
+    /// Returns whether the sequence numbers run from 0 without a gap. A truncated history can prove
+    /// a violation only if no earlier event is missing.
+    pub fn is_prefix(&self) -> bool {
         let seqs = self.operations.iter().flat_map(|operation| {
             [Some(operation.invoked), operation.completed].into_iter().flatten()
         });
-        // No two share a number, so the largest says whether one is missing.
+        // Sequence numbers are distinct, so the largest one reveals any gap.
         let (count, last) =
             seqs.fold((0, None), |(count, last), stamp| (count + 1, last.max(Some(stamp.seq))));
         last.is_none_or(|last| last + 1 == count)

@@ -1,93 +1,60 @@
-//! The operations of a history, in an order that every checker may rely on.
+//! The operations of a history, with the invariants that checkers rely on.
 //!
-//! Checkers look operations up by their ids and compare places without looking twice, so operations
-//! out of order would give wrong verdicts, passes among them. This type cannot hold such: whoever has
-//! operations from elsewhere than a file gives them to [`Operations::new`], which puts them in order
-//! or says what contradicts itself. The readers of this folder check as they go.
+//! Checkers index operations by ID and compare sequence numbers without validation, so misordered
+//! operations could produce a false pass. [`Operations::new`] therefore sorts and validates
+//! operations from outside the crate. The file readers validate while parsing.
 
 use std::ops::Deref;
 
 use super::{Operation, OperationId};
 use crate::operation::Outcome;
 
-/// The largest place in the order of events: checkers need places behind all events.
+/// The largest sequence number. Checkers use larger numbers for "after all events".
 pub const SEQ_MAX: u64 = u64::MAX >> 1;
 
-/// Operations by order of invocation, the first with the id zero. No two events share a place, none
-/// ends before it began, and each answer is one to what was asked.
+/// Operations in invocation order, with consecutive IDs from 0. All sequence numbers are distinct,
+/// each completion follows its invocation, and each reply fits its request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Operations(Vec<Operation>);
 
-/// Why operations make no history.
+/// A violated invariant of [`Operations`]. The field `what` names the operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Disorder {
-    /// The end of an operation is not behind its beginning.
+#[expect(missing_docs, reason = "the messages document the fields")]
+pub enum InvalidOperations {
+    /// An operation did not complete after its invocation.
     #[error(
-        "{what}: completed at place {completed}, but invoked at place {invoked}; expected every \
+        "{what}: completed at sequence number {completed}, but invoked at sequence number {invoked}; expected every \
          operation to end after it began"
     )]
-    Backwards {
-        /// The operation.
-        what: String,
-        /// Where it began.
-        invoked: u64,
-        /// Where it ended.
-        completed: u64,
-    },
-    /// Two events claim one place in the order.
+    Backwards { what: String, invoked: u64, completed: u64 },
+    /// Two events have the same sequence number.
     #[error(
-        "{what}: place {place} is also used by another event; expected a different place for every \
+        "{what}: sequence number {seq} is also used by another event; expected a different one for every \
          event. Number the events one by one; if events have the same time, number invocations \
          first"
     )]
-    SamePlace {
-        /// One of the operations.
-        what: String,
-        /// The place.
-        place: u64,
-    },
-    /// An operation of certain outcome without an end.
+    DuplicateSeq { what: String, seq: u64 },
+    /// An operation has a definite outcome but no completion.
     #[error(
-        "{what}: has an answer, but no completion; expected the place at which the answer came"
+        "{what}: has an answer, but no completion; expected the event at which the answer came"
     )]
-    Endless {
-        /// The operation.
-        what: String,
-    },
-    /// An answer to something else than what was asked.
+    MissingCompletion { what: String },
+    /// A reply does not fit its request.
     #[error("{what}: the reply {reply} does not fit the operation")]
-    OtherReply {
-        /// The operation.
-        what: String,
-        /// What was answered.
-        reply: String,
-    },
-    /// A place beyond [`SEQ_MAX`].
-    #[error("{what}: place {place}; expected at most {SEQ_MAX}")]
-    FarPlace {
-        /// The operation.
-        what: String,
-        /// The place.
-        place: u64,
-    },
-    /// More operations than ids.
+    MismatchedReply { what: String, reply: String },
+    /// A sequence number exceeds [`SEQ_MAX`].
+    #[error("{what}: sequence number {seq}; expected at most {SEQ_MAX}")]
+    SeqTooLarge { what: String, seq: u64 },
+    /// There are more operations than IDs.
     #[error("{count} operations; expected at most {}", u32::MAX)]
-    TooMany {
-        /// How many.
-        count: usize,
-    },
+    TooMany { count: usize },
 }
 
 impl Operations {
-    /// Puts operations, in whichever order they are, in that of their invocations, and gives them
-    /// their ids. Takes O(n log n) time.
-    ///
-    /// # Errors
-    ///
-    /// [`Disorder`], where putting them in order would be guessing.
-    pub fn new(mut operations: Vec<Operation>) -> Result<Self, Disorder> {
+    /// Sorts operations by invocation, assigns their IDs and validates them, in O(n log n) time.
+    pub fn new(mut operations: Vec<Operation>) -> Result<Self, InvalidOperations> {
         if u32::try_from(operations.len()).is_err() {
-            return Err(Disorder::TooMany { count: operations.len() });
+            return Err(InvalidOperations::TooMany { count: operations.len() });
         }
         operations.sort_by_key(|operation| operation.invoked.seq);
         for (operation, id) in operations.iter_mut().zip(0..) {
@@ -97,15 +64,15 @@ impl Operations {
         Ok(Operations(operations))
     }
 
-    /// Operations that are known to be in order.
+    /// Wraps operations that already satisfy the invariants.
     pub(crate) fn in_order(operations: Vec<Operation>) -> Self {
-        // Readers and generators build them in order. The benchmarks would pay for a look at millions.
+        // Only tests validate: for millions of operations it would be too slow.
         #[cfg(test)]
         assert_eq!(check(&operations), Ok(()));
         Operations(operations)
     }
 
-    /// Gives the operations back.
+    /// Unwraps the operations.
     pub fn into_vec(self) -> Vec<Operation> {
         self.0
     }
@@ -128,40 +95,43 @@ impl<'a> IntoIterator for &'a Operations {
     }
 }
 
-/// Looks whether operations are as [`Operations`] says.
-fn check(operations: &[Operation]) -> Result<(), Disorder> {
-    let mut places: Vec<(u64, u32)> = Vec::with_capacity(2 * operations.len());
+/// Checks the invariants of [`Operations`].
+fn check(operations: &[Operation]) -> Result<(), InvalidOperations> {
+    let mut seqs: Vec<(u64, u32)> = Vec::with_capacity(2 * operations.len());
     for (operation, index) in operations.iter().zip(0..) {
         let what = || format!("{} \"{}\"", operation.client, operation.op);
         let invoked = operation.invoked.seq;
-        places.push((invoked, index));
+        seqs.push((invoked, index));
         if let Some(completed) = operation.completed.map(|stamp| stamp.seq) {
-            places.push((completed, index));
+            seqs.push((completed, index));
             if completed <= invoked {
-                return Err(Disorder::Backwards { what: what(), invoked, completed });
+                return Err(InvalidOperations::Backwards { what: what(), invoked, completed });
             }
         }
         match &operation.outcome {
             Outcome::Ok(_) | Outcome::Fail(_) if operation.completed.is_none() => {
-                return Err(Disorder::Endless { what: what() });
+                return Err(InvalidOperations::MissingCompletion { what: what() });
             }
             Outcome::Ok(reply) if !operation.op.is_answered_by(reply) => {
-                return Err(Disorder::OtherReply { what: what(), reply: format!("{reply:?}") });
+                return Err(InvalidOperations::MismatchedReply {
+                    what: what(),
+                    reply: format!("{reply:?}"),
+                });
             }
             _ => {}
         }
     }
-    places.sort_unstable();
+    seqs.sort_unstable();
     let what = |index: u32| {
         let operation = &operations[index as usize];
         format!("{} \"{}\"", operation.client, operation.op)
     };
-    if let Some(pair) = places.windows(2).find(|pair| pair[0].0 == pair[1].0) {
-        return Err(Disorder::SamePlace { what: what(pair[1].1), place: pair[1].0 });
+    if let Some(pair) = seqs.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+        return Err(InvalidOperations::DuplicateSeq { what: what(pair[1].1), seq: pair[1].0 });
     }
-    match places.last() {
-        Some((place, index)) if *place > SEQ_MAX => {
-            Err(Disorder::FarPlace { what: what(*index), place: *place })
+    match seqs.last() {
+        Some((seq, index)) if *seq > SEQ_MAX => {
+            Err(InvalidOperations::SeqTooLarge { what: what(*index), seq: *seq })
         }
         _ => Ok(()),
     }
@@ -176,7 +146,7 @@ mod tests {
     use crate::operation::{Reason, Reply, Value};
     use crate::verdict::Verdict;
 
-    /// A stale read, as a stranger may have it: the last operation first, each numbered anyhow.
+    /// Returns a history with a stale read, in reverse order and with wrong IDs.
     fn shuffled() -> Vec<Operation> {
         let lines = "
             c1 n1 10-20 write r1=1
@@ -193,20 +163,20 @@ mod tests {
     }
 
     #[test]
-    fn operations_in_any_order_are_put_in_that_of_their_invocations() {
+    fn operations_are_sorted_by_invocation() {
         let history = crate::history::History {
             header: testing::header("register"),
             operations: Operations::new(shuffled()).unwrap(),
             complete: true,
         };
         let ids: Vec<(u32, u64)> =
-            history.operations.iter().map(|it| (it.id.0, it.invoked.seq)).collect();
+            history.operations.iter().map(|op| (op.id.0, op.invoked.seq)).collect();
         assert_eq!(ids, [(0, 0), (1, 2), (2, 4), (3, 6)]);
         assert_eq!(judge(&history)[0].verdict, Verdict::Fail, "the stale read is found");
     }
 
     #[test]
-    fn operations_that_contradict_themselves_are_refused_with_the_reason() {
+    fn contradictory_operations_are_rejected_with_the_reason() {
         let stamp = |seq| Stamp { seq, at: Micros(0) };
         let refused = |edit: &dyn Fn(&mut Operation)| {
             let mut operations = shuffled();
@@ -214,25 +184,25 @@ mod tests {
             Operations::new(operations).unwrap_err().to_string()
         };
         let refusals = [
-            refused(&|it| it.completed = Some(stamp(5))),
-            refused(&|it| it.completed = Some(stamp(6))),
-            refused(&|it| it.invoked = stamp(5)),
-            refused(&|it| it.completed = None),
-            refused(&|it| {
-                it.outcome = Outcome::Fail(Reason::new("no-leader"));
-                it.completed = None;
+            refused(&|op| op.completed = Some(stamp(5))),
+            refused(&|op| op.completed = Some(stamp(6))),
+            refused(&|op| op.invoked = stamp(5)),
+            refused(&|op| op.completed = None),
+            refused(&|op| {
+                op.outcome = Outcome::Fail(Reason::new("no-leader"));
+                op.completed = None;
             }),
-            refused(&|it| it.outcome = Outcome::Ok(Reply::Incremented(Value(1)))),
-            refused(&|it| it.completed = Some(stamp(u64::MAX))),
+            refused(&|op| op.outcome = Outcome::Ok(Reply::Incremented(Value(1)))),
+            refused(&|op| op.completed = Some(stamp(u64::MAX))),
         ];
         insta::assert_snapshot!(refusals.join("\n"), @r#"
-        c2 "read r1": completed at place 5, but invoked at place 6; expected every operation to end after it began
-        c2 "read r1": completed at place 6, but invoked at place 6; expected every operation to end after it began
-        c2 "read r1": place 5 is also used by another event; expected a different place for every event. Number the events one by one; if events have the same time, number invocations first
-        c2 "read r1": has an answer, but no completion; expected the place at which the answer came
-        c2 "read r1": has an answer, but no completion; expected the place at which the answer came
+        c2 "read r1": completed at sequence number 5, but invoked at sequence number 6; expected every operation to end after it began
+        c2 "read r1": completed at sequence number 6, but invoked at sequence number 6; expected every operation to end after it began
+        c2 "read r1": sequence number 5 is also used by another event; expected a different one for every event. Number the events one by one; if events have the same time, number invocations first
+        c2 "read r1": has an answer, but no completion; expected the event at which the answer came
+        c2 "read r1": has an answer, but no completion; expected the event at which the answer came
         c2 "read r1": the reply Incremented(Value(1)) does not fit the operation
-        c2 "read r1": place 18446744073709551615; expected at most 9223372036854775807
+        c2 "read r1": sequence number 18446744073709551615; expected at most 9223372036854775807
         "#);
     }
 }

@@ -29,7 +29,7 @@ pub(crate) const FILE: &str = r#"{"history":1,"workload":"register","nodes":3}
 {"end":{"events":12}}
 "#;
 
-/// Reads a history of registers in whichever format.
+/// Reads a history of registers in any format.
 fn read(input: &mut dyn BufRead) -> Result<(History, Format), HistoryError> {
     match open(input, &ReadOptions::default())? {
         (ParsedHistory::Operations(history), format) => Ok((history, format)),
@@ -41,14 +41,14 @@ fn read_text(text: &str) -> Result<History, HistoryError> {
     jsonl::read(text.as_bytes())
 }
 
-/// The error that a file with these lines after a header gives.
+/// Returns the error for a file with these lines after its header.
 fn error(lines: &str) -> String {
     let text = format!("{{\"history\":1,\"workload\":\"register\",\"nodes\":3}}\n{lines}\n");
     read_text(&text).expect_err("an error").to_string()
 }
 
 #[test]
-fn a_file_that_is_read_is_written_as_it_was() {
+fn a_file_round_trips() {
     let history = read_text(FILE).unwrap();
     assert!(history.complete);
     assert_eq!(history.operations.len(), 6);
@@ -77,15 +77,16 @@ fn the_writer_writes_the_documented_format() {
 }
 
 #[test]
-fn a_file_cut_off_anywhere_after_its_header_is_never_an_error_and_never_a_pass() {
+fn a_file_truncated_after_its_header_is_read_but_never_passes() {
     let header = FILE.find('\n').unwrap() + 1;
     let answer = r#""ok":{"read":null}}"#;
     let answered = FILE.find(answer).unwrap() + answer.len();
     for length in header..FILE.len() - 1 {
         let history = jsonl::read(&FILE.as_bytes()[..length]).unwrap();
-        // The trailer is whole without its line feed as well.
+        // The loop stops before the last line feed, without which the trailer is still complete.
         assert!(!history.complete, "{length}");
-        // The read of nothing after two writes is a violation once it is answered.
+        // The read of an absent key after two writes is a violation once its response is in the
+        // file.
         for judgement in judge(&history) {
             let expected = match judgement.checker == "linearizable" && length >= answered {
                 true => Verdict::Fail,
@@ -102,7 +103,7 @@ fn a_file_cut_off_anywhere_after_its_header_is_never_an_error_and_never_a_pass()
 }
 
 #[test]
-fn a_trailer_that_counts_other_than_the_events_is_refused() {
+fn a_trailer_with_a_wrong_count_is_rejected() {
     let error = read_text(&FILE.replace("\"events\":12", "\"events\":13")).unwrap_err().to_string();
     insta::assert_snapshot!(
         error,
@@ -111,12 +112,12 @@ fn a_trailer_that_counts_other_than_the_events_is_refused() {
 }
 
 #[test]
-fn a_file_of_another_kind_is_said_to_be_no_history_and_a_misspelt_key_is_named() {
-    let told = |text: &str| read(&mut text.as_bytes()).unwrap_err().to_string();
+fn other_files_and_misspelled_fields_get_specific_errors() {
+    let rejection = |text: &str| read(&mut text.as_bytes()).unwrap_err().to_string();
     let errors = [
-        told("[{\"name\": \"a\"}, {\"name\": \"b\"}]"),
-        told("# the plan of a run\nsuite: smoke\n"),
-        told("{:name 1}"),
+        rejection("[{\"name\": \"a\"}, {\"name\": \"b\"}]"),
+        rejection("# the plan of a run\nsuite: smoke\n"),
+        rejection("{:name 1}"),
         error(r#"{"seq":0,"us":1,"client":1,"invoke":{"read":{"kee":"r"}}}"#),
         error(r#"{"seq":0,"us":1,"client":1,"invoke":{"write":{"value":1}}}"#),
     ];
@@ -132,7 +133,7 @@ fn a_file_of_another_kind_is_said_to_be_no_history_and_a_misspelt_key_is_named()
 }
 
 #[test]
-fn an_empty_file_and_an_empty_history_say_so() {
+fn an_empty_file_is_an_error_and_an_empty_history_is_undecided() {
     let empty = read(&mut "".as_bytes()).unwrap_err().to_string();
     insta::assert_snapshot!(
         empty,
@@ -155,7 +156,7 @@ fn a_history_of_an_unknown_workload_is_not_judged() {
 }
 
 #[test]
-fn contradictions_are_told_with_their_line() {
+fn inconsistencies_are_reported_with_their_line() {
     let invoke = |seq: u32, client: u32| {
         format!(r#"{{"seq":{seq},"us":1,"client":{client},"invoke":{{"read":{{"key":"r"}}}}}}"#)
     };
@@ -208,7 +209,7 @@ fn contradictions_are_told_with_their_line() {
 }
 
 #[test]
-fn a_line_without_end_is_refused_before_it_is_held() {
+fn an_endless_line_is_rejected_before_it_fills_memory() {
     let mut text = b"{\"history\":1,\"workload\":\"set\",\"nodes\":3}\n".to_vec();
     text.resize(jsonl::LINE_MAX * 2, b' ');
     let error = jsonl::read(&text[..]).unwrap_err().to_string();
@@ -227,8 +228,11 @@ fn a_jepsen_log_is_read_as_one_register() {
                INFO  jepsen.util - 1   :info   :write  :timed-out\n";
     let (history, format) = read(&mut log.as_bytes()).unwrap();
     assert_eq!(format, Format::JepsenLog);
-    let seen: Vec<String> =
-        history.operations.iter().map(|it| format!("{} {:?}", it.op, it.outcome)).collect();
+    let seen: Vec<String> = history
+        .operations
+        .iter()
+        .map(|operation| format!("{} {:?}", operation.op, operation.outcome))
+        .collect();
     insta::assert_snapshot!(seen.join("\n"), @r#"
     write register=3 Ok(Written)
     cas register 3->4 Fail(Reason("fail"))
@@ -240,9 +244,8 @@ fn a_jepsen_log_is_read_as_one_register() {
     assert_eq!(error, "line 2, column 21: expected two values, [from to], got :cas [3 4 5]");
 }
 
-/// The text log of an early Jepsen run.
 #[test]
-fn logs_of_other_spacing_with_times_or_bare_are_read_alike() {
+fn spacing_and_line_prefixes_do_not_change_a_log() {
     let logs = [
         "INFO jepsen.util - 0 :invoke :write  3\n\
          INFO\tjepsen.util\t-\t0 :ok :write 3\n\
@@ -270,7 +273,7 @@ fn logs_of_other_spacing_with_times_or_bare_are_read_alike() {
 }
 
 #[test]
-fn a_write_that_failed_did_not_happen_in_a_log_either() {
+fn a_failed_write_in_a_log_had_no_effect() {
     let log =
         "INFO  jepsen.util - 0\t:invoke\t:write\t3\nINFO  jepsen.util - 0\t:fail\t:write\t3\n";
     let (history, _) = read(&mut log.as_bytes()).unwrap();
@@ -284,7 +287,7 @@ pub(crate) const LOG: &str = "INFO  jepsen.util - 0\t:invoke\t:read\tnil\n\
      INFO  jepsen.util - 4\t:invoke\t:cas\t[3 0]\n\
      INFO  jepsen.util - 4\t:fail\t:cas\t[3 0]\n";
 
-/// Small files of other tools, of every model.
+/// Small files in other tools' formats, for several models.
 pub(crate) const FOREIGN: [&str; 5] = [
     "; a register\n[{:process 0, :type :invoke, :f :write, :value 1}\n \
      {:process -1, :type :invoke, :f :cas, :value [1 2], :time 1000}\n \
@@ -318,9 +321,10 @@ pub(crate) const FOREIGN: [&str; 5] = [
 ];
 
 #[test]
-fn files_of_other_tools_are_told_apart_and_judged_by_their_rules() {
-    let told = FOREIGN.map(|file| {
-        // The registers of the transactions begin at 0, which only the named format implies.
+fn formats_and_models_are_detected_and_converted() {
+    let reports = FOREIGN.map(|file| {
+        // The registers of the transactions start at 0, which only an explicit `knossos` format
+        // implies.
         let format = file.contains(":txn").then_some(Format::Knossos);
         let reading = ReadOptions { format, ..ReadOptions::default() };
         let (recording, format) = open(&mut file.as_bytes(), &reading).unwrap();
@@ -334,14 +338,14 @@ fn files_of_other_tools_are_told_apart_and_judged_by_their_rules() {
             if assessment.verdict == Verdict::Pass { "possible" } else { "impossible" }
         );
         if let ParsedHistory::Operations(history) = &recording {
-            for it in &history.operations {
+            for operation in &history.operations {
                 text += &format!(
                     "\n  {} {}-{:?} {} {:?}",
-                    it.client,
-                    it.invoked.seq,
-                    it.completed.map(|stamp| stamp.seq),
-                    it.op,
-                    it.outcome
+                    operation.client,
+                    operation.invoked.seq,
+                    operation.completed.map(|stamp| stamp.seq),
+                    operation.op,
+                    operation.outcome
                 );
             }
         }
@@ -355,7 +359,7 @@ fn files_of_other_tools_are_told_apart_and_judged_by_their_rules() {
         }
         text
     });
-    insta::assert_snapshot!(told.join("\n"), @r#"
+    insta::assert_snapshot!(reports.join("\n"), @r#"
     knossos of a register, 5 operations: impossible
       c0 2-Some(5) write register=1 Ok(Written)
       c1 3-Some(6) cas register 1->2 Fail(Reason("{:cause {:n 1}}"))
@@ -384,7 +388,7 @@ fn files_of_other_tools_are_told_apart_and_judged_by_their_rules() {
 }
 
 #[test]
-fn what_is_said_of_a_file_holds_and_what_does_not_fit_is_refused() {
+fn options_are_applied_and_incompatible_ones_are_rejected() {
     let text = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 7}";
     let decide = |initial: Option<&str>, format, model| {
         let reading = ReadOptions {
@@ -421,7 +425,7 @@ fn what_is_said_of_a_file_holds_and_what_does_not_fit_is_refused() {
 }
 
 #[test]
-fn contradictions_of_events_are_told_with_line_and_column() {
+fn inconsistent_events_are_reported_with_line_and_column() {
     let event = |rest: &str| format!("{{:process 0, {rest}}}\n");
     let invoke = event(":type :invoke, :f :write, :value 1");
     let files = [
@@ -495,8 +499,8 @@ proptest! {
     ) {
         let mut lines: Vec<Vec<u8>> =
             FILE.lines().map(|line| line.as_bytes().to_vec()).collect();
-        for (place, edit) in edits {
-            let at = place.index(lines.len());
+        for (line, edit) in edits {
+            let at = line.index(lines.len());
             match edit {
                 Edit::Drop => { lines.remove(at); }
                 Edit::Repeat => lines.insert(at, lines[at].clone()),

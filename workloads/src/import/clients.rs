@@ -1,23 +1,21 @@
-//! The clients that the processes of a history are. A client does one thing at a time, so an operation gets a
-//! client of its own if it is open, or may still take effect, while its process goes on.
-//!
-//! Called by [`super::events`] and by the code that keeps its operations.
+//! Maps a file's processes to clients. A client has one open operation at a time, so an operation
+//! gets its own client if its process continues while it is open or indeterminate.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::events::Process;
 use crate::operation::ClientId;
 
-/// What is only known of clients when all operations were read.
-pub(crate) struct Late {
-    /// From this number on, clients are renamed ones, see [`Clients::late`].
+/// Corrections to client IDs that are known only after the whole file is read.
+pub(crate) struct ClientRenumbering {
+    /// The lowest provisional ID; see [`Clients::renumbering`].
     top: u32,
-    /// The number that the first of them gets.
+    /// The final ID of the first provisional client.
     first: u32,
     detached: FxHashMap<usize, ClientId>,
 }
 
-impl Late {
+impl ClientRenumbering {
     /// Corrects the client of the operation with this number.
     pub(crate) fn correct(&self, number: usize, client: &mut ClientId) {
         *client = self.detached.get(&number).copied().unwrap_or(*client);
@@ -27,18 +25,19 @@ impl Late {
     }
 }
 
-/// The clients that there are.
+/// The allocator of client IDs.
 #[derive(Default)]
 pub(crate) struct Clients {
     taken: FxHashSet<ClientId>,
-    /// Those of processes that have no number of a client, counted down from the largest.
+    /// The number of provisional IDs, which count down from `u32::MAX`.
     renamed: u32,
-    /// By their numbers, the operations that got a client of their own after they had ended.
+    /// The operations, by number, that were moved to their own client after they completed.
     detached: FxHashMap<usize, ClientId>,
 }
 
 impl Clients {
-    /// A client for a process that has none.
+    /// Allocates a client for a process: the process's own number if that is free, else a
+    /// provisional ID.
     pub(crate) fn next(&mut self, process: Process<'_>) -> ClientId {
         let number = match process {
             Process::Number(number) => u32::try_from(number).ok(),
@@ -56,19 +55,19 @@ impl Clients {
         client
     }
 
-    /// Gives an operation that has ended a client of its own.
+    /// Moves a completed operation to a client of its own.
     pub(crate) fn detach(&mut self, number: usize) {
         let client = self.next(Process::Name(""));
         self.detached.insert(number, client);
     }
 
-    /// While a file is read it is not known which numbers are still to come, so new clients are numbered
-    /// from the top. A reader of the verdict wants `c7`, not `c4294967294`.
-    pub(crate) fn late(self) -> Late {
+    /// Maps the provisional IDs to small unused ones, so that reports show `c7` instead of
+    /// `c4294967294`. This must wait until all process numbers are known.
+    pub(crate) fn renumbering(self) -> ClientRenumbering {
         let top = u32::MAX - self.renamed;
         let named = self.taken.iter().filter(|client| client.0 < top);
         let first = named.max().map_or(0, |client| client.0 + 1);
         let top = if top - first < self.renamed { u32::MAX } else { top };
-        Late { top, first, detached: self.detached }
+        ClientRenumbering { top, first, detached: self.detached }
     }
 }

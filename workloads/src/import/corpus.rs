@@ -1,5 +1,5 @@
-//! Recorded histories of other tools with known verdicts, read from a folder beside the project. The
-//! README of the folder has a table of files and verdicts; every file of it must be judged so.
+//! Public histories with known verdicts, from a directory outside the repository. Its README has a
+//! table of files and verdicts.
 
 use std::fs;
 use std::io::Write;
@@ -18,13 +18,13 @@ fn folder() -> PathBuf {
 }
 
 fn skipped<T>(folder: &Path) -> Option<T> {
-    // Not by `eprintln!`, which the test runner would keep to itself.
+    // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
     writeln!(stderr, "SKIPPED: no {}; set SPLITBRAIN_HISTORIES", folder.display()).unwrap();
     None
 }
 
-/// The files of the table and whether each is linearizable.
+/// Returns the files in the table, and whether each is linearizable.
 fn known(folder: &Path) -> Option<Vec<(PathBuf, bool)>> {
     let Ok(table) = fs::read_to_string(folder.join("README.md")) else {
         return skipped(folder);
@@ -42,7 +42,7 @@ fn known(folder: &Path) -> Option<Vec<(PathBuf, bool)>> {
 }
 
 #[test]
-fn every_recorded_history_of_another_tool_is_judged_as_is_known() {
+fn every_public_history_gets_its_known_verdict() {
     let folder = folder();
     let Some(known) = known(&folder) else { return };
     assert!(known.len() >= 116, "only {} histories in the table", known.len());
@@ -50,7 +50,7 @@ fn every_recorded_history_of_another_tool_is_judged_as_is_known() {
     for (path, is_possible) in known {
         let bytes = fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         let mut again = |reading: &ReadOptions| read(&mut &bytes[..], reading);
-        // The registers of this file begin at 0, which the file does not say.
+        // The registers of this file start at 0, which the file does not state.
         let initial = path.ends_with("multi-register.edn").then(|| "0".to_string());
         let reading = ReadOptions { initial, ..ReadOptions::default() };
         let judged =
@@ -64,7 +64,7 @@ fn every_recorded_history_of_another_tool_is_judged_as_is_known() {
                 !is_possible && calls.any(|call| call.is_refused)
             }
             (Verdict::Fail, _) => !is_possible,
-            // Other tools pass a history in which nothing was answered.
+            // Other tools pass a history without any response.
             (Verdict::Unknown, _) => {
                 is_possible && !String::from_utf8_lossy(&bytes).contains(":ok")
             }
@@ -76,7 +76,7 @@ fn every_recorded_history_of_another_tool_is_judged_as_is_known() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// What is said of a file: the verdict and why, or why it was refused.
+/// Returns the verdict with its reasons, or the error.
 fn told(text: &str, initial: Option<&str>) -> String {
     let reading = ReadOptions { initial: initial.map(str::to_string), ..ReadOptions::default() };
     let recording = match open(&mut text.as_bytes(), &reading) {
@@ -91,7 +91,8 @@ fn told(text: &str, initial: Option<&str>) -> String {
     told
 }
 
-/// Small histories out of problems that people reported: the verdict, and a part of what is said.
+/// Small histories from user reports: file, initial value, verdict, and a part of the expected
+/// output.
 const CASES: [(&str, Option<&str>, &str, &str); 24] = [
     ("1-named-clients.jsonl", None, "fail", "phantom"),
     ("2-lost-message.edn", None, "fail", "a lost write: 1 was added"),
@@ -135,7 +136,7 @@ fn every_small_history_gets_its_right_verdict() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// The events of a file in EDN as lines of a log and as JSON, if those can hold them.
+/// Converts EDN events to a Jepsen log and to JSON, if both formats can express them.
 fn in_other_formats(text: &str) -> Option<[String; 2]> {
     let arena = Bump::new();
     let mut parser = Parser::new(text.as_bytes(), &arena);

@@ -1,24 +1,22 @@
-//! A reader of EDN, the notation in which Clojure's tools write data, for what [`super::forms`] has of a
-//! file at hand. [`super::json`] reads JSON into the same forms.
+//! A parser for EDN, Clojure's data notation, that works on one block of a file. [`super::json`]
+//! produces the same forms from JSON.
 //!
-//! It reads what histories of other tools are made of, and knows no operations; [`super::events`] makes
-//! operations of the forms. A tag is read and dropped, `#_` drops the form behind it, a number that is no
-//! 64-bit integer stays a symbol. Maps and sets are sorted, so that equal ones are equal forms.
+//! Tags are ignored, `#_` discards the next form, and a number that is not a 64-bit integer becomes
+//! a symbol. Maps and sets are sorted, so that equal collections compare equal.
 
 use std::fmt::{self, Write as _};
 
 use bumpalo::Bump;
 use bumpalo::collections::Vec as BumpVec;
 
-/// Forms inside forms, at most. Events have three levels; a recursive reader must have some end.
+/// The maximum nesting depth, which bounds the recursion. Events need three levels.
 pub(crate) const DEPTH_MAX: usize = 64;
 
-/// For how many parts of a form there is room at first. Most lists have fewer, and the memory is used again for
-/// the next event.
+/// The initial capacity of a collection. Most are smaller, and the arena is reused for each event.
 const PARTS: usize = 16;
 
-/// One form. Its words and parts are in the text that it was read from, or in an arena, which costs a
-/// file of a hundred million numbers no allocation for each.
+/// An EDN value. It borrows from the input or from an arena, so parsing needs no allocation per
+/// value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Edn<'a> {
     Nil,
@@ -27,7 +25,7 @@ pub(crate) enum Edn<'a> {
     Text(&'a str),
     /// Without its colon.
     Keyword(&'a str),
-    /// Whatever else is one word: symbols, other numbers, characters.
+    /// Any other token: a symbol, a character, or a number that is not a 64-bit integer.
     Symbol(&'a str),
     /// A vector, a list or a set.
     Sequence(&'a [Edn<'a>]),
@@ -35,13 +33,13 @@ pub(crate) enum Edn<'a> {
 }
 
 impl<'a> Edn<'a> {
-    /// The value of a keyword in a map.
+    /// Looks up a keyword in a map.
     pub(crate) fn get(&self, keyword: &str) -> Option<&'a Edn<'a>> {
         let Edn::Map(entries) = self else { return None };
         entries.iter().find(|(key, _)| key.is_named(keyword)).map(|(_, value)| value)
     }
 
-    /// What a sequence holds; nothing of another form.
+    /// Returns the items of a sequence; none for any other form.
     pub(crate) fn items(&self) -> &'a [Edn<'a>] {
         match self {
             Edn::Sequence(items) => items,
@@ -49,12 +47,12 @@ impl<'a> Edn<'a> {
         }
     }
 
-    /// Whether it is a collection.
+    /// Returns whether this is a collection.
     pub(crate) fn has_parts(&self) -> bool {
         matches!(self, Edn::Sequence(_) | Edn::Map(_))
     }
 
-    /// Whether a form is this one or somewhere in it.
+    /// Returns whether this form equals `form` or contains it at any depth.
     pub(crate) fn holds(&self, form: &Edn<'_>) -> bool {
         self == form
             || match self {
@@ -66,12 +64,12 @@ impl<'a> Edn<'a> {
             }
     }
 
-    /// Whether it is a name of a step or kind, which is a keyword, and in JSON a string.
+    /// Returns whether this is the keyword `name`, or its JSON equivalent, the string.
     pub(crate) fn is_named(&self, name: &str) -> bool {
         matches!(self, Edn::Keyword(word) | Edn::Text(word) if *word == name)
     }
 
-    /// A copy that lives as long as an arena.
+    /// Copies the form into an arena.
     pub(crate) fn copied_to<'b>(&self, arena: &'b Bump) -> Edn<'b> {
         match *self {
             Edn::Nil => Edn::Nil,
@@ -86,7 +84,8 @@ impl<'a> Edn<'a> {
             }
             Edn::Map(entries) => {
                 let entries = entries.iter();
-                let entries = entries.map(|(key, it)| (key.copied_to(arena), it.copied_to(arena)));
+                let entries =
+                    entries.map(|(key, value)| (key.copied_to(arena), value.copied_to(arena)));
                 Edn::Map(arena.alloc_slice_fill_iter(entries))
             }
         }
@@ -115,7 +114,7 @@ impl fmt::Display for Edn<'_> {
     }
 }
 
-/// A string with the escapes that a reader of EDN knows.
+/// Writes a string with EDN escapes.
 fn quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     f.write_char('"')?;
     for letter in text.chars() {
@@ -131,43 +130,43 @@ fn quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     f.write_char('"')
 }
 
-/// How events are written.
+/// The syntax of a file's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notation {
     Edn,
     Json,
-    /// One a line, see [`super::jepsen_log`]; its values are EDN.
+    /// One event per line, with EDN values; see [`super::jepsen_log`].
     Log,
 }
 
-/// What is wrong with a part of a file.
+/// A syntax error in a block of input.
 #[derive(Debug)]
-pub(crate) struct Wrong {
-    /// How many bytes stand before it.
+pub(crate) struct SyntaxError {
+    /// The byte offset in the block.
     pub(crate) at: usize,
     pub(crate) what: String,
 }
 
-/// What was read, or what is wrong. The mistake is boxed because nearly nothing has one.
-pub(crate) type Parsed<T> = Result<T, Box<Wrong>>;
+/// The result of parsing. The error is boxed to keep the common case small.
+pub(crate) type ParseResult<T> = Result<T, Box<SyntaxError>>;
 
-pub(crate) fn wrong<T>(at: usize, what: impl Into<String>) -> Parsed<T> {
-    Err(Box::new(Wrong { at, what: what.into() }))
+pub(crate) fn malformed<T>(at: usize, what: impl Into<String>) -> ParseResult<T> {
+    Err(Box::new(SyntaxError { at, what: what.into() }))
 }
 
 #[cold]
-fn unclosed(opened: usize, closing: u8) -> Box<Wrong> {
+fn unclosed(opened: usize, closing: u8) -> Box<SyntaxError> {
     let closing = char::from(closing);
     let what = format!("this bracket is not closed: the file ends before its '{closing}'");
-    Box::new(Wrong { at: opened, what })
+    Box::new(SyntaxError { at: opened, what })
 }
 
-/// What a byte is: it ends a word, it is space, or a comment or a dropped form may begin with it.
+/// Byte classes: ends a token, is whitespace, may start a comment or a discarded form.
 const ENDS: u8 = 1;
 const SPACE: u8 = 2;
-const REMARK: u8 = 4;
+const MAY_SKIP: u8 = 4;
 
-/// What each byte is. A look at a table takes no longer for the one byte than for the other.
+/// Builds the table of byte classes. A table lookup avoids branches in the hot loop.
 const fn kinds() -> [u8; 256] {
     let mut kinds = [0; 256];
     let (spaces, marks) = (b" ,\n\t\r\x0c", b"[](){}\";");
@@ -181,94 +180,94 @@ const fn kinds() -> [u8; 256] {
         kinds[spaces[index] as usize] = ENDS | SPACE;
         index += 1;
     }
-    kinds[b';' as usize] |= REMARK;
-    kinds[b'#' as usize] |= REMARK;
+    kinds[b';' as usize] |= MAY_SKIP;
+    kinds[b'#' as usize] |= MAY_SKIP;
     kinds
 }
 
 static KINDS: [u8; 256] = kinds();
 
-/// Reads the forms of a part of a file, one after the other.
+/// A parser for the forms in a block of input.
 pub(crate) struct Parser<'b> {
     bytes: &'b [u8],
     at: usize,
-    /// Where the parts of forms are.
+    /// Holds the items of collections.
     arena: &'b Bump,
-    /// How many forms are being read, one inside the other.
+    /// The current nesting depth.
     depth: usize,
-    /// Whether it looked for a byte behind the last one, so that a longer part may be read otherwise.
-    is_out: bool,
+    /// Whether the parser reached the end of the block, so that more input could change the result.
+    hit_end: bool,
 }
 
 impl<'b> Parser<'b> {
     pub(crate) fn new(bytes: &'b [u8], arena: &'b Bump) -> Self {
-        Parser { bytes, at: 0, arena, depth: 0, is_out: false }
+        Parser { bytes, at: 0, arena, depth: 0, hit_end: false }
     }
 
-    /// Where the parts of its forms are.
     pub(crate) fn arena(&self) -> &'b Bump {
         self.arena
     }
 
-    /// How many bytes were read.
+    /// Returns the number of bytes consumed.
     pub(crate) fn at(&self) -> usize {
         self.at
     }
 
-    /// Takes the next byte, which was looked at.
+    /// Consumes the byte that [`Parser::skip_space`] returned.
     pub(crate) fn skip_byte(&mut self) {
         self.at += 1;
     }
 
-    /// Goes back to a place where it was.
+    /// Rewinds to an earlier offset.
     pub(crate) fn go_back(&mut self, at: usize) {
         self.at = at;
     }
 
-    /// The text from a place on.
+    /// Returns the input consumed since an offset.
     pub(crate) fn text_since(&self, at: usize) -> &'b [u8] {
         &self.bytes[at..self.at]
     }
 
-    /// Whether what was read so far may be read otherwise if more bytes follow.
-    pub(crate) fn is_out(&self) -> bool {
-        self.is_out
+    pub(crate) fn hit_end(&self) -> bool {
+        self.hit_end
     }
 
-    /// Skips spaces, comments and dropped forms; gives the byte behind them.
+    /// Skips whitespace, comments and discarded forms. Returns the next byte without consuming it.
     #[inline]
-    pub(crate) fn skip_space(&mut self) -> Parsed<Option<u8>> {
+    pub(crate) fn skip_space(&mut self) -> ParseResult<Option<u8>> {
         while let Some(byte) = self.bytes.get(self.at) {
             let kind = KINDS[usize::from(*byte)];
             if kind & SPACE != 0 {
                 self.at += 1;
-            } else if kind & REMARK == 0 || !self.skip_remark()? {
+            } else if kind & MAY_SKIP == 0 || !self.skip_ignored()? {
                 return Ok(Some(*byte));
             }
         }
-        self.is_out = true;
+        self.hit_end = true;
         Ok(None)
     }
 
-    /// Skips a comment or a dropped form; says whether there was one.
-    fn skip_remark(&mut self) -> Parsed<bool> {
+    /// Skips a comment or a discarded form, and returns whether there was one.
+    fn skip_ignored(&mut self) -> ParseResult<bool> {
         let rest = &self.bytes[self.at..];
         match rest {
-            [b';', ..] => self.at += rest.iter().position(|it| *it == b'\n').unwrap_or(rest.len()),
+            [b';', ..] => {
+                self.at += rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len())
+            }
             [b'#', b'_', ..] => {
                 self.at += 2;
                 self.inside(Parser::form)?;
             }
             _ => {
-                self.is_out |= rest.len() < 2;
+                self.hit_end |= rest.len() < 2;
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
-    /// The next form, which must be there.
-    pub(crate) fn form(&mut self) -> Parsed<Edn<'b>> {
+    /// Parses the next form. The end of the input is an error.
+    pub(crate) fn form(&mut self) -> ParseResult<Edn<'b>> {
         match self.skip_space()? {
             Some(b'0'..=b'9' | b'-') => match self.number() {
                 Some(number) => Ok(Edn::Int(number)),
@@ -279,13 +278,13 @@ impl<'b> Parser<'b> {
         }
     }
 
-    /// Reads what stands inside another form.
+    /// Runs `read` one nesting level deeper.
     #[inline]
-    fn inside<T>(&mut self, read: impl FnOnce(&mut Self) -> Parsed<T>) -> Parsed<T> {
+    fn inside<T>(&mut self, read: impl FnOnce(&mut Self) -> ParseResult<T>) -> ParseResult<T> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             let what = format!("brackets are nested deeper than {DEPTH_MAX} levels");
-            return wrong(self.at, what);
+            return malformed(self.at, what);
         }
         let read = read(self)?;
         self.depth -= 1;
@@ -293,9 +292,9 @@ impl<'b> Parser<'b> {
     }
 
     #[inline]
-    fn form_with_parts(&mut self, next: Option<u8>) -> Parsed<Edn<'b>> {
+    fn form_with_parts(&mut self, next: Option<u8>) -> ParseResult<Edn<'b>> {
         match next {
-            None => wrong(self.at, "the file ends in the middle of a value"),
+            None => malformed(self.at, "the file ends in the middle of a value"),
             Some(b'[') => Ok(Edn::Sequence(self.forms(b']')?)),
             Some(b'(') => Ok(Edn::Sequence(self.forms(b')')?)),
             Some(b'{') => {
@@ -310,36 +309,37 @@ impl<'b> Parser<'b> {
             Some(b'"') => self.text(),
             Some(b'#') => self.dispatch(),
             Some(b'\'' | b'^' | b'`' | b'~' | b'@') => {
-                wrong(self.at, "expected data, got a character of Clojure code")
+                malformed(self.at, "expected data, got a character of Clojure code")
             }
             Some(b']' | b')' | b'}') => {
-                wrong(self.at, "this closing bracket has no opening bracket")
+                malformed(self.at, "this closing bracket has no opening bracket")
             }
             Some(_) => self.word(),
         }
     }
 
-    /// Reads a map, whose bracket is next: its keys with `key`, and whatever belongs to each with `value`.
+    /// Parses the map that starts at the next byte, calling `key` and `value` for each entry.
     pub(crate) fn entries<K>(
         &mut self,
-        mut key: impl FnMut(&mut Self) -> Parsed<K>,
-        mut value: impl FnMut(&mut Self, K) -> Parsed<()>,
-    ) -> Parsed<()> {
+        mut key: impl FnMut(&mut Self) -> ParseResult<K>,
+        mut value: impl FnMut(&mut Self, K) -> ParseResult<()>,
+    ) -> ParseResult<()> {
         let opened = self.at;
         self.at += 1;
         while !self.is_closed(b'}', opened)? {
             let key = key(self)?;
             if self.is_closed(b'}', opened)? {
-                return wrong(opened, "expected a value for each key of this map");
+                return malformed(opened, "expected a value for each key of this map");
             }
             value(self, key)?;
         }
         Ok(())
     }
 
-    /// The key of an entry, if it is a plain keyword or string; else it is read and is nothing.
+    /// Parses a map key. Returns its name if it is a plain keyword or string, and otherwise an
+    /// empty name.
     #[inline]
-    pub(crate) fn name(&mut self) -> Parsed<&'b [u8]> {
+    pub(crate) fn name(&mut self) -> ParseResult<&'b [u8]> {
         let begin = self.at;
         match self.bytes[begin] {
             b':' => {
@@ -351,7 +351,7 @@ impl<'b> Parser<'b> {
             }
             b'"' => {
                 let rest = &self.bytes[begin + 1..];
-                if let Some(end) = rest.iter().position(|it| matches!(it, b'"' | b'\\'))
+                if let Some(end) = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))
                     && rest[end] == b'"'
                 {
                     self.at += end + 2;
@@ -364,14 +364,14 @@ impl<'b> Parser<'b> {
         Ok(b"")
     }
 
-    /// Reads the tags of a form.
-    pub(crate) fn skip_tags(&mut self) -> Parsed<Option<u8>> {
+    /// Skips any tags, and returns the next byte.
+    pub(crate) fn skip_tags(&mut self) -> ParseResult<Option<u8>> {
         loop {
             let next = self.skip_space()?;
             if next != Some(b'#') {
                 return Ok(next);
             }
-            // Of a map of keywords of one namespace, too.
+            // This includes the prefix of a namespaced map, `#:ns{...}`.
             let is_tag =
                 matches!(self.bytes.get(self.at + 1), Some(b':' | b'a'..=b'z' | b'A'..=b'Z'));
             if !is_tag {
@@ -382,16 +382,16 @@ impl<'b> Parser<'b> {
         }
     }
 
-    /// Whether the next thing is a closing bracket, which is taken.
+    /// Consumes the closing bracket if it is next, and returns whether it was.
     #[inline]
-    fn is_closed(&mut self, closing: u8, opened: usize) -> Parsed<bool> {
+    fn is_closed(&mut self, closing: u8, opened: usize) -> ParseResult<bool> {
         let next = self.skip_space()?.ok_or_else(|| unclosed(opened, closing))?;
         self.at += usize::from(next == closing);
         Ok(next == closing)
     }
 
-    /// The forms up to a closing bracket; the opening one is next.
-    fn forms(&mut self, closing: u8) -> Parsed<&'b mut [Edn<'b>]> {
+    /// Parses the sequence that starts at the next byte.
+    fn forms(&mut self, closing: u8) -> ParseResult<&'b mut [Edn<'b>]> {
         let opened = self.at;
         self.at += 1;
         let mut forms = BumpVec::with_capacity_in(PARTS, self.arena);
@@ -405,9 +405,10 @@ impl<'b> Parser<'b> {
         Ok(forms.into_bump_slice_mut())
     }
 
-    /// What follows a `#`: a set, or a tag and its form. `#_` is space and has been skipped.
-    fn dispatch(&mut self) -> Parsed<Edn<'b>> {
-        let place = self.at;
+    /// Parses a form that starts with `#`: a set, a symbolic value, or a tagged form. `#_` was
+    /// already skipped.
+    fn dispatch(&mut self) -> ParseResult<Edn<'b>> {
+        let position = self.at;
         self.at += 1;
         match self.peek() {
             Some(b'{') => {
@@ -420,26 +421,26 @@ impl<'b> Parser<'b> {
                 self.at += 1;
                 match self.peek() {
                     Some(b'A'..=b'Z' | b'-') => self.word(),
-                    _ => wrong(place, "expected ##Inf, ##-Inf or ##NaN"),
+                    _ => malformed(position, "expected ##Inf, ##-Inf or ##NaN"),
                 }
             }
             Some(b':' | b'a'..=b'z' | b'A'..=b'Z') => {
                 self.bytes_of_word();
                 self.form()
             }
-            _ => wrong(place, "expected a set or a tag after '#'"),
+            _ => malformed(position, "expected a set or a tag after '#'"),
         }
     }
 
-    fn text(&mut self) -> Parsed<Edn<'b>> {
+    fn text(&mut self) -> ParseResult<Edn<'b>> {
         let opened = self.at;
         self.at += 1;
         let mut escaped = BumpVec::new_in(self.arena);
         loop {
             let rest = &self.bytes[self.at..];
-            let Some(end) = rest.iter().position(|it| matches!(it, b'"' | b'\\')) else {
-                self.is_out = true;
-                return wrong(opened, "this string is not closed");
+            let Some(end) = rest.iter().position(|byte| matches!(byte, b'"' | b'\\')) else {
+                self.hit_end = true;
+                return malformed(opened, "this string is not closed");
             };
             self.at += end + 1;
             let is_end = rest[end] == b'"';
@@ -451,19 +452,19 @@ impl<'b> Parser<'b> {
                     if escaped.is_empty() { &rest[..end] } else { escaped.into_bump_slice() };
                 return match std::str::from_utf8(bytes) {
                     Ok(text) => Ok(Edn::Text(text)),
-                    Err(_) => wrong(opened, "expected UTF-8 in this string"),
+                    Err(_) => malformed(opened, "expected UTF-8 in this string"),
                 };
             }
             escaped.extend_from_slice(self.escape()?.encode_utf8(&mut [0; 4]).as_bytes());
         }
     }
 
-    /// The character of an escape, of which the backslash was taken.
-    fn escape(&mut self) -> Parsed<char> {
+    /// Parses an escape sequence after its backslash.
+    fn escape(&mut self) -> ParseResult<char> {
         let at = self.at - 1;
         let expected = || {
             let what = "expected one of \\n \\t \\r \\b \\f \\\\ \\\" \\uXXXX".to_string();
-            Box::new(Wrong { at, what })
+            Box::new(SyntaxError { at, what })
         };
         let byte = self.peek().ok_or_else(expected)?;
         self.at += 1;
@@ -482,14 +483,14 @@ impl<'b> Parser<'b> {
                 let second = if has_second { self.code_unit() } else { None };
                 match char::decode_utf16([first].into_iter().chain(second)).next() {
                     Some(Ok(character)) => character,
-                    _ => return wrong(at, "expected both halves of a UTF-16 surrogate pair"),
+                    _ => return malformed(at, "expected both halves of a UTF-16 surrogate pair"),
                 }
             }
             _ => return Err(expected()),
         })
     }
 
-    /// Four hexadecimal digits.
+    /// Parses four hexadecimal digits.
     fn code_unit(&mut self) -> Option<u16> {
         (0..4).try_fold(0, |code, _| {
             let digit = char::from(self.peek()?).to_digit(16)?;
@@ -498,14 +499,15 @@ impl<'b> Parser<'b> {
         })
     }
 
-    /// Takes the next byte if it is this one.
+    /// Consumes the next byte if it equals `byte`.
     fn take(&mut self, byte: u8) -> bool {
         let is_next = self.peek() == Some(byte);
         self.at += usize::from(is_next);
         is_next
     }
 
-    /// The next word, if it is a number of at most eighteen digits, as nearly all are.
+    /// The fast path for integers of up to 18 characters. Consumes nothing if the next token is
+    /// something else.
     #[inline]
     fn number(&mut self) -> Option<i64> {
         let rest = &self.bytes[self.at..];
@@ -522,25 +524,25 @@ impl<'b> Parser<'b> {
         if end == sign || next.is_some_and(|byte| KINDS[usize::from(*byte)] & ENDS == 0) {
             return None;
         }
-        self.is_out |= next.is_none();
+        self.hit_end |= next.is_none();
         self.at += end;
         Some(if sign == 1 { -number } else { number })
     }
 
     #[inline]
-    fn keyword(&mut self) -> Parsed<Edn<'b>> {
+    fn keyword(&mut self) -> ParseResult<Edn<'b>> {
         let at = self.at;
         match std::str::from_utf8(&self.bytes_of_word()[1..]) {
-            Ok("") => wrong(at, "expected a keyword, got ':'"),
+            Ok("") => malformed(at, "expected a keyword, got ':'"),
             Ok(name) => Ok(Edn::Keyword(name)),
-            Err(_) => wrong(at, "expected UTF-8 in this word"),
+            Err(_) => malformed(at, "expected UTF-8 in this word"),
         }
     }
 
-    fn word(&mut self) -> Parsed<Edn<'b>> {
+    fn word(&mut self) -> ParseResult<Edn<'b>> {
         let at = self.at;
         let Ok(word) = std::str::from_utf8(self.bytes_of_word()) else {
-            return wrong(at, "expected UTF-8 in this word");
+            return malformed(at, "expected UTF-8 in this word");
         };
         Ok(match word {
             "nil" => Edn::Nil,
@@ -553,11 +555,11 @@ impl<'b> Parser<'b> {
         })
     }
 
-    /// Takes a word up to what ends it.
+    /// Consumes one token.
     #[inline]
     fn bytes_of_word(&mut self) -> &'b [u8] {
         let begin = self.at;
-        // A character may be one of the bytes that otherwise end a word.
+        // A character literal such as `\(` may contain a delimiter.
         if self.bytes[begin] == b'\\' {
             self.at = self.bytes.len().min(begin + 2);
         }
@@ -565,13 +567,13 @@ impl<'b> Parser<'b> {
         while self.bytes.get(self.at).is_some_and(is_word) {
             self.at += 1;
         }
-        self.is_out |= self.at == self.bytes.len();
+        self.hit_end |= self.at == self.bytes.len();
         &self.bytes[begin..self.at]
     }
 
     fn peek(&mut self) -> Option<u8> {
         let byte = self.bytes.get(self.at).copied();
-        self.is_out |= byte.is_none();
+        self.hit_end |= byte.is_none();
         byte
     }
 }

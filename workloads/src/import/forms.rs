@@ -1,60 +1,60 @@
-//! The forms of a file, one after the other or out of the one vector or list that the file is, with the
-//! line and column of whatever is wrong.
+//! Streams the top-level forms of an EDN or JSON file, with their positions. The forms may be
+//! wrapped in one vector or list.
 //!
-//! It holds no more of the file than a block of it. A form that ends behind what was read so far is read
-//! again once there is more of it.
+//! Only one block of the file is in memory. A form that crosses the end of the block is parsed
+//! again after more is read.
 
 use std::io::{BufRead, Read};
 
 use bumpalo::Bump;
 
-use super::edn::{self, Edn, Notation, Parsed, Parser};
+use super::edn::{self, Edn, Notation, ParseResult, Parser};
 use super::events::shortened;
 use super::json;
 use crate::history::HistoryError;
 
-/// The bytes of one form, at most, with the space before it. The longest events are transactions of some
-/// thousand steps; a form without end would fill the memory.
+/// The maximum size of a form in bytes, including preceding whitespace. It bounds memory use for an
+/// unterminated form. The longest real events are transactions of a few thousand steps.
 const FORM_MAX: usize = 4 << 20;
 
-/// How much is read at once, at least. A block stays in the cache of a core.
+/// The minimum read size, chosen to fit into a core's cache.
 const BLOCK: usize = 1 << 17;
 
-/// Where a form begins.
+/// A position in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
-    /// Counted from one.
+pub(crate) struct Position {
+    /// Starts at 1.
     pub(crate) line: u64,
-    /// In bytes, counted from one.
+    /// In bytes; starts at 1.
     pub(crate) column: usize,
 }
 
-impl Place {
-    pub(crate) fn wrong(self, what: String) -> HistoryError {
+impl Position {
+    pub(crate) fn malformed(self, what: String) -> HistoryError {
         HistoryError::at_column(self.line, self.column, what)
     }
 
-    /// The place behind these bytes, which begin at this one.
-    pub(crate) fn behind(self, bytes: &[u8]) -> Place {
-        // So few bytes at a time that their count fits into a byte, which is much faster.
-        let count = |part: &[u8]| part.iter().map(|byte| u8::from(*byte == b'\n')).sum::<u8>();
-        match bytes.chunks(255).map(|part| usize::from(count(part))).sum::<usize>() {
-            0 => Place { column: self.column + bytes.len(), ..self },
+    /// Returns the position after `bytes`, which start at this position.
+    pub(crate) fn advance(self, bytes: &[u8]) -> Position {
+        // Counting in chunks whose sum fits into a byte is much faster.
+        let count = |chunk: &[u8]| chunk.iter().map(|byte| u8::from(*byte == b'\n')).sum::<u8>();
+        match bytes.chunks(255).map(|chunk| usize::from(count(chunk))).sum::<usize>() {
+            0 => Position { column: self.column + bytes.len(), ..self },
             lines => {
                 let last = bytes.iter().rposition(|byte| *byte == b'\n').unwrap_or_default();
-                Place { line: self.line + lines as u64, column: bytes.len() - last }
+                Position { line: self.line + lines as u64, column: bytes.len() - last }
             }
         }
     }
 }
 
-/// What stands where an event is expected.
+/// A top-level form.
 pub(crate) enum Form<'a> {
     Event(&'a Event<'a>),
     Other(Edn<'a>),
 }
 
-/// One event, as it is written.
+/// The fields of one event.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Event<'a> {
     pub(crate) process: Option<Edn<'a>>,
@@ -66,26 +66,26 @@ pub(crate) struct Event<'a> {
     pub(crate) time: Option<Edn<'a>>,
     pub(crate) index: Option<Edn<'a>>,
     pub(crate) is_final: Option<Edn<'a>>,
-    /// The two times of a line that stands for a whole operation.
+    /// The start and end time of a line that holds a whole operation.
     pub(crate) start: Option<Edn<'a>>,
     pub(crate) end: Option<Edn<'a>>,
-    /// Another name for the time, whose unit is not known.
+    /// A time in a field other than `:time`, so its unit is unknown.
     pub(crate) timestamp: Option<Edn<'a>>,
     /// Whether a field such as `:success` is false.
     pub(crate) is_denied: bool,
-    /// Another name for the process.
+    /// The process, from a field such as `:client` or `:thread`.
     pub(crate) client: Option<Edn<'a>>,
-    /// The names of the first two unknown fields that have numbers or times.
+    /// The names of the first two unknown fields that hold numbers or times.
     pub(crate) unknown_numbers: [Option<&'a [u8]>; 2],
-    pub(crate) consumed: Consumed<'a>,
-    /// The texts of the value and of the key.
+    pub(crate) consumer: ConsumerFields<'a>,
+    /// The source text of the value and the key.
     pub(crate) value_text: &'a [u8],
     pub(crate) key_text: &'a [u8],
 }
 
-/// What events of logs say in fields that no other model has, see [`super::models`].
+/// The event fields that only logs use.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Consumed<'a> {
+pub(crate) struct ConsumerFields<'a> {
     /// `:seek-to-beginning?` of an assignment.
     pub(crate) from_beginning: bool,
     /// `:rebalance-log`.
@@ -93,8 +93,8 @@ pub(crate) struct Consumed<'a> {
 }
 
 impl<'a> Form<'a> {
-    /// Reads a map with names of an event, or whatever else is there.
-    fn read(parser: &mut Parser<'a>) -> Parsed<Self> {
+    /// Parses the next form, as an event if it is a map with event fields.
+    fn read(parser: &mut Parser<'a>) -> ParseResult<Self> {
         let begin = parser.at();
         if parser.skip_tags()? == Some(b'{') {
             let event = parser.arena().alloc(Event::default());
@@ -112,7 +112,8 @@ impl<'a> Form<'a> {
     }
 }
 
-/// Names of the times of invocation, completion and event, and of the client, in lower case and without `-` and `_`.
+/// Recognized field names for start time, end time, event time and client, in lower case and
+/// without `-` and `_`.
 const STARTS: [&str; 8] =
     ["start", "starttime", "begin", "call", "calltime", "invoke", "invoked", "invoketime"];
 const ENDS: [&str; 8] =
@@ -121,7 +122,7 @@ const TIMES: [&str; 5] = ["timestamp", "ts", "timens", "timeus", "timems"];
 const CLIENTS: [&str; 8] =
     ["client", "clientid", "thread", "threadid", "worker", "workerid", "session", "sessionid"];
 
-/// Whether a field of this name, in an event or in an answer, says if the operation was done.
+/// Returns whether a field with this name, in an event or a response, is a success flag.
 pub(crate) fn is_status(name: &[u8]) -> bool {
     const NAMES: [&str; 8] =
         ["ok", "success", "succeeded", "applied", "swapped", "acquired", "result", "output"];
@@ -130,7 +131,7 @@ pub(crate) fn is_status(name: &[u8]) -> bool {
 }
 
 impl<'a> Event<'a> {
-    /// Takes a field, whose value has this text and stands `at` so many bytes.
+    /// Stores a field. `text` is the source of its value, at byte offset `at`.
     #[inline]
     pub(crate) fn put(
         &mut self,
@@ -138,7 +139,7 @@ impl<'a> Event<'a> {
         form: Edn<'a>,
         text: &'a [u8],
         at: usize,
-    ) -> Parsed<()> {
+    ) -> ParseResult<()> {
         let field = match name {
             b"process" => &mut self.process,
             b"type" => &mut self.kind,
@@ -156,9 +157,9 @@ impl<'a> Event<'a> {
                 &mut self.key
             }
             b"final?" | b"final" => &mut self.is_final,
-            b"rebalance-log" => &mut self.consumed.rebalances,
+            b"rebalance-log" => &mut self.consumer.rebalances,
             b"seek-to-beginning?" => {
-                self.consumed.from_beginning = form == Edn::Bool(true);
+                self.consumer.from_beginning = form == Edn::Bool(true);
                 return Ok(());
             }
             _ => {
@@ -168,11 +169,11 @@ impl<'a> Event<'a> {
         };
         match field.replace(form) {
             None => Ok(()),
-            Some(_) => edn::wrong(at, "expected each key of an event only once"),
+            Some(_) => edn::malformed(at, "expected each key of an event only once"),
         }
     }
 
-    /// Takes a field that Jepsen does not have.
+    /// Interprets a field that Jepsen does not define.
     fn put_other(&mut self, name: &'a [u8], form: Edn<'a>) {
         if form == Edn::Nil || form.has_parts() {
             return;
@@ -198,12 +199,12 @@ impl<'a> Event<'a> {
         }
     }
 
-    /// The time of the event under any of its names.
+    /// Returns the event's time, from any recognized field.
     pub(crate) fn moment(&self) -> Option<Edn<'a>> {
         self.time.or(self.timestamp)
     }
 
-    /// Whether the map had any of the fields that make an event.
+    /// Returns whether the map has any field that identifies an event.
     pub(crate) fn is_event(&self) -> bool {
         self.process.is_some() || self.kind.is_some() || self.function.is_some()
     }
@@ -212,12 +213,12 @@ impl<'a> Event<'a> {
         self.kind.is_some_and(|kind| kind.is_named("invoke"))
     }
 
-    /// Its process, unless it names none.
+    /// Returns the event's process, from any recognized field.
     pub(crate) fn process(&self) -> Option<Edn<'a>> {
         self.process.filter(|process| *process != Edn::Nil).or(self.client)
     }
 
-    /// A copy that lives as long as an arena.
+    /// Copies the event into an arena.
     pub(crate) fn copied_to<'b>(&self, arena: &'b Bump) -> Event<'b> {
         let copy = |form: Option<Edn<'_>>| form.map(|form| form.copied_to(arena));
         let bytes = |text: &[u8]| &*arena.alloc_slice_copy(text);
@@ -237,13 +238,16 @@ impl<'a> Event<'a> {
             is_denied: self.is_denied,
             client: copy(self.client),
             unknown_numbers: self.unknown_numbers.map(|name| name.map(bytes)),
-            consumed: Consumed { rebalances: copy(self.consumed.rebalances), ..self.consumed },
+            consumer: ConsumerFields {
+                rebalances: copy(self.consumer.rebalances),
+                ..self.consumer
+            },
             value_text: bytes(self.value_text),
             key_text: bytes(self.key_text),
         }
     }
 
-    /// The event without what its readers do not know, for a message.
+    /// Formats the event's main fields for a message.
     pub(crate) fn shown(&self) -> String {
         let fields = [
             ("process", self.process),
@@ -252,199 +256,204 @@ impl<'a> Event<'a> {
             ("key", self.key),
             ("value", self.value),
         ];
-        let entries = fields.into_iter().filter_map(|(name, it)| Some((Edn::Keyword(name), it?)));
+        let entries =
+            fields.into_iter().filter_map(|(name, form)| Some((Edn::Keyword(name), form?)));
         let entries: Vec<(Edn<'_>, Edn<'_>)> = entries.collect();
         shortened(&Edn::Map(&entries))
     }
 }
 
-/// The part of a file that is being read.
+/// The parser's location in the file's structure.
 #[derive(Clone, Copy)]
-enum Part {
+enum Section {
     Beginning,
-    /// Forms one after the other.
+    /// In a file of unwrapped forms.
     Plain,
-    /// The inside of the vector or list that the file is.
+    /// Inside the vector or list that wraps all forms.
     Enclosed {
         closing: u8,
-        opened: Place,
+        opened: Position,
     },
-    /// What is behind that.
+    /// After the closing bracket.
     Over,
 }
 
-/// What comes next.
-enum Next<'a> {
-    /// Nothing; the file ends.
+/// The next top-level token.
+enum Token<'a> {
+    /// The end of the file.
     End,
-    /// The bracket that encloses everything.
+    /// The bracket that wraps all forms.
     Opening(u8),
     Closing,
-    /// Something behind the last bracket.
+    /// Unexpected input after the closing bracket.
     Surplus,
     Form(Form<'a>),
 }
 
-/// What was read at the beginning of some bytes.
-struct Step<'a> {
-    /// Where it begins, and what it is.
-    next: Parsed<(usize, Next<'a>)>,
+/// The result of parsing one top-level token.
+struct ParseStep<'a> {
+    /// The token and its offset.
+    next: ParseResult<(usize, Token<'a>)>,
     end: usize,
-    /// Whether more bytes could change it.
-    is_out: bool,
+    /// Whether the parser reached the end of the block, so that more input could change the result.
+    hit_end: bool,
 }
 
-impl<'a> Step<'a> {
-    fn read(bytes: &'a [u8], notation: Notation, part: Part, arena: &'a Bump) -> Self {
+impl<'a> ParseStep<'a> {
+    fn read(bytes: &'a [u8], notation: Notation, section: Section, arena: &'a Bump) -> Self {
         if notation == Notation::Json {
             let mut parser = json::Parser::new(bytes, arena);
             let (byte, begin) = (parser.skip_space(), parser.at);
-            let next = match Next::without_form(byte, part) {
+            let next = match Token::without_form(byte, section) {
                 Some(next) => {
                     parser.at += usize::from(next.is_bracket());
                     Ok(next)
                 }
-                None => parser.event().map(Next::Form),
+                None => parser.event().map(Token::Form),
             };
             let next = next.map(|next| (begin, next));
-            return Step { next, end: parser.at, is_out: parser.is_out };
+            return ParseStep { next, end: parser.at, hit_end: parser.hit_end };
         }
         let mut parser = Parser::new(bytes, arena);
         let next = parser.skip_space().and_then(|byte| {
             let begin = parser.at();
-            match Next::without_form(byte, part) {
+            match Token::without_form(byte, section) {
                 Some(next) => {
                     if next.is_bracket() {
                         parser.skip_byte();
                     }
                     Ok((begin, next))
                 }
-                None => Ok((begin, Next::Form(Form::read(&mut parser)?))),
+                None => Ok((begin, Token::Form(Form::read(&mut parser)?))),
             }
         });
-        Step { next, end: parser.at(), is_out: parser.is_out() }
+        ParseStep { next, end: parser.at(), hit_end: parser.hit_end() }
     }
 }
 
-impl Next<'_> {
-    /// What begins with a byte, unless that is a form.
-    fn without_form(byte: Option<u8>, part: Part) -> Option<Self> {
-        match (byte, part) {
-            (None, _) => Some(Next::End),
-            (Some(_), Part::Over) => Some(Next::Surplus),
-            (Some(bracket @ (b'[' | b'(')), Part::Beginning) => Some(Next::Opening(bracket)),
-            (Some(byte), Part::Enclosed { closing, .. }) if byte == closing => Some(Next::Closing),
+impl Token<'_> {
+    /// Returns the token that starts with `byte`, or `None` if a form starts there.
+    fn without_form(byte: Option<u8>, section: Section) -> Option<Self> {
+        match (byte, section) {
+            (None, _) => Some(Token::End),
+            (Some(_), Section::Over) => Some(Token::Surplus),
+            (Some(bracket @ (b'[' | b'(')), Section::Beginning) => Some(Token::Opening(bracket)),
+            (Some(byte), Section::Enclosed { closing, .. }) if byte == closing => {
+                Some(Token::Closing)
+            }
             (Some(_), _) => None,
         }
     }
 
     fn is_bracket(&self) -> bool {
-        matches!(self, Next::Opening(_) | Next::Closing)
+        matches!(self, Token::Opening(_) | Token::Closing)
     }
 }
 
-/// What there was in a file.
-pub(crate) struct Ended {
-    /// Whether the forms stood in one vector or list.
+/// Facts about a file that are known at its end.
+pub(crate) struct FileEnd {
+    /// Whether the forms were wrapped in one vector or list.
     pub(crate) are_enclosed: bool,
-    /// That the file ends in the middle of a form, or of the vector or list.
+    /// The error if the file ends inside a form or inside the wrapping brackets.
     pub(crate) cut_off: Option<HistoryError>,
 }
 
-/// Gives away each form of a file with its place, one after the other.
+/// Calls `emit` for each top-level form.
 pub(crate) fn each(
     input: impl BufRead,
     notation: Notation,
-    give: impl FnMut(Place, Form<'_>) -> Result<(), HistoryError>,
-) -> Result<Ended, HistoryError> {
-    each_of(Text::new(input, BLOCK), notation, give)
+    emit: impl FnMut(Position, Form<'_>) -> Result<(), HistoryError>,
+) -> Result<FileEnd, HistoryError> {
+    each_of(Buffer::new(input, BLOCK), notation, emit)
 }
 
 fn each_of(
-    mut text: Text<impl BufRead>,
+    mut text: Buffer<impl BufRead>,
     notation: Notation,
-    mut give: impl FnMut(Place, Form<'_>) -> Result<(), HistoryError>,
-) -> Result<Ended, HistoryError> {
+    mut emit: impl FnMut(Position, Form<'_>) -> Result<(), HistoryError>,
+) -> Result<FileEnd, HistoryError> {
     let mut arena = Bump::new();
-    let mut part = Part::Beginning;
+    let mut section = Section::Beginning;
     loop {
         arena.reset();
         let bytes = &text.bytes[text.begin..];
-        let Step { next, end, is_out } = Step::read(bytes, notation, part, &arena);
-        let is_cut = is_out && !text.is_last;
+        let ParseStep { next, end, hit_end } = ParseStep::read(bytes, notation, section, &arena);
+        let is_cut = hit_end && !text.is_last;
         if end > FORM_MAX || is_cut && bytes.len() > FORM_MAX {
-            return Err(text.at.wrong(format!("one value is longer than {FORM_MAX} bytes")));
+            return Err(text.at.malformed(format!("one value is longer than {FORM_MAX} bytes")));
         }
         if is_cut {
             drop(next);
             text.read_more()?;
             continue;
         }
-        let wrong = |it: Box<edn::Wrong>| text.at.behind(&bytes[..it.at]).wrong(it.what);
-        let (begin, next) = match next.map_err(wrong) {
-            Err(error) if is_out => {
-                let are_enclosed = matches!(part, Part::Enclosed { .. });
-                return Ok(Ended { are_enclosed, cut_off: Some(error) });
+        let malformed = |error: Box<edn::SyntaxError>| {
+            text.at.advance(&bytes[..error.at]).malformed(error.what)
+        };
+        let (begin, next) = match next.map_err(malformed) {
+            Err(error) if hit_end => {
+                let are_enclosed = matches!(section, Section::Enclosed { .. });
+                return Ok(FileEnd { are_enclosed, cut_off: Some(error) });
             }
             next => next?,
         };
-        let place = text.at.behind(&bytes[..begin]);
-        match (next, part) {
-            (Next::End, Part::Enclosed { closing, opened }) => {
-                let error = place.wrong(format!(
+        let position = text.at.advance(&bytes[..begin]);
+        match (next, section) {
+            (Token::End, Section::Enclosed { closing, opened }) => {
+                let error = position.malformed(format!(
                     "the history is cut off: expected '{}' to close the bracket of line {}, column {}",
                     char::from(closing),
                     opened.line,
                     opened.column
                 ));
-                return Ok(Ended { are_enclosed: true, cut_off: Some(error) });
+                return Ok(FileEnd { are_enclosed: true, cut_off: Some(error) });
             }
-            (Next::End, _) => {
-                let are_enclosed = matches!(part, Part::Over);
-                return Ok(Ended { are_enclosed, cut_off: None });
+            (Token::End, _) => {
+                let are_enclosed = matches!(section, Section::Over);
+                return Ok(FileEnd { are_enclosed, cut_off: None });
             }
-            (Next::Opening(bracket), _) => {
+            (Token::Opening(bracket), _) => {
                 let closing = if bracket == b'[' { b']' } else { b')' };
-                part = Part::Enclosed { closing, opened: place };
+                section = Section::Enclosed { closing, opened: position };
             }
-            (Next::Closing, _) => part = Part::Over,
-            (Next::Surplus, _) => {
+            (Token::Closing, _) => section = Section::Over,
+            (Token::Surplus, _) => {
                 let what = "expected nothing after the end of the history";
-                return Err(place.wrong(what.to_string()));
+                return Err(position.malformed(what.to_string()));
             }
-            (Next::Form(form), _) => {
-                give(place, form)?;
-                if matches!(part, Part::Beginning) {
-                    part = Part::Plain;
+            (Token::Form(form), _) => {
+                emit(position, form)?;
+                if matches!(section, Section::Beginning) {
+                    section = Section::Plain;
                 }
             }
         }
-        text.at = place.behind(&bytes[begin..end]);
+        text.at = position.advance(&bytes[begin..end]);
         text.begin += end;
     }
 }
 
-/// What was read of a file and not given away yet.
-struct Text<R> {
+/// The input that was read but not yet parsed.
+struct Buffer<R> {
     input: R,
-    /// From `begin` on.
+    /// Unparsed from `begin` on.
     bytes: Vec<u8>,
     begin: usize,
-    /// The place of `begin`.
-    at: Place,
-    /// Whether that is all there is.
+    /// The file position of `begin`.
+    at: Position,
+    /// Whether the input is exhausted.
     is_last: bool,
-    /// How much is read at once, at least.
+    /// The minimum read size.
     block: usize,
 }
 
-impl<R: BufRead> Text<R> {
+impl<R: BufRead> Buffer<R> {
     fn new(input: R, block: usize) -> Self {
-        let at = Place { line: 1, column: 1 };
-        Text { input, bytes: Vec::new(), begin: 0, at, is_last: false, block }
+        let at = Position { line: 1, column: 1 };
+        Buffer { input, bytes: Vec::new(), begin: 0, at, is_last: false, block }
     }
 
-    /// Reads as much again as is at hand.
+    /// Doubles the buffered input, by at least one block.
     fn read_more(&mut self) -> Result<(), HistoryError> {
         self.bytes.drain(..self.begin);
         self.begin = 0;
@@ -461,19 +470,19 @@ mod tests {
 
     fn read(text: &str) -> Result<Vec<String>, String> {
         let mut all = Vec::new();
-        let give = |place: Place, form: Form<'_>| {
+        let emit = |position: Position, form: Form<'_>| {
             let Form::Other(form) = form else { panic!("no event of a history was given") };
-            all.push(format!("{}:{} {form}", place.line, place.column));
+            all.push(format!("{}:{} {form}", position.line, position.column));
             Ok(())
         };
-        match each(text.as_bytes(), Notation::Edn, give) {
-            Ok(Ended { cut_off: None, .. }) => Ok(all),
-            Ok(Ended { cut_off: Some(error), .. }) | Err(error) => Err(error.to_string()),
+        match each(text.as_bytes(), Notation::Edn, emit) {
+            Ok(FileEnd { cut_off: None, .. }) => Ok(all),
+            Ok(FileEnd { cut_off: Some(error), .. }) | Err(error) => Err(error.to_string()),
         }
     }
 
     #[test]
-    fn forms_are_read_one_by_one_or_out_of_one_vector_or_list() {
+    fn forms_are_read_in_sequence_or_from_one_vector_or_list() {
         let forms =
             "{:a 1, :b [-2 \"x\\n\\u0041\"]} ; comment\n#{nil} #inst \"now\" #_ (3 4) #_#_ 1 2 5N";
         let expected = ["1:1 {:a 1, :b [-2 \"x\\nA\"]}", "2:1 [nil]", "2:8 \"now\"", "2:38 5"];
@@ -482,13 +491,13 @@ mod tests {
         assert_eq!(read("").unwrap(), [""; 0]);
     }
 
-    /// Everything that is read of a text in blocks of a size, and how it ends.
+    /// Returns every form, and the final result, of reading `text` with a block size.
     fn in_blocks(text: &[u8], notation: Notation, block: usize) -> Vec<String> {
         let mut all = Vec::new();
-        let ended = each_of(Text::new(text, block), notation, |place, form| {
+        let ended = each_of(Buffer::new(text, block), notation, |position, form| {
             all.push(match form {
-                Form::Event(event) => format!("{place:?} {event:?}"),
-                Form::Other(form) => format!("{place:?} {form}"),
+                Form::Event(event) => format!("{position:?} {event:?}"),
+                Form::Other(form) => format!("{position:?} {form}"),
             });
             Ok(())
         });
@@ -497,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_the_size_of_blocks_nor_a_truncation_changes_what_is_read_before_it() {
+    fn block_size_and_truncation_do_not_change_earlier_forms() {
         let edn = r#"[#a/b{:f :r :value [##NaN ##-Inf -12 1.5 \a "\ud83d\ude00\n" #{2 1}]} ; c
             #_ 1 {"type" #:a{:b nil} :time 12N} 345]"#;
         let json = r#"[{"f": "r", "value": [-1.5e+2, "\ud83d\ude00é", {"b": null}], "time": 12},
@@ -511,9 +520,9 @@ mod tests {
                     whole,
                     "blocks of {length}"
                 );
-                let part = &text.as_bytes()[..length];
-                let read = in_blocks(part, notation, BLOCK);
-                assert_eq!(in_blocks(part, notation, 1), read, "the first {length} bytes");
+                let section = &text.as_bytes()[..length];
+                let read = in_blocks(section, notation, BLOCK);
+                assert_eq!(in_blocks(section, notation, 1), read, "the first {length} bytes");
                 let is_cut_off = read.last().unwrap().starts_with("Ok((true, Some(");
                 assert_eq!(is_cut_off, length < text.len(), "the first {length} bytes: {read:?}");
             }
@@ -521,7 +530,7 @@ mod tests {
     }
 
     #[test]
-    fn a_string_is_written_as_it_is_read() {
+    fn strings_round_trip() {
         let text = "a\"\\\n\t\r\u{1}\u{85}\u{e9}'";
         let written = Edn::Text(text).to_string();
         let arena = Bump::new();
@@ -530,7 +539,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_line_and_column() {
+    fn syntax_errors_have_line_and_column() {
         let errors = [
             "[{:a 1}",
             "[{:a 1} {:b",

@@ -1,5 +1,5 @@
-//! Damaged files against every reader: none may panic, and what is refused must be refused with a
-//! line that the file has. `scripts/dev/fuzz-checker.sh 600 parsers` runs as many as somebody has time for.
+//! Feeds damaged files to every reader. No reader may panic, and each error must name a line of the
+//! file. `scripts/dev/fuzz-checker.sh 600 parsers` runs this for longer.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -13,7 +13,8 @@ use crate::import::ParsedHistory;
 use crate::import::{Format, ReadOptions, open};
 use crate::seed::{Seed, Stream};
 
-/// Damages a file and reads it; whether it was refused, or what is wrong with how it was.
+/// Damages and reads one file. Returns whether it was rejected, or an error if the reader
+/// misbehaved.
 pub(crate) fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let mut bytes = whole(stream, case);
     for _ in 0..stream.random_range(0..5) {
@@ -33,27 +34,27 @@ pub(crate) fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, Stri
         }
         Ok(())
     };
-    let told = match catch_unwind(AssertUnwindSafe(read)) {
+    let error = match catch_unwind(AssertUnwindSafe(read)) {
         Err(_) => return Err(format!("a panic, format {format:?}, of:\n{}", text())),
         Ok(Ok(())) => return Ok(false),
         Ok(Err(error)) => error,
     };
     let lines = bytes.split(|byte| *byte == b'\n').count() as u64;
-    let is_clear = match &told {
+    let is_clear = match &error {
         HistoryError::Malformed { line, column, what } => {
             (1..=lines).contains(line) && *column > 0 && !what.is_empty()
         }
         _ => true,
     };
-    let told = told.to_string();
-    // The second line is the next step.
-    match is_clear && told.lines().count() <= 2 && told.chars().count() < 1000 {
+    let error = error.to_string();
+    // The second line is the help.
+    match is_clear && error.lines().count() <= 2 && error.chars().count() < 1000 {
         true => Ok(true),
-        false => Err(format!("\"{told}\" is not clear, format {format:?}, of:\n{}", text())),
+        false => Err(format!("\"{error}\" is not clear, format {format:?}, of:\n{}", text())),
     }
 }
 
-/// A file that can be read.
+/// Returns a valid file.
 fn whole(stream: &mut Stream, case: usize) -> Vec<u8> {
     let known = [FILE, LOG].into_iter().chain(FOREIGN);
     match case % 9 {
@@ -66,7 +67,9 @@ fn whole(stream: &mut Stream, case: usize) -> Vec<u8> {
                 Err(_) => file(&history).into_bytes(),
             }
         }
-        index => known.skip(index - 2).map(|it| it.as_bytes().to_vec()).next().unwrap_or_default(),
+        index => {
+            known.skip(index - 2).map(|file| file.as_bytes().to_vec()).next().unwrap_or_default()
+        }
     }
 }
 
@@ -78,18 +81,18 @@ fn damage(stream: &mut Stream, bytes: &mut Vec<u8>) {
     let mut lines: Vec<Vec<u8>> = bytes.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
     let (from, to) = (stream.random_range(0..lines.len()), stream.random_range(0..lines.len()));
     match stream.random_range(0..9) {
-        // Cut off.
+        // Truncate.
         0 => return bytes.truncate(at),
-        // Of one thing too much, too little, or in another order: an end without a beginning.
+        // Reorder, duplicate or drop a line.
         1 => lines.swap(from, to),
         2 => lines.insert(to, lines[from].clone()),
         3 => {
             lines.remove(from);
         }
-        // Another number: an id twice, or far too large.
+        // Replace a digit, to get a duplicate ID or an overflow.
         4 | 5 => {
             let digits: Vec<usize> =
-                (0..bytes.len()).filter(|it| bytes[*it].is_ascii_digit()).collect();
+                (0..bytes.len()).filter(|index| bytes[*index].is_ascii_digit()).collect();
             if digits.is_empty() {
                 return;
             }
@@ -99,7 +102,7 @@ fn damage(stream: &mut Stream, bytes: &mut Vec<u8>) {
             bytes.splice(at..=at, number.bytes());
             return;
         }
-        // Garbage.
+        // Insert random bytes.
         6 => {
             let count = stream.random_range(1..20);
             let garbage: Vec<u8> = (0..count).map(|_| stream.random_range(0..=255_u8)).collect();
@@ -110,7 +113,7 @@ fn damage(stream: &mut Stream, bytes: &mut Vec<u8>) {
             bytes[at] = b"{}[]()\"#;:\\ 0-n\n"[stream.random_range(0..16)];
             return;
         }
-        // Nested far too deep.
+        // Nest too deeply.
         _ => {
             let bracket = b"[{(\"#"[stream.random_range(0..5)];
             bytes.splice(at..at, std::iter::repeat_n(bracket, 300));
@@ -121,7 +124,7 @@ fn damage(stream: &mut Stream, bytes: &mut Vec<u8>) {
 }
 
 #[test]
-fn damaged_files_are_read_or_refused_with_a_line_and_never_more() {
+fn damaged_files_are_read_or_rejected_with_a_short_error() {
     let mut stream = Seed(20_261_121).stream("parsers");
     let mut refused = 0;
     for case in 0..6000 {

@@ -1,6 +1,6 @@
-//! Gigabytes of garbage against every reader: it must be refused after at most some megabytes, with line
-//! and column, or, where it is none, such as events of nobody, be read in little memory.
-//! `scripts/dev/prove.sh garbage` reads all of it and says how much memory that took.
+//! Feeds gigabytes of garbage to every reader. Invalid input must be rejected within a few
+//! megabytes, with line and column. Valid input without client events must be read in little
+//! memory. `scripts/dev/prove.sh garbage` reports how much.
 
 use std::io::{BufReader, Read, Write};
 
@@ -12,10 +12,10 @@ use rand::RngExt;
 /// A gibibyte.
 const LENGTH: u64 = 1 << 30;
 
-/// What any reader may take before it refuses: its longest line or form, and a buffer.
+/// The most that a reader may consume before it fails: its longest line or form, plus a buffer.
 const TAKEN_MAX: u64 = (jsonl::LINE_MAX + (1 << 20)) as u64;
 
-/// A beginning and then the same again and again, of which nothing is held.
+/// A generated stream: `head`, followed by `unit` repeated.
 struct Flood {
     head: Vec<u8>,
     unit: Vec<u8>,
@@ -31,11 +31,11 @@ impl Flood {
 impl Read for Flood {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
         let count = buffer.len().min((LENGTH - self.taken.min(LENGTH)) as usize);
-        for (place, byte) in (self.taken..).zip(&mut buffer[..count]) {
-            let place = place as usize;
-            *byte = match self.head.get(place) {
+        for (offset, byte) in (self.taken..).zip(&mut buffer[..count]) {
+            let offset = offset as usize;
+            *byte = match self.head.get(offset) {
                 Some(byte) => *byte,
-                None => self.unit[(place - self.head.len()) % self.unit.len()],
+                None => self.unit[(offset - self.head.len()) % self.unit.len()],
             };
         }
         self.taken += count as u64;
@@ -43,7 +43,7 @@ impl Read for Flood {
     }
 }
 
-/// How reading it ended, and how much of it was taken.
+/// Returns the number of operations or the error, and the number of bytes consumed.
 fn read(flood: Flood, format: Option<Format>) -> (Result<usize, String>, u64) {
     let mut input = BufReader::with_capacity(1 << 16, flood);
     let reading = ReadOptions { format, ..ReadOptions::default() };
@@ -54,7 +54,7 @@ fn read(flood: Flood, format: Option<Format>) -> (Result<usize, String>, u64) {
 const HEADER: &str = "{\"history\":1,\"workload\":\"register\",\"nodes\":3}\n";
 const EVENT: &str = "{:process 0, :type :invoke, :f :read, :value nil}\n";
 
-/// Garbage of every kind: what it is, how it begins, and how it goes on.
+/// Returns each kind of garbage: its description, its head and its repeated unit.
 fn garbage() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     let mut stream = Seed(20_261_121).stream("garbage");
     let random: Vec<u8> = (0..65_521).map(|_| stream.random_range(0..=255_u8)).collect();
@@ -95,12 +95,12 @@ fn garbage() -> Vec<(&'static str, &'static str, Vec<u8>)> {
 }
 
 #[test]
-fn a_gigabyte_of_garbage_is_refused_with_its_place_before_much_of_it_is_read() {
+fn a_gigabyte_of_garbage_is_rejected_early_with_its_position() {
     for (what, head, unit) in garbage() {
-        // Every reader is flooded in CI; the one that the first bytes choose always is.
+        // Long tests try every reader; otherwise only the detected one.
         let named = Format::ALL.map(Some).into_iter().filter(|_| long_tests::are_wanted());
         for format in [None].into_iter().chain(named) {
-            // A log may have empty lines; that it has no others is known at its end.
+            // A log may have empty lines, so only its end shows that it has no events.
             if what == "line feeds" && format == Some(Format::JepsenLog) {
                 continue;
             }
@@ -115,10 +115,9 @@ fn a_gigabyte_of_garbage_is_refused_with_its_place_before_much_of_it_is_read() {
     }
 }
 
-/// What is read to its end although nothing comes of it.
 #[test]
 #[ignore = "reads three gigabytes; see scripts/dev/prove.sh"]
-fn gigabytes_of_what_nobody_did_are_read_in_little_memory() {
+fn gigabytes_without_client_events_are_read_in_little_memory() {
     let nemesis = "{:process :nemesis, :type :info, :f :start, :value nil}\n";
     let cases = [
         ("events of the nemesis", nemesis, Some(Format::JepsenEdn)),
@@ -127,7 +126,7 @@ fn gigabytes_of_what_nobody_did_are_read_in_little_memory() {
     ];
     for (what, unit, format) in cases {
         let (ended, taken) = read(Flood::new("", unit.as_bytes()), format);
-        // The last event may be cut off.
+        // The last event may be truncated.
         let is_read = ended.as_ref().is_ok_and(|operations| *operations == 0);
         let is_cut = ended.as_ref().is_err_and(|error| {
             error.contains("closed") || error.contains("cut off") || error.contains("empty")

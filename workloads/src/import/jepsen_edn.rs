@@ -1,22 +1,21 @@
-//! Writes a history of registers as Jepsen's EDN, for its checkers and for those that read its files:
-//! one map per event, keys and values in pairs as Jepsen's `independent` writes them. What reads it
-//! back is [`crate::history::open`].
+//! Exports a register history as Jepsen's EDN: one map per event, with `[key value]` pairs as in
+//! Jepsen's `independent`.
 //!
 //! ```text
 //! {:index 0, :time 1520000, :process 3, :type :invoke, :f :write, :value ["r3" 7], :node "n1"}
 //! {:index 1, :time 1900000, :process 3, :type :ok, :f :write, :value ["r3" 7]}
 //! ```
 //!
-//! EDN histories know less than ours, and a file must not say something else than its history:
+//! The format expresses less than a [`History`], and the export must not change the meaning:
 //!
-//! - A read of `nil` says nothing there, so absence gets a number that nobody wrote, zero if it is
-//!   free. It is the initial value that a checker must be told ([`Exported::initial`]). A delete
+//! - A read of `nil` means "unknown" there, so absence is encoded as an unused number, preferably
+//!   0. A checker must be given it as the initial value ([`ExportSummary::initial`]). A delete
 //!   writes it.
-//! - A refused compare-and-set that says what it saw is a read of that.
-//! - One that says nothing certainly did not happen, and that is all that is left of it; those are
-//!   counted ([`Exported::silenced`]).
-//! - Local reads, which ask for no linearizability, are left out and counted.
-//! - What contradicts itself, lists, and whatever is no register is refused.
+//! - A rejected compare-and-set with an observed value becomes a read of that value.
+//! - One without an observed value becomes a plain failure, and is counted
+//!   ([`ExportSummary::weakened`]).
+//! - Local reads need not be linearizable, so they are omitted and counted.
+//! - Contradictory operations and other data types are errors.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -27,64 +26,60 @@ use super::edn::Edn;
 use crate::history::{History, Operation};
 use crate::operation::{Op, Outcome, Reason, Reply, Value};
 
-/// What a reader of the file must know.
+/// The result of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Exported {
-    /// How many operations were written.
+pub struct ExportSummary {
+    /// The number of operations written.
     pub operations: usize,
-    /// The number that stands for absence: what every register holds at first.
+    /// The number that encodes absence, which is the initial value of every register.
     pub initial: Value,
-    /// Refused compare-and-sets that did not say what they saw. A reader is told less of them.
-    pub silenced: usize,
-    /// Local reads, which are left out.
-    pub left_out: usize,
+    /// The number of rejected compare-and-sets that were exported as plain failures.
+    pub weakened: usize,
+    /// The number of omitted local reads.
+    pub omitted: usize,
 }
 
-/// Why a history has no such file.
+/// The reason why a history cannot be exported.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
-    /// An operation that cannot be said.
+    /// The format cannot express an operation.
     #[error(
         "operation {index}, \"{op}\", {why}; expected reads, writes, compare-and-sets and deletes \
          of registers"
     )]
-    Unsayable {
-        /// Its number, by order of invocation from zero.
+    Unsupported {
+        /// The operation's index in invocation order, from 0.
         index: u32,
-        /// What was asked.
+        /// The request.
         op: String,
-        /// What is the matter.
+        /// The reason.
         why: &'static str,
     },
-    /// A cut-off history would look like a whole one.
+    /// The history is truncated, but the export would look complete.
     #[error("the history is cut off, and the exported file could not show it")]
     CutOff,
-    /// The output.
+    /// Writing failed.
     #[error("cannot write the history: {0}")]
     Io(#[from] io::Error),
 }
 
-/// Writes a history.
-///
-/// # Errors
-///
-/// [`ExportError`]. What cannot be said is found before the first byte is written.
-pub fn write(history: &History, mut out: impl Write) -> Result<Exported, ExportError> {
+/// Exports a history. An unsupported operation is detected before the first byte is written.
+pub fn write(history: &History, mut out: impl Write) -> Result<ExportSummary, ExportError> {
     if !history.complete {
         return Err(ExportError::CutOff);
     }
     let initial = unwritten(history);
-    let mut exported = Exported { operations: 0, initial, silenced: 0, left_out: 0 };
-    // Two events for each operation: its place, and what is said.
+    let mut exported = ExportSummary { operations: 0, initial, weakened: 0, omitted: 0 };
+    // Each event with its sequence number, and whether it is an invocation.
     let mut events: Vec<(u64, &Operation, bool)> = Vec::new();
     for operation in &history.operations {
         if operation.op.is_local() {
-            exported.left_out += 1;
+            exported.omitted += 1;
             continue;
         }
-        said(operation, initial, &Bump::new())?;
+        to_event(operation, initial, &Bump::new())?;
         exported.operations += 1;
-        exported.silenced += usize::from(is_silent(operation));
+        exported.weakened += usize::from(is_silent(operation));
         events.push((operation.invoked.seq, operation, true));
         if let Some(completed) = operation.completed {
             events.push((completed.seq, operation, false));
@@ -94,7 +89,7 @@ pub fn write(history: &History, mut out: impl Write) -> Result<Exported, ExportE
     let mut arena = Bump::new();
     for (index, (_, operation, is_invoke)) in events.into_iter().enumerate() {
         arena.reset();
-        let (function, asked, answered) = said(operation, initial, &arena)?;
+        let (function, argument, answered) = to_event(operation, initial, &arena)?;
         let stamp = if is_invoke { Some(operation.invoked) } else { operation.completed };
         let kind = match (is_invoke, &operation.outcome) {
             (true, _) => "invoke",
@@ -102,11 +97,11 @@ pub fn write(history: &History, mut out: impl Write) -> Result<Exported, ExportE
             (false, Outcome::Fail(_)) => "fail",
             (false, Outcome::Info(_)) => "info",
         };
-        let value = if kind == "ok" { answered } else { asked };
+        let value = if kind == "ok" { answered } else { argument };
         let keyed = [Edn::Text(operation.op.key().as_str()), value];
         let mut event = vec![
             ("index", Edn::Int(number(index as u64))),
-            ("time", Edn::Int(number(stamp.map_or(0, |it| it.at.0)).saturating_mul(1000))),
+            ("time", Edn::Int(number(stamp.map_or(0, |stamp| stamp.at.0)).saturating_mul(1000))),
             ("process", Edn::Int(i64::from(operation.client.0))),
             ("type", Edn::Keyword(kind)),
             ("f", Edn::Keyword(function)),
@@ -124,14 +119,14 @@ pub fn write(history: &History, mut out: impl Write) -> Result<Exported, ExportE
             }
             _ => {}
         }
-        let event = event.into_iter().map(|(name, it)| (Edn::Keyword(name), it));
+        let event = event.into_iter().map(|(name, value)| (Edn::Keyword(name), value));
         writeln!(out, "{}", Edn::Map(&event.collect::<Vec<_>>()))?;
     }
     out.flush()?;
     Ok(exported)
 }
 
-/// Zero, or the next number below that no operation names.
+/// Returns the greatest number up to 0 that the history does not use.
 fn unwritten(history: &History) -> Value {
     let mut named = BTreeSet::new();
     for operation in &history.operations {
@@ -156,17 +151,17 @@ fn is_silent(operation: &Operation) -> bool {
         && matches!(&operation.outcome, Outcome::Fail(reason) if &*reason.0 == Reason::MISMATCH)
 }
 
-/// The function of an operation, what it asks and what it was answered.
-fn said<'a>(
+/// Returns an operation's function, and the values of its invocation and completion.
+fn to_event<'a>(
     operation: &Operation,
     initial: Value,
     arena: &'a Bump,
 ) -> Result<(&'static str, Edn<'a>, Edn<'a>), ExportError> {
-    let unsayable =
-        |why| ExportError::Unsayable { index: operation.id.0, op: operation.op.to_string(), why };
+    let unsupported =
+        |why| ExportError::Unsupported { index: operation.id.0, op: operation.op.to_string(), why };
     let number = |value: Option<Value>| {
         let value = value.unwrap_or(initial);
-        value.as_word().map_or(Edn::Int(value.0), |word| Edn::Symbol(arena.alloc_str(&word)))
+        value.as_interned().map_or(Edn::Int(value.0), |word| Edn::Symbol(arena.alloc_str(&word)))
     };
     let both = |function, value: Edn<'a>| Ok((function, value, value));
     match (&operation.op, operation.reply()) {
@@ -175,9 +170,11 @@ fn said<'a>(
         (Op::Write { value, .. }, _) => both("write", number(Some(*value))),
         (Op::Delete { .. }, _) => both("write", number(None)),
         (Op::CompareAndSet { expect, value, .. }, reply) => match reply {
-            Some(Reply::Compared { swapped, observed }) if *swapped != (observed == expect) => Err(
-                unsayable("was refused because of the value that it saw, which EDN cannot express"),
-            ),
+            Some(Reply::Compared { swapped, observed }) if *swapped != (observed == expect) => {
+                Err(unsupported(
+                    "was refused because of the value that it saw, which EDN cannot express",
+                ))
+            }
             Some(Reply::Compared { swapped: false, observed }) => {
                 Ok(("read", Edn::Nil, number(*observed)))
             }
@@ -186,7 +183,7 @@ fn said<'a>(
                 both("cas", Edn::Sequence(arena.alloc(values)))
             }
         },
-        _ => Err(unsayable("is not an operation on a single register")),
+        _ => Err(unsupported("is not an operation on a single register")),
     }
 }
 
@@ -204,22 +201,22 @@ mod tests {
     use crate::import::{Format, ReadOptions, open};
     use crate::seed::Seed;
 
-    fn exported(history: &History) -> Result<(String, Exported), String> {
+    fn exported(history: &History) -> Result<(String, ExportSummary), String> {
         let mut bytes = Vec::new();
         let exported = write(history, &mut bytes).map_err(|error| error.to_string())?;
         Ok((String::from_utf8(bytes).unwrap(), exported))
     }
 
-    fn read(text: &str, exported: Exported) -> ParsedHistory {
+    fn read(text: &str, exported: ExportSummary) -> ParsedHistory {
         let initial = Some(exported.initial.to_string());
-        let reading = ReadOptions { initial, ..ReadOptions::default() };
-        let (recording, format) = open(&mut text.as_bytes(), &reading).unwrap();
+        let options = ReadOptions { initial, ..ReadOptions::default() };
+        let (parsed, format) = open(&mut text.as_bytes(), &options).unwrap();
         assert_eq!(format, Format::JepsenEdn);
-        recording
+        parsed
     }
 
     #[test]
-    fn a_history_becomes_events_in_their_order() {
+    fn events_are_exported_in_order() {
         let history = testing::history(
             "register",
             "
@@ -233,8 +230,11 @@ mod tests {
             c4 n2 95-96 final local read r1=2
             ",
         );
-        let (text, told) = exported(&history).unwrap();
-        assert_eq!(told, Exported { operations: 7, initial: Value(-1), silenced: 0, left_out: 1 });
+        let (text, summary) = exported(&history).unwrap();
+        assert_eq!(
+            summary,
+            ExportSummary { operations: 7, initial: Value(-1), weakened: 0, omitted: 1 }
+        );
         insta::assert_snapshot!(text, @r#"
     {:index 0, :time 10000000, :process 1, :type :invoke, :f :write, :value ["r1" 0], :node "n1"}
     {:index 1, :time 15000000, :process 2, :type :invoke, :f :read, :value ["r1" nil], :node "n2"}
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_said_is_refused() {
+    fn inexpressible_histories_are_rejected() {
         let why = |line: &str| exported(&testing::history("register", line)).unwrap_err();
         insta::assert_snapshot!([
             why("c1 n1 10-20 cas r1 1>2 over 3"),
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_back_is_judged_as_before() {
+    fn an_exported_history_gets_the_same_verdict() {
         let mut stream = Seed(20_261_121).stream("export");
         let (mut impossible, mut cases) = (0, 0);
         for case in 0..4000 {
@@ -281,14 +281,14 @@ mod tests {
                 _ => Model::Repeats { keys: 2 },
             };
             let history = testing::random(&mut stream, model);
-            // Some contradict themselves, and some refusals are silent.
-            let Ok((text, told)) = exported(&history) else { continue };
-            if told.silenced > 0 {
+            // Skip contradictory histories, and those that the export weakens.
+            let Ok((text, summary)) = exported(&history) else { continue };
+            if summary.weakened > 0 {
                 continue;
             }
             let before = decide_registers(&history, Budget::default());
-            let after = crate::judge::assess(&read(&text, told)).verdict;
-            // One in which nothing was answered is undecided when it is read.
+            let after = crate::judge::assess(&read(&text, summary)).verdict;
+            // A history without any response is undecided after the import.
             let [before, after] = [
                 !matches!(before, Decision::Impossible(_)),
                 after != crate::verdict::Verdict::Fail,

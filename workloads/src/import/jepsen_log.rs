@@ -1,5 +1,5 @@
-//! Reads the text logs of Jepsen, in which each line is an event: the process, the type, the function, the
-//! value and perhaps an error.
+//! Reads Jepsen's text logs. Each line is an event: process, type, function, value and an optional
+//! error.
 //!
 //! ```text
 //! INFO  jepsen.util - 4 :invoke :cas [3 0]
@@ -7,34 +7,32 @@
 //! 4   :fail   :cas    [3 0]   :no-connection
 //! ```
 //!
-//! Whatever stands before the process, such as a time and a thread, differs from one version to the next
-//! and is passed over. The events mean what they mean in EDN, so [`super::events`] gets them as such.
+//! The prefix before the process, such as time and thread, varies between versions and is skipped.
+//! The events mean the same as in EDN.
 //!
-//! Where events are said to come from `jepsen.util`, lines without that name and without an event are of
-//! other parts of Jepsen, and are passed over, too. So are the further lines of an error, which Jepsen
-//! writes as they are.
+//! If the events name the logger `jepsen.util`, lines of other loggers are skipped. So are the
+//! continuation lines of an error message.
 
 use std::io::{BufRead, Read};
 
 use bumpalo::Bump;
 
 use super::edn::{Edn, Parser};
-use super::forms::{Event, Place};
+use super::forms::{Event, Position};
 use crate::history::HistoryError;
 
-/// The longest line that is read.
+/// The maximum line length in bytes.
 const LINE_MAX: usize = 4 << 20;
 
-/// The part of Jepsen that logs events.
+/// The logger of Jepsen's events.
 const LOGGER: &[u8] = b"jepsen.util";
 
-/// So many lines may come before the first event. A file with more is no log of Jepsen.
+/// The maximum number of lines before the first event.
 const HEAD_MAX: u64 = 10_000;
 
-/// The types of events.
 const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
-/// Whether a line has an event.
+/// Returns whether a line contains an event.
 pub(crate) fn is_line(line: &[u8]) -> bool {
     event_of(line).is_some()
 }
@@ -43,24 +41,25 @@ fn begins_with_event(line: &[u8]) -> bool {
     event_of(line.trim_ascii_start()) == Some(0)
 }
 
-/// Whether a line without an event is a number and perhaps a keyword, as the beginning of one is.
+/// Returns whether a line starts like an event: a number, followed by a keyword or by nothing.
 fn is_damaged_event(line: &[u8]) -> bool {
     let mut words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
     words.next().is_some_and(|process| process.iter().all(u8::is_ascii_digit))
         && words.next().is_none_or(|kind| kind.starts_with(b":"))
 }
 
-/// Where the event of a line begins: with its process, which is the word before the type.
+/// Returns the offset of a line's event. It starts with the process, which is the word before the
+/// type.
 fn event_of(line: &[u8]) -> Option<usize> {
     let mut before: Option<&[u8]> = None;
     for word in line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()) {
-        if TYPES.iter().any(|it| it.as_bytes() == word) {
+        if TYPES.iter().any(|kind| kind.as_bytes() == word) {
             let process = before?;
             let is_name = process != b"-"
                 && process != b":type"
                 && !process.ends_with(b":")
                 && !process.iter().any(|byte| b"{}[]()\",".contains(byte));
-            // Both are parts of the line.
+            // `process` is a subslice of `line`.
             return is_name.then(|| process.as_ptr() as usize - line.as_ptr() as usize);
         }
         before = Some(word);
@@ -68,17 +67,19 @@ fn event_of(line: &[u8]) -> Option<usize> {
     None
 }
 
-/// Gives away each event of a log with its place.
+/// Calls `emit` for each event of a log.
 pub(crate) fn each(
     mut input: impl BufRead,
-    mut give: impl FnMut(Place, &Event<'_>) -> Result<(), HistoryError>,
+    mut emit: impl FnMut(Position, &Event<'_>) -> Result<(), HistoryError>,
 ) -> Result<(), HistoryError> {
     let (mut arena, mut bytes) = (Bump::new(), Vec::new());
-    let names_logger = |text: &[u8]| text.windows(LOGGER.len()).any(|it| it == LOGGER);
-    // The first line that may be of another part of Jepsen, until an event says whether such are there.
+    let names_logger = |text: &[u8]| text.windows(LOGGER.len()).any(|window| window == LOGGER);
+    // The error for the first non-event line. It is held back until the first event shows whether
+    // the log has other loggers.
     let (mut other, mut has_others) = (None, None);
-    // Whether the last event may have an error, and whether events begin their lines, as in a history.txt.
-    let (mut may_go_on, mut is_bare) = (false, false);
+    // Whether an error message may continue on the next line, and whether events start their lines,
+    // as in a history.txt.
+    let (mut may_continue, mut is_bare) = (false, false);
     for line in 1.. {
         bytes.clear();
         let mut limited = input.by_ref().take(LINE_MAX as u64 + 1);
@@ -94,7 +95,7 @@ pub(crate) fn each(
             continue;
         }
         let is_event = if is_bare { begins_with_event(text) } else { is_line(text) };
-        if may_go_on && !is_event && !names_logger(text) && !is_damaged_event(text) {
+        if may_continue && !is_event && !names_logger(text) && !is_damaged_event(text) {
             continue;
         }
         arena.reset();
@@ -104,15 +105,16 @@ pub(crate) fn each(
             other = other.or(event.err());
             continue;
         }
-        let (place, event) = event?;
+        let (position, event) = event?;
         if !*has_others.get_or_insert_with(|| names_logger(text))
             && let Some(other) = other.take()
         {
             return Err(other);
         }
         is_bare = begins_with_event(text);
-        may_go_on = event.kind.is_some_and(|kind| kind.is_named("info") || kind.is_named("fail"));
-        give(place, &event)?;
+        may_continue =
+            event.kind.is_some_and(|kind| kind.is_named("info") || kind.is_named("fail"));
+        emit(position, &event)?;
     }
     match other {
         Some(other) if has_others.is_none() => Err(other),
@@ -120,12 +122,12 @@ pub(crate) fn each(
     }
 }
 
-/// The event of a line.
+/// Parses the event in a line.
 fn event<'a>(
     text: &'a [u8],
     line: u64,
     arena: &'a Bump,
-) -> Result<(Place, Event<'a>), HistoryError> {
+) -> Result<(Position, Event<'a>), HistoryError> {
     let Some(at) = event_of(text) else {
         let shown: String = String::from_utf8_lossy(text).chars().take(80).collect();
         let what = format!(
@@ -134,8 +136,8 @@ fn event<'a>(
         );
         return Err(HistoryError::at_column(line, 1, what));
     };
-    let place = Place { line, column: at + 1 };
-    let place_of = |at: usize| Place { column: place.column + at, ..place };
+    let position = Position { line, column: at + 1 };
+    let position_of = |at: usize| Position { column: position.column + at, ..position };
     let bytes = &text[at..];
     let mut parser = Parser::new(bytes, arena);
     let next = |parser: &mut Parser<'a>| match parser.skip_space()? {
@@ -145,30 +147,30 @@ fn event<'a>(
     let mut event = Event::default();
     let fields = [&mut event.process, &mut event.kind, &mut event.function];
     for (name, field) in ["process", "type", "f"].into_iter().zip(fields) {
-        *field = next(&mut parser).map_err(|it| place_of(it.at).wrong(it.what))?;
+        *field = next(&mut parser).map_err(|error| position_of(error.at).malformed(error.what))?;
         if field.is_none() {
-            return Err(place.wrong(format!("expected an event with :{name}")));
+            return Err(position.malformed(format!("expected an event with :{name}")));
         }
     }
-    let is_certain = event.kind.is_some_and(|it| it.is_named("invoke") || it.is_named("ok"));
+    let is_certain = event.kind.is_some_and(|kind| kind.is_named("invoke") || kind.is_named("ok"));
     let mut end = parser.at();
     match next(&mut parser) {
-        // In place of a value there may be only the error.
+        // The error may take the place of the value.
         Ok(Some(Edn::Keyword(_))) | Err(_) if !is_certain => {}
         Ok(value) => {
             event.value = value;
             event.value_text = if value.is_some() { parser.text_since(end) } else { b"" };
             end = parser.at();
         }
-        Err(wrong) => return Err(place_of(wrong.at).wrong(wrong.what)),
+        Err(malformed) => return Err(position_of(malformed.at).malformed(malformed.what)),
     }
     let rest = std::str::from_utf8(&bytes[end..]).unwrap_or("an error that is no UTF-8").trim();
     if is_certain && !rest.is_empty() && !rest.starts_with(':') {
         let what = format!("expected one value and nothing behind it, got {rest}");
-        return Err(place_of(end).wrong(what));
+        return Err(position_of(end).malformed(what));
     }
     if !rest.is_empty() {
         event.error = Some(Edn::Text(rest.trim_start_matches(':')));
     }
-    Ok((place, event))
+    Ok((position, event))
 }

@@ -1,7 +1,7 @@
-//! Reads JSON with `serde_json` into the forms that [`super::events`] works with.
+//! Parses JSON into [`Edn`] forms, with `serde_json`.
 //!
-//! Values are taken apart from their raw text, because a number beyond 64 bits must stay distinct from its
-//! neighbours, and `serde_json` would round it to a float.
+//! Values are converted from their raw text, because `serde_json` would round integers beyond 64
+//! bits to floats, which could make different values equal.
 
 use std::fmt;
 
@@ -10,10 +10,10 @@ use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::edn::{self, DEPTH_MAX, Edn, Parsed, Wrong};
+use super::edn::{self, DEPTH_MAX, Edn, ParseResult, SyntaxError};
 use super::forms::{Event, Form};
 
-/// Up to this, a float holds every integer exactly.
+/// The limit up to which an `f64` represents every integer exactly.
 const EXACT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 
 /// The members of an object.
@@ -40,37 +40,37 @@ impl<'a> Visitor<'a> for Members<'a> {
     }
 }
 
-/// Reads the JSON values of a part of a file, one after the other.
+/// A parser for the JSON values in a block of input.
 pub(crate) struct Parser<'a> {
     bytes: &'a [u8],
     arena: &'a Bump,
-    /// How many bytes were read.
+    /// The number of bytes consumed.
     pub(crate) at: usize,
-    /// Whether it reached the end of the bytes, so that a longer part may be read differently.
-    pub(crate) is_out: bool,
+    /// Whether the parser reached the end of the block, so that more input could change the result.
+    pub(crate) hit_end: bool,
 }
 
 impl<'a> Parser<'a> {
     pub(crate) fn new(bytes: &'a [u8], arena: &'a Bump) -> Self {
-        Parser { bytes, arena, at: 0, is_out: false }
+        Parser { bytes, arena, at: 0, hit_end: false }
     }
 
-    /// Skips white space and the commas between events; gives the byte behind them.
+    /// Skips whitespace and the commas between events. Returns the next byte without consuming it.
     pub(crate) fn skip_space(&mut self) -> Option<u8> {
         let is_space = |byte: &&u8| byte.is_ascii_whitespace() || **byte == b',';
         self.at += self.bytes[self.at..].iter().take_while(is_space).count();
-        self.is_out |= self.at == self.bytes.len();
+        self.hit_end |= self.at == self.bytes.len();
         self.bytes.get(self.at).copied()
     }
 
-    /// The next value, which must be there.
-    pub(crate) fn value(&mut self) -> Parsed<Edn<'a>> {
+    /// Parses the next value. The end of the input is an error.
+    pub(crate) fn value(&mut self) -> ParseResult<Edn<'a>> {
         let raw = self.next()?;
         self.form(raw, 0)
     }
 
-    /// An object with the fields of an event, or whatever else is there.
-    pub(crate) fn event(&mut self) -> Parsed<Form<'a>> {
+    /// Parses the next value, as an event if it is an object with event fields.
+    pub(crate) fn event(&mut self) -> ParseResult<Form<'a>> {
         let begin = self.at;
         if self.bytes.get(begin) == Some(&b'{') {
             let event = self.arena.alloc(Event::default());
@@ -86,35 +86,38 @@ impl<'a> Parser<'a> {
         self.value().map(Form::Other)
     }
 
-    fn next<T: Deserialize<'a>>(&mut self) -> Parsed<T> {
+    fn next<T: Deserialize<'a>>(&mut self) -> ParseResult<T> {
         let rest = &self.bytes[self.at..];
         let mut values = serde_json::Deserializer::from_slice(rest).into_iter();
         let next = match values.next() {
             Some(Ok(value)) => Ok(value),
             Some(Err(error)) => Err((error.is_eof(), invalid(rest, self.at, &error))),
-            None => Err((true, Box::new(Wrong { at: self.at, what: "expected a value".into() }))),
+            None => {
+                Err((true, Box::new(SyntaxError { at: self.at, what: "expected a value".into() })))
+            }
         };
         self.at += values.byte_offset();
-        self.is_out |= self.at == self.bytes.len();
-        next.map_err(|(is_eof, wrong)| {
-            // A number that is cut off behind its sign or point is reported as invalid.
-            self.is_out |= is_eof || wrong.at + 1 >= self.bytes.len();
-            wrong
+        self.hit_end |= self.at == self.bytes.len();
+        next.map_err(|(is_eof, malformed)| {
+            // A number that is truncated after its sign or point is reported as invalid, not as
+            // EOF.
+            self.hit_end |= is_eof || malformed.at + 1 >= self.bytes.len();
+            malformed
         })
     }
 
-    /// How many bytes stand before a value, which is a part of them.
+    /// Returns the offset of a raw value, which must be a subslice of the input.
     fn offset(&self, raw: &RawValue) -> usize {
         raw.get().as_ptr() as usize - self.bytes.as_ptr() as usize
     }
 
-    fn parse<T: Deserialize<'a>>(&self, raw: &'a RawValue) -> Parsed<T> {
+    fn parse<T: Deserialize<'a>>(&self, raw: &'a RawValue) -> ParseResult<T> {
         let text = raw.get();
         serde_json::from_str(text)
             .map_err(|error| invalid(text.as_bytes(), self.offset(raw), &error))
     }
 
-    fn string(&self, raw: &'a RawValue) -> Parsed<&'a str> {
+    fn string(&self, raw: &'a RawValue) -> ParseResult<&'a str> {
         let text = raw.get();
         match text.contains('\\') {
             true => Ok(self.arena.alloc_str(&self.parse::<String>(raw)?)),
@@ -122,10 +125,10 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn form(&self, raw: &'a RawValue, depth: usize) -> Parsed<Edn<'a>> {
+    fn form(&self, raw: &'a RawValue, depth: usize) -> ParseResult<Edn<'a>> {
         if depth > DEPTH_MAX {
             let what = format!("brackets are nested deeper than {DEPTH_MAX} levels");
-            return edn::wrong(self.offset(raw), what);
+            return edn::malformed(self.offset(raw), what);
         }
         let part = |raw| self.form(raw, depth + 1);
         Ok(match raw.get().as_bytes()[0] {
@@ -140,7 +143,8 @@ impl<'a> Parser<'a> {
             b'{' => {
                 let members = self.parse::<Members<'a>>(raw)?.0.into_iter();
                 let entries = members.map(|(name, value)| Ok((part(name)?, part(value)?)));
-                let entries = self.arena.alloc_slice_try_fill_iter::<_, _, Box<Wrong>>(entries)?;
+                let entries =
+                    self.arena.alloc_slice_try_fill_iter::<_, _, Box<SyntaxError>>(entries)?;
                 entries.sort_unstable();
                 Edn::Map(entries)
             }
@@ -165,12 +169,12 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// An error of `serde_json` in `text`, before which `before` bytes stand.
-fn invalid(text: &[u8], before: usize, error: &serde_json::Error) -> Box<Wrong> {
+/// Converts an error of `serde_json` in `text`, which starts at offset `before`.
+fn invalid(text: &[u8], before: usize, error: &serde_json::Error) -> Box<SyntaxError> {
     let lines = text.split_inclusive(|byte| *byte == b'\n').take(error.line().saturating_sub(1));
     let at = lines.map(<[u8]>::len).sum::<usize>() + error.column().saturating_sub(1);
-    // The position in the message counts from the beginning of `text`, not of the file.
+    // The position in the message is relative to `text`, not to the file.
     let position = format!(" at line {} column {}", error.line(), error.column());
     let what = format!("invalid JSON: {}", error.to_string().trim_end_matches(&position));
-    Box::new(Wrong { at: before + at.min(text.len()), what })
+    Box::new(SyntaxError { at: before + at.min(text.len()), what })
 }

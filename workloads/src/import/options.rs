@@ -1,7 +1,7 @@
-//! How to read a file where its format leaves the meaning open.
+//! Options for the cases in which a file's format leaves the meaning open.
 //!
-//! Each open question has a flag. If the caller gave no answer, the reader takes the first one and reports
-//! an [`Ambiguity`]; [`crate::judge::file`] then judges the file under the second answer as well.
+//! Each case has a flag. If the flag is not given, the reader uses its first value and reports an
+//! [`Ambiguity`]. [`crate::judge::file()`] then also judges the file with the second value.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -10,14 +10,14 @@ use std::str::FromStr;
 use crate::import::Format;
 use crate::import::ModelName;
 
-/// What the caller knows about a file. Nothing, by default.
+/// The caller's knowledge about a file. By default, everything is detected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
-    /// Its format; else the first bytes say.
+    /// `--format`; otherwise detected from the first bytes.
     pub format: Option<Format>,
-    /// What it is a history of; else its operations say.
+    /// `--model`; otherwise detected from the operations.
     pub model: Option<ModelName>,
-    /// The initial value, as the flag `--initial` has it.
+    /// `--initial`.
     pub initial: Option<String>,
     /// `--nil-read`.
     pub nil_read: Option<NilRead>,
@@ -33,39 +33,39 @@ pub struct ReadOptions {
     pub pairs: Option<Pairs>,
 }
 
-/// A question that a file raises and that the caller did not answer.
+/// A part of a file that has two interpretations, for which the caller gave no flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ambiguity {
-    /// The first line that raises it.
+    /// The first line that is ambiguous.
     pub line: u64,
-    /// The flag that answers it.
+    /// The flag that resolves the ambiguity.
     pub flag: &'static str,
-    /// What that line has.
+    /// A description of that line.
     pub what: &'static str,
-    /// The flag for the answer that the reader took, such as `--nil-read absent`.
+    /// The flag and value that the reader used, such as `--nil-read absent`.
     pub taken: String,
-    /// The flag for the other answer.
+    /// The flag and value of the alternative.
     pub other: String,
-    /// The reading with the other answer.
+    /// The options that select the alternative.
     pub options: ReadOptions,
-    /// Whether the other answer only removes constraints, so that a pass stands under it as well.
+    /// Whether the alternative only removes constraints, so that a pass also holds under it.
     pub only_weakens: bool,
-    /// Whether the other answer only adds order in real time, so that it matters only for a pass at a level
-    /// about real time.
+    /// Whether the alternative only adds real-time constraints, so that it matters only for a pass
+    /// at a real-time level.
     pub adds_real_time: bool,
 }
 
-/// The answers to one question.
+/// The values of one flag.
 pub(crate) trait Choice: Copy + fmt::Display + 'static {
     const FLAG: &str;
     /// See [`Ambiguity::what`].
     const WHAT: &str;
     const ONLY_WEAKENS: bool;
-    /// The reader takes the first unless it is told otherwise, and the judge also tries the second.
+    /// The first value is the default, and the second is the alternative that the judge also tries.
     const ALL: &[Self];
 
-    fn given(reading: &ReadOptions) -> Option<Self>;
-    fn give(self, reading: &mut ReadOptions);
+    fn given(options: &ReadOptions) -> Option<Self>;
+    fn set(self, options: &mut ReadOptions);
 }
 
 macro_rules! choices {
@@ -83,12 +83,12 @@ macro_rules! choices {
             const ONLY_WEAKENS: bool = $weakens;
             const ALL: &[Self] = &[$($name::$variant,)*];
 
-            fn given(reading: &ReadOptions) -> Option<Self> {
-                reading.$field
+            fn given(options: &ReadOptions) -> Option<Self> {
+                options.$field
             }
 
-            fn give(self, reading: &mut ReadOptions) {
-                reading.$field = Some(self);
+            fn set(self, options: &mut ReadOptions) {
+                options.$field = Some(self);
             }
         }
 
@@ -112,93 +112,95 @@ macro_rules! choices {
 }
 
 choices! {
-    /// What a successful read of `nil` means.
+    /// The meaning of a successful read of `nil`.
     NilRead, nil_read, "--nil-read", only_weakens: true, "a read is answered with nil" {
-        /// Nothing was there: the key was absent, the set empty, the counter 0.
+        /// The key was absent, the set empty, or the counter 0.
         Absent "absent",
-        /// The result is unknown, as Knossos reads it.
+        /// The result is unknown, as in Knossos.
         Unknown "unknown",
     }
-    /// What orders the events.
+    /// The source of the event order.
     EventOrder, order, "--order", only_weakens: false, ":time contradicts the order of the lines" {
         /// The order of the lines.
         Lines "lines",
-        /// `:time`. An operation that ends when another process begins one overlaps with it.
+        /// `:time`. An operation that ends when another process begins one overlaps with that.
         Time "time",
     }
-    /// Which operations are one session.
+    /// The grouping of operations into sessions.
     Sessions, sessions, "--sessions", only_weakens: true,
     "a process completes a second operation, but the file has no invocations" {
-        /// Those of one process. In a file without invocations, each began when the one before it ended.
+        /// One session per process. Without invocations, an operation begins when its process's
+        /// previous one ends.
         Process "process",
-        /// None: each operation has a client of its own.
+        /// No sessions: each operation has its own client.
         None "none",
-        /// Those of one process up to an operation of unknown outcome, after which it connects again.
+        /// A process starts a new session after each indeterminate operation, as if it reconnected.
         UntilInfo "until-info",
-        /// Those of one process. In a file without invocations, each operation began when the one in the
-        /// line before it ended.
+        /// One session per process. Without invocations, an operation begins when that of the
+        /// previous line ends.
         Serial "serial",
     }
-    /// What `:ok` with the value `false` means for a compare-and-set or an acquire.
+    /// The meaning of `:ok` with the value `false` for a compare-and-set or an acquire.
     OkFalse, ok_false, "--ok-false", only_weakens: true, "an acquire is answered with false" {
-        /// The store refused it because the value differed or the lock was held.
+        /// The store rejected the request because the value differed or the lock was held.
         Refused "refused",
-        /// It did not happen, for whatever reason, as with `:fail`.
+        /// The request had no effect, for any reason, as with `:fail`.
         Failed "failed",
     }
-    /// Which value was written if invocation and completion have different ones.
+    /// The event that has the written value, if invocation and completion differ.
     Written, written, "--written", only_weakens: false,
     "a write is answered with another value than it was invoked with" {
-        /// That of the invocation; the completion has something else, such as a revision.
+        /// The invocation. The completion has something else, such as a revision.
         Invocation "invocation",
-        /// That of the completion.
+        /// The completion.
         Completion "completion",
     }
-    /// What `[a b]` is as the value of an operation on a register.
+    /// The meaning of `[a b]` as the value of a register operation.
     Pairs, pairs, "--pairs", only_weakens: false,
     "a read names no key and is answered with a pair" {
-        /// A key and a value, as Jepsen's `independent` writes them.
+        /// A key and a value, as with Jepsen's `independent`.
         Keys "keys",
-        /// One value of the only register.
+        /// A single value of the only register.
         Values "values",
     }
 }
 
-/// The caller's answers, and the questions that a file has raised so far.
+/// The caller's options, and the ambiguities found so far.
 pub(crate) struct Choices<'r> {
-    pub(crate) reading: &'r ReadOptions,
-    open: RefCell<Vec<Ambiguity>>,
+    pub(crate) options: &'r ReadOptions,
+    ambiguities: RefCell<Vec<Ambiguity>>,
 }
 
 impl<'r> Choices<'r> {
-    pub(crate) fn new(reading: &'r ReadOptions) -> Self {
-        Choices { reading, open: RefCell::default() }
+    pub(crate) fn new(options: &'r ReadOptions) -> Self {
+        Choices { options, ambiguities: RefCell::default() }
     }
 
-    /// The answer to go by, where the file is not ambiguous or [`Choices::ask`] is called later.
+    /// Returns the given or default value, without reporting an ambiguity.
     pub(crate) fn get<C: Choice>(&self) -> C {
-        C::given(self.reading).unwrap_or(C::ALL[0])
+        C::given(self.options).unwrap_or(C::ALL[0])
     }
 
-    /// The answer to go by, for a line that can be read in both ways.
+    /// Returns the given value, or else the default and reports `line` as ambiguous.
     pub(crate) fn ask<C: Choice>(&self, line: u64) -> C {
         self.ask_with(line, C::ONLY_WEAKENS)
     }
 
-    /// The same, where the caller knows [`Ambiguity::only_weakens`] better.
+    /// Like [`Choices::ask`], but overrides [`Ambiguity::only_weakens`].
     pub(crate) fn ask_with<C: Choice>(&self, line: u64, only_weakens: bool) -> C {
-        let mut open = self.open.borrow_mut();
-        if C::given(self.reading).is_none() && open.iter().all(|known| known.flag != C::FLAG) {
-            let mut reading = self.reading.clone();
-            C::ALL[1].give(&mut reading);
+        let mut ambiguities = self.ambiguities.borrow_mut();
+        if C::given(self.options).is_none() && ambiguities.iter().all(|known| known.flag != C::FLAG)
+        {
+            let mut options = self.options.clone();
+            C::ALL[1].set(&mut options);
             let [taken, other] = [0, 1].map(|at| format!("{} {}", C::FLAG, C::ALL[at]));
-            open.push(Ambiguity {
+            ambiguities.push(Ambiguity {
                 line,
                 flag: C::FLAG,
                 what: C::WHAT,
                 taken,
                 other,
-                options: reading,
+                options,
                 only_weakens,
                 adds_real_time: false,
             });
@@ -206,31 +208,31 @@ impl<'r> Choices<'r> {
         self.get()
     }
 
-    /// Reports that registers, which were read as absent at first, may have begun with 0.
+    /// Reports that the registers, which were read as initially absent, may have started at 0.
     pub(crate) fn ask_initial_zero(&self, line: u64) {
-        self.open.borrow_mut().push(Ambiguity {
+        self.ambiguities.borrow_mut().push(Ambiguity {
             line,
             flag: "--initial",
             what: "a register holds 0 before a write of 0 was acknowledged",
             taken: "--initial nil".to_string(),
             other: "--initial 0".to_string(),
-            options: ReadOptions { initial: Some("0".to_string()), ..self.reading.clone() },
+            options: ReadOptions { initial: Some("0".to_string()), ..self.options.clone() },
             only_weakens: true,
             adds_real_time: false,
         });
     }
 
-    /// Reports that operations without invocations, which were read as concurrent, may have run one after
-    /// the other.
+    /// Reports that operations without invocations, which were read as concurrent, may have been
+    /// sequential.
     pub(crate) fn ask_serial(&self, line: u64) {
-        if self.reading.sessions.is_none() {
-            self.open.borrow_mut().push(Ambiguity {
+        if self.options.sessions.is_none() {
+            self.ambiguities.borrow_mut().push(Ambiguity {
                 line,
                 flag: Sessions::FLAG,
                 what: "an operation has no invocation, so it may or may not overlap the one before it",
                 taken: format!("{} {}", Sessions::FLAG, Sessions::Process),
                 other: format!("{} {}", Sessions::FLAG, Sessions::Serial),
-                options: ReadOptions { sessions: Some(Sessions::Serial), ..self.reading.clone() },
+                options: ReadOptions { sessions: Some(Sessions::Serial), ..self.options.clone() },
                 only_weakens: false,
                 adds_real_time: true,
             });
@@ -238,6 +240,6 @@ impl<'r> Choices<'r> {
     }
 
     pub(crate) fn into_ambiguities(self) -> Vec<Ambiguity> {
-        self.open.into_inner()
+        self.ambiguities.into_inner()
     }
 }

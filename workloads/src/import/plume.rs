@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! w(3,17,0,5)      write key 3, value 17, in session 0 and transaction 5
-//! r(3,17,1,6)      a read of it
-//! w(3,18,1,-1)     a write of a transaction that was aborted
+//! r(3,17,1,6)      a read of that value
+//! w(3,18,1,-1)     a write of an aborted transaction
 //! ```
 //!
-//! Every register begins with 0. The transactions of a session are in the order of their first lines.
-//! Nothing orders different sessions, so the history is marked with [`Header::lacks_real_time`].
+//! Every register is initially 0. A session's transactions are ordered by their first lines.
+//! Different sessions are unordered, so the history has [`Header::lacks_real_time`].
 
 use std::io::{BufRead, Read as _};
 
@@ -21,21 +21,21 @@ use crate::operation::{
     ClientId, Key, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value,
 };
 
-/// The transaction of all aborted writes.
+/// The transaction ID of all aborted writes.
 const ABORTED: i64 = -1;
 
-/// Four numbers of 64 bits fit several times.
+/// The maximum line length in bytes; ample for four 64-bit numbers.
 const LINE_MAX: u64 = 1024;
 
-/// Endless empty lines must be refused before the end of the input.
+/// The maximum number of consecutive empty lines, so that endless input is rejected.
 const EMPTY_LINES_MAX: u32 = 1000;
 
-/// How many characters of a wrong line an error quotes.
+/// The number of characters that an error quotes from a malformed line.
 const QUOTED_MAX: usize = 32;
 
 const EXPECTED: &str = "r(key,value,session,transaction) or w(key,value,session,transaction)";
 
-/// Whether a file that begins so is in this format.
+/// Returns whether a file that starts with `text` is in this format.
 pub(crate) fn is_start(text: &[u8]) -> bool {
     matches!(text, [b'r' | b'w', b'(', ..])
 }
@@ -57,21 +57,21 @@ fn parse(text: &[u8]) -> Option<Line> {
     fields.next().is_none().then_some(line)
 }
 
-/// The lines of one transaction, or one aborted write.
-struct Recorded {
+/// One transaction, or one aborted write.
+struct PlumeTransaction {
     client: ClientId,
     is_aborted: bool,
-    /// The first and the last one.
+    /// The first and the last line.
     lines: [u64; 2],
     steps: Vec<Step>,
     results: Vec<StepReply>,
 }
 
-/// Reads a history. `initial` replaces 0 as the value that all registers begin with.
+/// Reads a history. `initial` replaces 0 as the initial value of all registers.
 ///
 /// # Errors
 ///
-/// The first line that is no read or write, or whose transaction is in another session as well.
+/// A line is malformed, or a transaction occurs in two sessions.
 pub(crate) fn read(
     input: &mut dyn BufRead,
     initial: Option<&str>,
@@ -81,8 +81,8 @@ pub(crate) fn read(
         text.parse().map_err(|_| HistoryError::Incompatible { what })
     })?);
     let mut keys: FxHashMap<i64, Key> = FxHashMap::default();
-    let mut places: FxHashMap<i64, usize> = FxHashMap::default();
-    let mut recorded: Vec<Recorded> = Vec::new();
+    let mut indices: FxHashMap<i64, usize> = FxHashMap::default();
+    let mut transactions: Vec<PlumeTransaction> = Vec::new();
     let (mut text, mut empty_lines) = (Vec::new(), 0);
     for number in 1.. {
         text.clear();
@@ -94,33 +94,35 @@ pub(crate) fn read(
         if (1..=EMPTY_LINES_MAX).contains(&empty_lines) {
             continue;
         }
-        let wrong = |expected: &str| {
+        let malformed = |expected: &str| {
             let line = String::from_utf8_lossy(text);
             let quoted: String = line.chars().take(QUOTED_MAX).collect();
             let more = if quoted.len() < line.len() { "..." } else { "" };
             let what = format!("expected {expected}, got \"{quoted}{more}\"");
             HistoryError::at_column(number, 1, what)
         };
-        let line = parse(text).ok_or_else(|| wrong(EXPECTED))?;
+        let line = parse(text).ok_or_else(|| malformed(EXPECTED))?;
         let client = u32::try_from(line.session).map(ClientId).ok();
         let client = client.filter(|client| *client != ClientId::INITIAL);
-        let client = client.ok_or_else(|| wrong("a session from 0 to 4294967294"))?;
+        let client = client.ok_or_else(|| malformed("a session from 0 to 4294967294"))?;
         let is_aborted = line.transaction == ABORTED;
-        let place = match line.transaction {
-            ..ABORTED => return Err(wrong("a transaction from 0 on, or -1 for an aborted one")),
-            // No level says anything about what an aborted transaction read.
+        let index = match line.transaction {
+            ..ABORTED => {
+                return Err(malformed("a transaction from 0 on, or -1 for an aborted one"));
+            }
+            // No level constrains the reads of an aborted transaction.
             ABORTED if !line.is_write => continue,
-            ABORTED => recorded.len(),
-            transaction => *places.entry(transaction).or_insert(recorded.len()),
+            ABORTED => transactions.len(),
+            transaction => *indices.entry(transaction).or_insert(transactions.len()),
         };
-        if place == recorded.len() {
+        if index == transactions.len() {
             let (lines, steps, results) = ([number; 2], Vec::new(), Vec::new());
-            recorded.push(Recorded { client, is_aborted, lines, steps, results });
+            transactions.push(PlumeTransaction { client, is_aborted, lines, steps, results });
         }
-        let transaction = &mut recorded[place];
+        let transaction = &mut transactions[index];
         if transaction.client != client {
             let (session, first) = (transaction.client.0, transaction.lines[0]);
-            return Err(wrong(&format!(
+            return Err(malformed(&format!(
                 "session {session}, which this transaction has in line {first}"
             )));
         }
@@ -134,21 +136,22 @@ pub(crate) fn read(
         transaction.steps.push(step);
         transaction.results.push(result);
     }
-    if recorded.is_empty() {
+    if transactions.is_empty() {
         return Err(HistoryError::NoEvent);
     }
-    let opening = opening(&recorded, initial);
-    let operations = opening.into_iter().chain(recorded).zip(0..).map(operation).collect();
+    let opening = opening(&transactions, initial);
+    let operations = opening.into_iter().chain(transactions).zip(0..).map(operation).collect();
     let header = Header { lacks_real_time: true, ..Header::new(Kind::RwRegister, 0) };
     Ok(History { header, operations: Operations::in_order(operations), complete: true })
 }
 
-/// The transaction that writes the initial value of every register where it was read, unless the file has
-/// such a transaction itself: one that begins its session and writes nothing but this value.
-fn opening(recorded: &[Recorded], initial: Value) -> Option<Recorded> {
+/// Builds the transaction that writes the initial value to each register that was read with it.
+/// Skips registers that the file initializes itself, in a transaction that starts a session and
+/// writes only this value.
+fn opening(transactions: &[PlumeTransaction], initial: Value) -> Option<PlumeTransaction> {
     let mut is_needed: FxHashMap<&Key, bool> = FxHashMap::default();
     let mut firsts: FxHashMap<ClientId, u64> = FxHashMap::default();
-    for transaction in recorded.iter().filter(|transaction| !transaction.is_aborted) {
+    for transaction in transactions.iter().filter(|transaction| !transaction.is_aborted) {
         let first = *firsts.entry(transaction.client).or_insert(transaction.lines[0]);
         let is_opening = |step: &Step| matches!(step, Step::Write(_, value) if *value == initial);
         if first == transaction.lines[0] && transaction.steps.iter().all(is_opening) {
@@ -165,7 +168,7 @@ fn opening(recorded: &[Recorded], initial: Value) -> Option<Recorded> {
     keys.sort_unstable();
     let steps: Vec<Step> = keys.into_iter().map(|key| Step::Write(key.clone(), initial)).collect();
     let (client, results) = (ClientId::INITIAL, vec![StepReply::Done; steps.len()]);
-    (!steps.is_empty()).then_some(Recorded {
+    (!steps.is_empty()).then_some(PlumeTransaction {
         client,
         is_aborted: false,
         lines: [0; 2],
@@ -174,8 +177,8 @@ fn opening(recorded: &[Recorded], initial: Value) -> Option<Recorded> {
     })
 }
 
-fn operation((recorded, id): (Recorded, u32)) -> Operation {
-    let Recorded { client, is_aborted, lines, steps, results } = recorded;
+fn operation((transactions, id): (PlumeTransaction, u32)) -> Operation {
+    let PlumeTransaction { client, is_aborted, lines, steps, results } = transactions;
     let stamp =
         |end: usize| Stamp { seq: 2 * u64::from(id) + end as u64, at: Micros(1000 * lines[end]) };
     Operation {

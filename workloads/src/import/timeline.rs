@@ -1,23 +1,23 @@
-//! Puts the events of a file in the order of their times: for `--order time`, and for files that have one
-//! line for each operation, with the times of its invocation and completion.
+//! Sorts events by time: for `--order time`, and for files with one line per operation that holds
+//! both its start and its end time.
 //!
-//! Intervals are closed, as in Porcupine: an operation that ends at the time at which another begins overlaps
-//! with it, unless both are of one process.
+//! Intervals are closed, as in Porcupine: an operation that ends when another begins overlaps with
+//! it, unless both belong to one process.
 
 use bumpalo::Bump;
 use rustc_hash::FxHashSet;
 
 use super::edn::Edn;
 use super::events::shortened;
-use super::forms::{Event, Place};
+use super::forms::{Event, Position};
 use crate::history::HistoryError;
 
-/// A time in billionths of the unit of its file. It only orders events.
+/// A time in billionths of the file's unit. Used only to order events.
 pub(crate) type Time = i128;
 
 const SCALE: Time = 1_000_000_000;
 
-/// A number, or a timestamp such as `2026-01-31T12:00:00.25Z`. One without an offset is taken for UTC.
+/// Parses a number, or a timestamp such as `2026-01-31T12:00:00.25Z`. The default zone is UTC.
 pub(crate) fn time(form: Edn<'_>) -> Option<Time> {
     let text = match form {
         Edn::Int(number) => return Some(Time::from(number) * SCALE),
@@ -41,7 +41,8 @@ pub(crate) fn time(form: Edn<'_>) -> Option<Time> {
     Some(seconds * SCALE + scaled(fraction.replace(',', ".").parse().unwrap_or(0.0)))
 }
 
-/// The seconds by which a zone such as `+01`, `+0100` or `+01:00` is ahead of UTC; 0 without an offset.
+/// Returns the UTC offset in seconds of a zone such as `+01`, `+0100` or `+01:00`; 0 if there is
+/// none.
 fn offset(zone: &str) -> Option<i64> {
     let zone = zone.split([' ', '[']).find(|word| !word.is_empty()).unwrap_or_default();
     if !zone.starts_with(['+', '-']) {
@@ -51,7 +52,7 @@ fn offset(zone: &str) -> Option<i64> {
     Some(number / 100 * 3600 + number % 100 * 60)
 }
 
-/// The seconds from a fixed day to the Gregorian date and time `YYYYMMDDhhmmss`.
+/// Converts the Gregorian `YYYYMMDDhhmmss` to seconds since an arbitrary epoch.
 fn seconds_of(digits: i64) -> i64 {
     let [month, day, hour, minute, second] = [8, 6, 4, 2, 0].map(|n| digits / 10i64.pow(n) % 100);
     // Years begin in March, so that a leap day is the last day of its year.
@@ -60,72 +61,78 @@ fn seconds_of(digits: i64) -> i64 {
     ((days * 24 + hour) * 60 + minute) * 60 + second
 }
 
-/// Events that wait until the whole file is read.
+/// Buffers all events of a file for sorting.
 pub(crate) struct Timeline<'a> {
     arena: &'a Bump,
-    /// Whether each event stands for a whole operation.
+    /// Whether each line is a whole operation.
     pub(crate) has_intervals: bool,
-    /// Each with the time at which its line begins, and its own.
-    events: Vec<(Time, Time, Place, Event<'a>)>,
+    /// Each event with the start time of its line, and its own time.
+    events: Vec<(Time, Time, Position, Event<'a>)>,
 }
 
 impl<'a> Timeline<'a> {
-    /// The timeline for a file whose first event of a client is this one, if it needs one.
+    /// Returns a timeline if a file with this first client event needs sorting.
     pub(crate) fn of(first: &Event<'_>, by_time: bool, arena: &'a Bump) -> Option<Self> {
         let has_intervals = !first.is_invocation() && first.start.or(first.end).is_some();
         (has_intervals || by_time).then(|| Timeline { arena, has_intervals, events: Vec::new() })
     }
 
-    pub(crate) fn push(&mut self, place: Place, event: &Event<'_>) -> Result<(), HistoryError> {
+    pub(crate) fn push(
+        &mut self,
+        position: Position,
+        event: &Event<'_>,
+    ) -> Result<(), HistoryError> {
         let mut event = Event { index: None, ..event.copied_to(self.arena) };
         let time_of = |form: Option<Edn<'_>>, field: &str| {
             form.and_then(time).ok_or_else(|| {
                 let got = form.map_or("none".to_string(), |form| shortened(&form));
-                place.wrong(format!("expected a number or a timestamp as :{field}, got {got}"))
+                position
+                    .malformed(format!("expected a number or a timestamp as :{field}, got {got}"))
             })
         };
         if !self.has_intervals {
             let at = time_of(event.moment(), "time")?;
-            self.events.push((at, at, place, event));
+            self.events.push((at, at, position, event));
             return Ok(());
         }
         let start = time_of(event.start.or(event.time), "start")?;
         let end = event.end.or(event.time.filter(|_| event.start.is_some()));
         let is_certain = event.kind.is_some_and(|kind| kind.is_named("ok"));
-        // An operation without an answer need not say when its client gave up.
+        // An operation without a response need not have an end time.
         let end = match is_certain {
             true => time_of(end, "end")?,
             false => end.and_then(time).unwrap_or(start).max(start),
         };
         if end < start || event.is_invocation() {
             let what = "expected a completed operation whose :end is not before its :start";
-            return Err(place.wrong(what.to_string()));
+            return Err(position.malformed(what.to_string()));
         }
         if event.process().is_none() {
             let name = format!("of operation {}", self.events.len() / 2 + 1);
             event.process = Some(Edn::Text(self.arena.alloc_str(&name)));
         }
-        // The unit is not known, so the times cannot be shown.
+        // The unit is unknown, so reports cannot show these times.
         (event.time, event.timestamp) = (None, None);
         let invocation = Event { kind: Some(Edn::Keyword("invoke")), ..event };
-        self.events.extend([(start, start, place, invocation), (start, end, place, event)]);
+        self.events.extend([(start, start, position, invocation), (start, end, position, event)]);
         Ok(())
     }
 
-    /// Whether several operations all have one and the same time, as if the times were never filled in.
+    /// Returns whether several operations all have the same time, as if the times were never filled
+    /// in.
     pub(crate) fn is_one_moment(&self) -> bool {
         self.events.len() > 2 && self.events.iter().all(|event| event.1 == self.events[0].1)
     }
 
-    /// The events by time. At the same time, invocations come before completions as far as the order within
-    /// each process allows.
-    pub(crate) fn sorted(mut self) -> Vec<(Place, Event<'a>)> {
+    /// Returns the events by time. At equal times, invocations precede completions as far as the
+    /// order within each process allows.
+    pub(crate) fn sorted(mut self) -> Vec<(Position, Event<'a>)> {
         self.events.sort_by_key(|(line_begins, at, ..)| (*at, *line_begins));
         let mut sorted = Vec::with_capacity(self.events.len());
         for tied in self.events.chunk_by(|one, other| one.1 == other.1) {
-            let events = tied.iter().map(|(.., place, event)| (*place, *event));
-            let mut events: Vec<(u8, Place, Event<'_>)> =
-                events.map(|(place, event)| (1, place, event)).collect();
+            let events = tied.iter().map(|(.., position, event)| (*position, *event));
+            let mut events: Vec<(u8, Position, Event<'_>)> =
+                events.map(|(position, event)| (1, position, event)).collect();
             let mut completed = FxHashSet::default();
             for (rank, _, event) in &mut events {
                 match event.is_invocation() {
@@ -143,16 +150,16 @@ impl<'a> Timeline<'a> {
                 }
             }
             events.sort_by_key(|(rank, ..)| *rank);
-            sorted.extend(events.into_iter().map(|(_, place, event)| (place, event)));
+            sorted.extend(events.into_iter().map(|(_, position, event)| (position, event)));
         }
         sorted
     }
 }
 
-/// Finds the first event whose time contradicts the order of the lines. Only an invocation and a completion
-/// can do that: the order among invocations or among completions means nothing.
+/// Finds the first event whose time contradicts the line order. Only the order between an
+/// invocation and a completion matters, not that among invocations or among completions.
 #[derive(Default)]
-pub(crate) struct Clock {
+pub(crate) struct TimeOrderCheck {
     last_invocation: Option<Time>,
     last_completion: Option<Time>,
     /// The line of that event.
@@ -161,10 +168,10 @@ pub(crate) struct Clock {
     pub(crate) untimed: Option<u64>,
 }
 
-impl Clock {
-    pub(crate) fn take(&mut self, place: Place, is_invocation: bool, at: Option<Time>) {
+impl TimeOrderCheck {
+    pub(crate) fn take(&mut self, position: Position, is_invocation: bool, at: Option<Time>) {
         let Some(at) = at else {
-            self.untimed.get_or_insert(place.line);
+            self.untimed.get_or_insert(position.line);
             return;
         };
         let (own, other) = match is_invocation {
@@ -173,7 +180,7 @@ impl Clock {
         };
         *own = Some(at).max(*own);
         if other > Some(at) {
-            self.contradiction.get_or_insert(place.line);
+            self.contradiction.get_or_insert(position.line);
         }
     }
 }

@@ -133,8 +133,8 @@ fn no_pass_reason<M: Model>(history: &Calls<M>) -> Option<String> {
     let mut shown = Shown::default();
     for call in &history.calls {
         let output = call.output.as_ref();
-        let is_read = history.model.only_looks(&call.input, output);
-        let observes = is_read || history.model.needs(&call.input, output).is_some();
+        let is_read = history.model.is_read_only(&call.input, output);
+        let observes = is_read || history.model.required_state(&call.input, output).is_some();
         shown.take(is_read, call.ended.is_some() && output.is_some(), observes);
     }
     history.no_pass_reason.clone().or_else(|| shown.doubt().map(str::to_string))

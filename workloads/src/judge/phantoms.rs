@@ -10,7 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use crate::import::Calls;
 use crate::model::{counter, key_value, queue, set};
 
-/// A read outside the range from all decrements to all increments.
+/// Finds a read outside the range from all decrements to all increments.
 pub(super) fn in_counter(Calls { model, calls, .. }: &Calls<counter::Counter>) -> Option<usize> {
     let mut ranges = FxHashMap::<_, (i128, i128)>::default();
     for call in calls {
@@ -26,7 +26,7 @@ pub(super) fn in_counter(Calls { model, calls, .. }: &Calls<counter::Counter>) -
     })
 }
 
-/// A string that was not put and does not end with an appended one.
+/// Finds a read of a string that was not put and does not end with an appended one.
 pub(super) fn in_strings(Calls { model, calls, .. }: &Calls<key_value::KeyValue>) -> Option<usize> {
     let (mut put, mut appended) = (FxHashSet::default(), FxHashSet::default());
     for call in calls {
@@ -47,7 +47,7 @@ pub(super) fn in_strings(Calls { model, calls, .. }: &Calls<key_value::KeyValue>
     })
 }
 
-/// A read with an element that was never added.
+/// Finds a read with an element that was never added.
 pub(super) fn in_set(Calls { calls, .. }: &Calls<set::Set>) -> Option<usize> {
     let added = calls.iter().filter_map(|call| match call.input.action {
         set::Action::Add(element) => Some((&call.input.key, element)),
@@ -60,7 +60,7 @@ pub(super) fn in_set(Calls { calls, .. }: &Calls<set::Set>) -> Option<usize> {
     })
 }
 
-/// A dequeue of an element that was never enqueued.
+/// Finds a dequeue of an element that was never enqueued.
 pub(super) fn in_queue(Calls { calls, .. }: &Calls<queue::Queue>) -> Option<usize> {
     let enqueued = calls.iter().filter_map(|call| match &call.input {
         queue::Input::Enqueue(element) => Some(element),

@@ -1,9 +1,9 @@
-//! Witnesses: the order behind a pass, verified, and as a file that anybody can verify again.
+//! Witnesses: verified linearizations that justify a pass, as written by `splitbrain check
+//! --witness`.
 //!
-//! The checkers give the order, [`replay`] walks along it, and only what it accepts becomes a
-//! [`Witness`]. It proves that the history has an order that explains every answer, and nothing about
-//! lost writes or replicas. The file is JSON lines: a header, then one line for each operation, key by
-//! key in the order in which they took effect:
+//! A checker proposes the order, and [`replay`] verifies it independently. A witness proves
+//! linearizability, but nothing about lost writes or replicas. The file is JSON lines: a header,
+//! then the operations of each key in linearization order.
 //!
 //! ```text
 //! {"witness":1,"model":"register","operations":3,"placed":2,"orders":1}
@@ -11,9 +11,8 @@
 //! {"of":"r1","operation":2,"client":2,"began":4,"ended":5,"did":"read r1","outcome":{"ok":{"read":5}}}
 //! ```
 //!
-//! `operation` counts invocations from zero; of a history of another tool, those that are judged.
-//! `began` and `ended` are places in the order of events, of which `ended` is left out where nobody
-//! knows it. `splitbrain check --witness` writes it.
+//! `operation` is the index in invocation order; in an imported history, among the checked
+//! operations. `began` and `ended` are sequence numbers. An indeterminate operation has no `ended`.
 
 use std::io::{self, Write};
 
@@ -32,22 +31,22 @@ use crate::operation::Outcome;
 /// The version of the file format that this build writes.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// An order of the operations of a history that explains every answer. The replayer has accepted it.
+/// A linearization that [`replay`] has verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
     model: String,
     operations: usize,
     orders: usize,
-    placed: Vec<Placed>,
+    placed: Vec<Entry>,
 }
 
-/// Why a history has no witness.
+/// The reason why a history has no witness.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoWitness {
-    /// There is no order, or none was found.
+    /// No linearization exists, or none was found.
     #[error("{0}")]
     NoOrder(String),
-    /// The checkers gave an order that is none: one of the two programs is wrong.
+    /// The replay rejected the checker's linearization, so one of the two has a bug.
     #[error(
         "the order that the checkers found does not explain the history, which is a bug in \
          Splitbrain: {0}"
@@ -55,10 +54,10 @@ pub enum NoWitness {
     Refused(String),
 }
 
-/// One operation in its place.
+/// One operation of a witness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct Placed {
-    /// The key, or the whole thing.
+struct Entry {
+    /// The key, or `all`.
     of: String,
     operation: usize,
     client: u32,
@@ -66,7 +65,7 @@ struct Placed {
     #[serde(skip_serializing_if = "Option::is_none")]
     ended: Option<u64>,
     did: String,
-    /// Of a model `did` says it.
+    /// `None` for the calls of a model, where `did` includes the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<Outcome>,
 }
@@ -81,54 +80,48 @@ struct Header<'a> {
 }
 
 impl Witness {
-    /// An order of a history, verified by [`replay`].
-    ///
-    /// # Errors
-    ///
-    /// [`NoWitness`]. A history that fails has none, nor has one that is cut off.
-    pub fn of(recording: &ParsedHistory, budget: Budget) -> Result<Witness, NoWitness> {
-        let (orders, placed) = match recording {
+    /// Finds and verifies a linearization. A failing or truncated history has none.
+    pub fn of(parsed: &ParsedHistory, budget: Budget) -> Result<Witness, NoWitness> {
+        let (orders, placed) = match parsed {
             ParsedHistory::Operations(history) if history.header.kind == Kind::RwRegister => {
                 let calls = rw_register::calls(history).map_err(NoWitness::NoOrder)?;
                 let calls: Vec<_> = calls.into_iter().map(|(_, call)| call).collect();
                 of_calls(&rw_register::model(), &calls, budget)?
             }
-            ParsedHistory::Operations(_) if recording.model() == ModelName::InsertionOrder => {
-                return Err(without_order(recording));
+            ParsedHistory::Operations(_) if parsed.model() == ModelName::InsertionOrder => {
+                return Err(without_order(parsed));
             }
             ParsedHistory::Operations(history) => of_history(history, budget)?,
-            ParsedHistory::KeyValue(it) => of_calls(&it.model, &it.calls, budget)?,
-            ParsedHistory::Mutex(it) => of_calls(&it.model, &it.calls, budget)?,
-            ParsedHistory::Set(it) => of_calls(&it.model, &it.calls, budget)?,
-            ParsedHistory::Counter(it) => of_calls(&it.model, &it.calls, budget)?,
-            ParsedHistory::UnorderedQueue(it) => of_calls(&it.model, &it.calls, budget)?,
+            ParsedHistory::KeyValue(history) => of_calls(&history.model, &history.calls, budget)?,
+            ParsedHistory::Mutex(history) => of_calls(&history.model, &history.calls, budget)?,
+            ParsedHistory::Set(history) => of_calls(&history.model, &history.calls, budget)?,
+            ParsedHistory::Counter(history) => of_calls(&history.model, &history.calls, budget)?,
+            ParsedHistory::UnorderedQueue(history) => {
+                of_calls(&history.model, &history.calls, budget)?
+            }
             ParsedHistory::Log(_) | ParsedHistory::Jobs(_) | ParsedHistory::Watch(_) => {
-                return Err(without_order(recording));
+                return Err(without_order(parsed));
             }
         };
-        let model = match recording {
+        let model = match parsed {
             ParsedHistory::Operations(history) => history.header.kind.to_string(),
             other => other.model().name().to_string(),
         };
-        Ok(Witness { model, operations: recording.operations(), orders, placed })
+        Ok(Witness { model, operations: parsed.operations(), orders, placed })
     }
 
-    /// How many operations stand in it. Those that certainly did not happen, or that nobody saw,
-    /// need no place.
+    /// Returns the number of operations in the witness. Failed and unobserved operations are
+    /// omitted.
     pub fn placed(&self) -> usize {
         self.placed.len()
     }
 
-    /// How many orders it has: one for each key, or one for all.
+    /// Returns the number of linearizations: one per key, or one in total.
     pub fn orders(&self) -> usize {
         self.orders
     }
 
-    /// Writes the file.
-    ///
-    /// # Errors
-    ///
-    /// Those of the output.
+    /// Writes the witness file.
     pub fn write(&self, mut out: impl Write) -> io::Result<()> {
         let header = Header {
             witness: FORMAT_VERSION,
@@ -147,14 +140,14 @@ impl Witness {
     }
 }
 
-fn without_order(recording: &ParsedHistory) -> NoWitness {
-    let model = recording.model().name();
+fn without_order(parsed: &ParsedHistory) -> NoWitness {
+    let model = parsed.model().name();
     NoWitness::NoOrder(format!(
         "the model {model} asks for promises, not for one order of all operations"
     ))
 }
 
-fn of_history(history: &History, budget: Budget) -> Result<(usize, Vec<Placed>), NoWitness> {
+fn of_history(history: &History, budget: Budget) -> Result<(usize, Vec<Entry>), NoWitness> {
     if !history.complete {
         return Err(NoWitness::NoOrder("the history is cut off".to_string()));
     }
@@ -172,7 +165,7 @@ fn of_history(history: &History, budget: Budget) -> Result<(usize, Vec<Placed>),
     for (name, order) in names.iter().zip(&orders) {
         for id in order {
             let operation = history.operation(*id);
-            placed.push(Placed {
+            placed.push(Entry {
                 of: name.clone(),
                 operation: id.0 as usize,
                 client: operation.client.0,
@@ -190,7 +183,7 @@ fn of_calls<M: Model>(
     model: &M,
     calls: &[CallOf<M>],
     budget: Budget,
-) -> Result<(usize, Vec<Placed>), NoWitness> {
+) -> Result<(usize, Vec<Entry>), NoWitness> {
     let orders = search::witness(model, calls, budget).map_err(|decision| {
         NoWitness::NoOrder(match *decision {
             Decision::Undecided(overrun) => overrun.why,
@@ -200,19 +193,21 @@ fn of_calls<M: Model>(
     let parts = search::parts(model, calls);
     let mut placed = Vec::with_capacity(calls.len());
     for (part, order) in parts.iter().zip(&orders) {
-        // The replayer takes the calls of one part, numbered from zero.
+        // The replay takes the calls of one partition, numbered from 0.
         let alone: Vec<_> = part.iter().map(|index| calls[*index].clone()).collect();
-        let place: FxHashMap<usize, usize> =
-            part.iter().enumerate().map(|(place, index)| (*index, place)).collect();
-        // A call of another part has no place here, which the replayer says.
+        let position: FxHashMap<usize, usize> =
+            part.iter().enumerate().map(|(position, index)| (*index, position)).collect();
+        // A call from another partition gets an invalid index, which the replay rejects.
         let renumbered: Vec<usize> =
-            order.iter().map(|index| place.get(index).copied().unwrap_or(usize::MAX)).collect();
+            order.iter().map(|index| position.get(index).copied().unwrap_or(usize::MAX)).collect();
         replay::replay_calls(model, &alone, &renumbered).map_err(NoWitness::Refused)?;
         for index in order {
             let call = &calls[*index];
             let output = call.output.as_ref().filter(|_| call.ended.is_some());
-            placed.push(Placed {
-                of: model.part(&call.input).map_or_else(|| "all".to_string(), ToString::to_string),
+            placed.push(Entry {
+                of: model
+                    .partition(&call.input)
+                    .map_or_else(|| "all".to_string(), ToString::to_string),
                 operation: *index,
                 client: call.client.0,
                 began: call.began,
@@ -231,15 +226,15 @@ mod tests {
     use crate::checker::testing::history;
     use crate::import::{ReadOptions, open};
 
-    fn written(recording: &ParsedHistory) -> String {
-        let witness = Witness::of(recording, Budget::default()).unwrap();
+    fn written(parsed: &ParsedHistory) -> String {
+        let witness = Witness::of(parsed, Budget::default()).unwrap();
         let mut bytes = Vec::new();
         witness.write(&mut bytes).unwrap();
         String::from_utf8(bytes).unwrap()
     }
 
     #[test]
-    fn a_pass_of_registers_is_written_key_by_key() {
+    fn a_register_witness_is_written_key_by_key() {
         let history = history(
             "register",
             "
@@ -261,15 +256,15 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_of_a_model_is_written_part_by_part() {
+    fn a_model_witness_is_written_partition_by_partition() {
         let text = r#"{:process 0, :type :invoke, :f :append, :key "0", :value "a"}
             {:process 1, :type :invoke, :f :put, :key "1", :value "b"}
             {:process 0, :type :ok, :f :append, :key "0", :value "a"}
             {:process 1, :type :ok, :f :put, :key "1", :value "b"}
             {:process 0, :type :invoke, :f :get, :key "0", :value nil}
             {:process 0, :type :ok, :f :get, :key "0", :value "a"}"#;
-        let (recording, _) = open(&mut text.as_bytes(), &ReadOptions::default()).unwrap();
-        insta::assert_snapshot!(written(&recording), @r#"
+        let (parsed, _) = open(&mut text.as_bytes(), &ReadOptions::default()).unwrap();
+        insta::assert_snapshot!(written(&parsed), @r#"
     {"witness":1,"model":"key-value","operations":3,"placed":3,"orders":2}
     {"of":"0","operation":0,"client":0,"began":1,"ended":3,"did":"append 0 \"a\": ok"}
     {"of":"0","operation":2,"client":0,"began":5,"ended":6,"did":"get 0: \"a\""}
@@ -278,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_fails_or_is_cut_off_or_of_another_kind_has_none() {
+    fn failing_truncated_and_unsupported_histories_have_no_witness() {
         let mut stale = history(
             "register",
             "
@@ -287,8 +282,8 @@ mod tests {
             ",
         );
         let why = |history: &History| {
-            let recording = ParsedHistory::Operations(history.clone());
-            Witness::of(&recording, Budget::default()).unwrap_err().to_string()
+            let parsed = ParsedHistory::Operations(history.clone());
+            Witness::of(&parsed, Budget::default()).unwrap_err().to_string()
         };
         assert_eq!(
             why(&stale),

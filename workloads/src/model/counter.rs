@@ -1,40 +1,40 @@
-//! The model of counters: additions of any size that answer that they were done, and reads of the sum.
-//! [`crate::checker::counter`] is the near-linear judge of those whose additions answer with the sum.
+//! Counters whose additions have any size and do not return the sum. [`crate::checker::counter`]
+//! checks increments that return the sum, in near-linear time.
 
-use crate::model::{Asked, Model};
+use crate::model::{CallView, Model};
 use crate::operation::Key;
 
-/// Counters under keys.
+/// Independent counters, one per key.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter {
-    /// What each holds before the first call.
+    /// The initial value of every counter.
     pub initial: i64,
 }
 
-/// What is asked of a counter.
+/// A request to a counter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Input {
     /// The counter.
     pub key: Key,
-    /// What is done to it.
+    /// The operation.
     pub action: Action,
 }
 
-/// What can be done with a counter.
+/// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Adds so much, which may be less than nothing.
+    /// Adds an amount, which may be negative.
     Add(i64),
-    /// Tells the sum.
+    /// Reads the sum.
     Read,
 }
 
-/// What a counter answers.
+/// A counter's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// It was added.
+    /// An addition succeeded.
     Done,
-    /// The sum.
+    /// A read returned this sum.
     Sum(i64),
 }
 
@@ -56,20 +56,20 @@ impl Model for Counter {
         }
     }
 
-    fn part<'a>(&self, input: &'a Input) -> Option<&'a Key> {
+    fn partition<'a>(&self, input: &'a Input) -> Option<&'a Key> {
         Some(&input.key)
     }
 
-    fn only_looks(&self, input: &Input, _: Option<&Output>) -> bool {
+    fn is_read_only(&self, input: &Input, _: Option<&Output>) -> bool {
         matches!(input.action, Action::Read | Action::Add(0))
     }
 
-    fn explains(&self, (cause, _): Asked<'_, Self>, (seen, output): Asked<'_, Self>) -> bool {
-        let adds = !self.only_looks(cause, None);
+    fn explains(&self, (cause, _): CallView<'_, Self>, (seen, output): CallView<'_, Self>) -> bool {
+        let adds = !self.is_read_only(cause, None);
         adds && seen.action == Action::Read && output.is_some()
     }
 
-    fn leaves(&self, _: &Input, output: Option<&Output>) -> Option<i64> {
+    fn state_after(&self, _: &Input, output: Option<&Output>) -> Option<i64> {
         match output {
             Some(Output::Sum(sum)) => Some(*sum),
             _ => None,

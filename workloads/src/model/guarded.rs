@@ -1,39 +1,39 @@
-//! The model of a resource that heeds fencing tokens: a register that remembers the greatest token of
-//! all writes and refuses those with smaller ones (Kleppmann, "How to do distributed locking", 2016).
+//! A resource protected by fencing tokens: a register that remembers the greatest token of all
+//! writes and rejects writes with a smaller one (Kleppmann, "How to do distributed locking", 2016).
 
-use crate::model::{Asked, Model};
+use crate::model::{CallView, Model};
 use crate::operation::{Token, Value};
 
-/// A guarded register, absent and without a token at first.
+/// A fenced register, initially absent and without a token.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Guarded;
 
-/// What it holds.
+/// The state of a fenced register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct State {
-    /// The value of the last write that was accepted.
+    /// The value of the last accepted write.
     pub value: Option<Value>,
-    /// The greatest token that it has seen.
+    /// The greatest token so far.
     pub greatest: Token,
 }
 
-/// What is asked of it.
+/// A request to a fenced register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
     /// Writes a value under a token.
     Write(Value, Token),
-    /// Reads.
+    /// Reads the value.
     Read,
 }
 
-/// What it answers.
+/// A fenced register's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// Written.
+    /// The write succeeded.
     Accepted,
-    /// Not written: the token is smaller than one that was seen.
+    /// The write was rejected because of a stale token.
     Refused,
-    /// It held this.
+    /// A read returned this value.
     Held(Option<Value>),
 }
 
@@ -57,17 +57,17 @@ impl Model for Guarded {
         output.is_none_or(|output| *output == answer).then_some(next)
     }
 
-    fn only_looks(&self, input: &Input, output: Option<&Output>) -> bool {
+    fn is_read_only(&self, input: &Input, output: Option<&Output>) -> bool {
         *input == Input::Read || output == Some(&Output::Refused)
     }
 
-    fn explains(&self, (cause, _): Asked<'_, Self>, (seen, output): Asked<'_, Self>) -> bool {
+    fn explains(&self, (cause, _): CallView<'_, Self>, (seen, output): CallView<'_, Self>) -> bool {
         match (cause, seen, output) {
             (Input::Write(value, _), _, Some(Output::Held(held))) => *held == Some(*value),
             (Input::Write(_, token), Input::Write(_, refused), Some(Output::Refused)) => {
                 token > refused
             }
-            // Without an earlier write no other one is refused.
+            // Removing a write cannot cause another write to be rejected.
             _ => false,
         }
     }

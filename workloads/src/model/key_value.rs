@@ -1,15 +1,14 @@
-//! The model of a map from keys to strings: get, put and append, each of one key. Every key is a
-//! part of its own and holds the empty string at first.
+//! A map from keys to strings, with get, put and append, as in Porcupine's examples.
 
 use std::sync::Arc;
 
-use crate::model::{Asked, Model};
+use crate::model::{CallView, Model};
 use crate::operation::Key;
 
-/// Strings under keys.
+/// Independent strings, one per key.
 #[derive(Clone, Debug)]
 pub struct KeyValue {
-    /// What every key holds before the first call.
+    /// The initial string of every key.
     pub initial: Arc<str>,
 }
 
@@ -19,32 +18,32 @@ impl Default for KeyValue {
     }
 }
 
-/// What is asked of a key.
+/// A request for one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Input {
     /// The key.
     pub key: Key,
-    /// What is done to it.
+    /// The operation.
     pub action: Action,
 }
 
-/// What can be done to a key.
+/// An operation on a key's string.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Tells its string.
+    /// Reads the string.
     Get,
-    /// Replaces its string.
+    /// Replaces the string.
     Put(Arc<str>),
-    /// Adds to the end of its string.
+    /// Appends to the string.
     Append(Arc<str>),
 }
 
-/// What a key answers.
+/// The map's response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// To a get.
+    /// A get returned this string.
     Got(Arc<str>),
-    /// To a put or an append.
+    /// A put or append succeeded.
     Done,
 }
 
@@ -70,16 +69,16 @@ impl Model for KeyValue {
         }
     }
 
-    fn part<'a>(&self, input: &'a Input) -> Option<&'a Key> {
+    fn partition<'a>(&self, input: &'a Input) -> Option<&'a Key> {
         Some(&input.key)
     }
 
-    fn only_looks(&self, input: &Input, _: Option<&Output>) -> bool {
+    fn is_read_only(&self, input: &Input, _: Option<&Output>) -> bool {
         input.action == Action::Get
     }
 
-    /// What was put or appended last before a get, or after that put, is part of what it got.
-    fn explains(&self, (cause, _): Asked<'_, Self>, (_, output): Asked<'_, Self>) -> bool {
+    /// The result of a get contains the last put before it, and all appends since.
+    fn explains(&self, (cause, _): CallView<'_, Self>, (_, output): CallView<'_, Self>) -> bool {
         match (&cause.action, output) {
             (Action::Put(text) | Action::Append(text), Some(Output::Got(seen))) => {
                 seen.contains(&**text)
@@ -97,14 +96,14 @@ impl Model for KeyValue {
     }
 
     /// Appends only make a string longer.
-    fn may_become(&self, held: &Arc<str>, (_, output): Asked<'_, Self>) -> bool {
+    fn may_become(&self, held: &Arc<str>, (_, output): CallView<'_, Self>) -> bool {
         match output {
             Some(Output::Got(seen)) => seen.starts_with(&**held),
             Some(Output::Done) | None => true,
         }
     }
 
-    fn leaves(&self, input: &Input, output: Option<&Output>) -> Option<Arc<str>> {
+    fn state_after(&self, input: &Input, output: Option<&Output>) -> Option<Arc<str>> {
         match (&input.action, output) {
             (_, Some(Output::Got(seen))) => Some(seen.clone()),
             (Action::Put(text), Some(Output::Done)) => Some(text.clone()),
@@ -131,7 +130,7 @@ impl Model for KeyValue {
     }
 }
 
-/// How much of the end of a string is shown. What differs in appended strings is at their end.
+/// The number of characters shown of a long string. The end is shown, because appends differ there.
 const SHOWN: usize = 32;
 
 fn shortened(text: &str) -> String {

@@ -1,8 +1,9 @@
-//! Models: what a thing answers when it does one operation after the other.
+//! Sequential specifications of data types.
 //!
-//! A model knows nothing of time, of clients or of concurrency; it is one function from a state, an
-//! input and an output to the next state. [`crate::checker::search`] asks whether some order of
-//! overlapping calls is one that the model allows. A model of your own is one [`Model::step`]:
+//! A model knows nothing about time, clients or concurrency. It is one function from a state, an
+//! input and an output to the next state. [`crate::checker::search`] looks for an order of
+//! concurrent calls that the model allows. A new model needs only [`Model::initial`] and
+//! [`Model::step`]:
 //!
 //! ```
 //! use splitbrain_workloads::checker::search::{self, Budget, Decision};
@@ -34,15 +35,15 @@
 //!     began,
 //!     ended,
 //! };
-//! // An addition that was never answered may explain the second read, but not the third as well.
+//! // An addition without a response can explain the second read, but then not the third.
 //! let mut calls = vec![
 //!     call(0, Some(2), None, 0, None),
 //!     call(1, None, Some(0), 1, Some(2)),
 //!     call(1, None, Some(2), 3, Some(4)),
 //! ];
-//! assert_eq!(frontier::decide(&Counter, &calls, Budget::default()), Decision::Possible);
+//! assert_eq!(search::decide(&Counter, &calls, Budget::default()), Decision::Possible);
 //! calls.push(call(1, None, Some(0), 5, Some(6)));
-//! let decision = frontier::decide(&Counter, &calls, Budget::default());
+//! let decision = search::decide(&Counter, &calls, Budget::default());
 //! assert!(matches!(decision, Decision::Impossible(refusal) if refusal.refused == 3));
 //! ```
 
@@ -60,23 +61,24 @@ use std::hash::Hash;
 
 use crate::operation::{ClientId, Key};
 
-/// A sequential specification: deterministic, total over inputs, without side effects.
+/// A sequential specification. It must be deterministic, defined for every input, and free of side
+/// effects.
 ///
-/// Only [`Model::initial`] and [`Model::step`] must be written. The others make the checker faster
-/// or its counterexamples smaller, and their defaults are right for every model.
+/// The provided methods speed up the search or shrink its counterexamples. Their defaults are
+/// correct for every model.
 pub trait Model {
-    /// What the thing holds.
+    /// The object's state.
     type State: Clone + Eq + Hash + fmt::Debug;
-    /// What a call asks.
+    /// The request of a call.
     type Input: Clone + Eq + Hash + fmt::Debug;
-    /// What it is answered.
+    /// The response of a call.
     type Output: Clone + Eq + Hash + fmt::Debug;
 
-    /// What it holds before the first call.
+    /// Returns the state before the first call.
     fn initial(&self) -> Self::State;
 
-    /// What it holds after a call, or `None` if it would not have answered so. Without an output
-    /// nothing is known of the answer, and any will do.
+    /// Returns the state after a call, or `None` if the output is impossible in `state`. An
+    /// `output` of `None` is unknown and matches any response.
     fn step(
         &self,
         state: &Self::State,
@@ -84,77 +86,93 @@ pub trait Model {
         output: Option<&Self::Output>,
     ) -> Option<Self::State>;
 
-    /// The part that a call touches alone, if the thing is made of independent parts. Parts are
-    /// judged one by one, each from the initial state. Either every input has a part or none.
-    fn part<'a>(&self, _input: &'a Self::Input) -> Option<&'a Key> {
+    /// Returns the partition that a call accesses, if the object consists of independent
+    /// partitions. Each is checked separately, from the initial state. Either all inputs have a
+    /// partition or none has.
+    fn partition<'a>(&self, _input: &'a Self::Input) -> Option<&'a Key> {
         None
     }
 
-    /// Whether a call with this answer leaves every state as it is. Such calls are ordered as soon
-    /// as they can be, which costs nothing.
-    fn only_looks(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> bool {
+    /// Returns whether a call with this output leaves every state unchanged. The search linearizes
+    /// such calls as early as possible, without branching.
+    fn is_read_only(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> bool {
         false
     }
 
-    /// Whether `seen` may have been answered as it was because of `cause`. Where it is `false`, a
-    /// legal order that holds both must stay legal without `cause`. A counterexample can then do
-    /// without it.
-    fn explains(&self, _cause: Asked<'_, Self>, _seen: Asked<'_, Self>) -> bool {
+    /// Returns whether `cause` may have influenced the output of `seen`. If not, a legal order with
+    /// both calls must stay legal without `cause`, so that a counterexample can omit it.
+    fn explains(&self, _cause: CallView<'_, Self>, _seen: CallView<'_, Self>) -> bool {
         true
     }
 
-    /// Whether the state after a call with this answer does not depend on the state before.
+    /// Returns whether the state after the call is independent of the state before it.
     fn overwrites(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> bool {
         false
     }
 
-    /// Whether a state may become one in which `seen` is answered so, by calls of which none
-    /// overwrites. `false` lets the search give up early on a state that a later answer rules out.
-    fn may_become(&self, _state: &Self::State, _seen: Asked<'_, Self>) -> bool {
+    /// Returns whether calls that do not overwrite can lead from `state` to a state in which `seen`
+    /// is legal. `false` lets the search prune a state that a later response rules out.
+    fn may_become(&self, _state: &Self::State, _seen: CallView<'_, Self>) -> bool {
         true
     }
 
-    /// Whether [`Model::may_become`] ever says no, so that it is worth asking.
+    /// Returns whether [`Model::may_become`] can ever return `false`.
     fn looks_ahead(&self) -> bool {
         false
     }
 
-    /// Whether [`Model::needs`], [`Model::makes`] and [`Model::avoids`] say all there is to say: a call
-    /// that is answered rightly in one state alone needs it; one that is not but in one state avoids
-    /// that; every change of the state is to the one that the call makes, and a call that needs no
-    /// state may come in every one. Long histories are then searched window by window.
-    fn names_states(&self) -> bool {
+    /// Returns whether [`Model::required_state`], [`Model::written_state`] and
+    /// [`Model::excluded_state`] describe every call completely: they name all constraints on the
+    /// state before the call, and every change of the state. Long histories of such a model are
+    /// searched window by window.
+    fn describes_states(&self) -> bool {
         false
     }
 
-    /// The one state in which a call can have been answered so; of one without an answer, in which it
-    /// changes anything.
-    fn needs(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> Option<Self::State> {
+    /// Returns the only state in which this output is possible. For a call without an output,
+    /// returns the only state that the call would change.
+    fn required_state(
+        &self,
+        _input: &Self::Input,
+        _output: Option<&Self::Output>,
+    ) -> Option<Self::State> {
         None
     }
 
-    /// The state that a call leaves behind if it changes anything.
-    fn makes(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> Option<Self::State> {
+    /// Returns the state after the call, if the call changes the state.
+    fn written_state(
+        &self,
+        _input: &Self::Input,
+        _output: Option<&Self::Output>,
+    ) -> Option<Self::State> {
         None
     }
 
-    /// The one state in which a call cannot have been answered so.
-    fn avoids(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> Option<Self::State> {
+    /// Returns the only state in which this output is impossible.
+    fn excluded_state(
+        &self,
+        _input: &Self::Input,
+        _output: Option<&Self::Output>,
+    ) -> Option<Self::State> {
         None
     }
 
-    /// The state right after a call that was answered so, if the answer tells it. A counterexample can then
-    /// begin there, however long the history was before.
-    fn leaves(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> Option<Self::State> {
+    /// Returns the state right after the call, if the output determines it. A counterexample can
+    /// then start there and omit the earlier history.
+    fn state_after(
+        &self,
+        _input: &Self::Input,
+        _output: Option<&Self::Output>,
+    ) -> Option<Self::State> {
         None
     }
 
-    /// A state, for people.
+    /// Formats a state for reports.
     fn show_state(&self, state: &Self::State) -> String {
         format!("{state:?}")
     }
 
-    /// A call and its answer, for people: `read -> 4`.
+    /// Formats a call and its output for reports: `read -> 4`.
     fn show_call(&self, input: &Self::Input, output: Option<&Self::Output>) -> String {
         match output {
             Some(output) => format!("{input:?} -> {output:?}"),
@@ -163,24 +181,25 @@ pub trait Model {
     }
 }
 
-/// The input of a call and what is known of its answer.
-pub type Asked<'a, M> = (&'a <M as Model>::Input, Option<&'a <M as Model>::Output>);
+/// The input of a call, and its output if that is known.
+pub type CallView<'a, M> = (&'a <M as Model>::Input, Option<&'a <M as Model>::Output>);
 
-/// One call of a model.
+/// One call in a history of a model. Calls that definitely failed are not represented.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<I, O> {
-    /// Who called; for people, it orders nothing.
+    /// The caller. Used only in reports.
     pub client: ClientId,
-    /// What was asked.
+    /// The request.
     pub input: I,
-    /// The answer, if it is known.
+    /// The response, if it is known.
     pub output: Option<O>,
-    /// Its place among all events. Of equal places, beginnings come before ends.
+    /// The position of the invocation among all events. At equal positions, invocations precede
+    /// completions.
     pub began: u64,
-    /// The place of its certain end. Without one the call may take effect at any later time or
-    /// never, and its output is not looked at. A call that certainly did not happen is no call.
+    /// The position of the completion. If `None`, the call may take effect at any later time or
+    /// never, and its output is ignored.
     pub ended: Option<u64>,
 }
 
-/// The calls of a model.
+/// A [`Call`] with the input and output types of the model `M`.
 pub type CallOf<M> = Call<<M as Model>::Input, <M as Model>::Output>;

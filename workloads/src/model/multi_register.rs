@@ -1,25 +1,26 @@
-//! The model of several registers that transactions read and write at one instant. Reads in a
-//! transaction see its own earlier writes.
+//! Several registers with atomic transactions. A read sees the earlier writes of its own
+//! transaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::model::{Asked, Model};
+use crate::model::{CallView, Model};
 use crate::operation::Key;
 
-/// A value, as the history writes it; nothing is known of it but whether two are equal.
+/// A value in the notation of the history file. Values are only compared for equality.
 pub type Text = Arc<str>;
 
-/// Registers of one atomic store.
+/// A set of registers that transactions access atomically.
 #[derive(Clone, Debug, Default)]
 pub struct MultiRegister {
-    /// What registers hold before the first transaction.
+    /// The initial values.
     pub initial: BTreeMap<Key, Text>,
-    /// What those hold that `initial` does not name. Without it they hold a value that equals none.
+    /// The initial value of the registers that `initial` omits. If `None`, no read of them is legal
+    /// before a write.
     pub otherwise: Option<Text>,
 }
 
-/// A transaction: its steps, done in this order.
+/// The steps of a transaction, in execution order.
 pub type Transaction = Vec<Step>;
 
 /// One step of a transaction.
@@ -31,14 +32,14 @@ pub enum Step {
     Write(Key, Text),
 }
 
-/// For each step what a read saw; `None` for a write, and for a read that says nothing.
-pub type Seen = Vec<Option<Text>>;
+/// The value that each step read; `None` for writes and for reads with an unknown result.
+pub type ReadValues = Vec<Option<Text>>;
 
 impl Model for MultiRegister {
-    /// The registers that were written.
+    /// The registers with a known value.
     type State = BTreeMap<Key, Text>;
     type Input = Transaction;
-    type Output = Seen;
+    type Output = ReadValues;
 
     fn initial(&self) -> BTreeMap<Key, Text> {
         self.initial.clone()
@@ -48,7 +49,7 @@ impl Model for MultiRegister {
         &self,
         state: &BTreeMap<Key, Text>,
         steps: &Transaction,
-        seen: Option<&Seen>,
+        seen: Option<&ReadValues>,
     ) -> Option<BTreeMap<Key, Text>> {
         let mut state = state.clone();
         for (index, step) in steps.iter().enumerate() {
@@ -68,11 +69,11 @@ impl Model for MultiRegister {
         Some(state)
     }
 
-    fn only_looks(&self, steps: &Transaction, _: Option<&Seen>) -> bool {
+    fn is_read_only(&self, steps: &Transaction, _: Option<&ReadValues>) -> bool {
         steps.iter().all(|step| matches!(step, Step::Read(_)))
     }
 
-    fn explains(&self, (cause, _): Asked<'_, Self>, (steps, seen): Asked<'_, Self>) -> bool {
+    fn explains(&self, (cause, _): CallView<'_, Self>, (steps, seen): CallView<'_, Self>) -> bool {
         let Some(seen) = seen else { return false };
         let is_written = |key: &Key, value: &Text| {
             let writes = |step: &Step| matches!(step, Step::Write(k, v) if k == key && v == value);
@@ -92,7 +93,7 @@ impl Model for MultiRegister {
         }
     }
 
-    fn show_call(&self, steps: &Transaction, seen: Option<&Seen>) -> String {
+    fn show_call(&self, steps: &Transaction, seen: Option<&ReadValues>) -> String {
         let step = |(index, step): (usize, &Step)| match step {
             Step::Write(key, value) => format!("write {key}={value}"),
             Step::Read(key) => match seen.and_then(|seen| seen.get(index)) {

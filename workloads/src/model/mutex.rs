@@ -1,23 +1,23 @@
-//! The model of one lock: nobody acquires it while it is held, nobody releases it while it is
-//! free. Who holds it is not part of it, as in other tools' models of the same name.
+//! A single lock, which cannot be acquired while held or released while free. As in Knossos, the
+//! model does not track the holder.
 
 use crate::model::Model;
 
 /// A lock.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mutex {
-    /// Whether it is held before the first call.
+    /// Whether the lock is initially held.
     pub held: bool,
 }
 
-/// What can be done with a lock. The answer is that it was done.
+/// An operation on a lock. Its only response is that it completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
-    /// Takes it.
+    /// Acquires the lock.
     Acquire,
-    /// Tries to take it, and finds it held.
+    /// Tries to acquire the lock and finds it held.
     RefusedAcquire,
-    /// Gives it back.
+    /// Releases the lock.
     Release,
 }
 
@@ -38,7 +38,7 @@ impl Model for Mutex {
         }
     }
 
-    fn leaves(&self, input: &Input, output: Option<&()>) -> Option<bool> {
+    fn state_after(&self, input: &Input, output: Option<&()>) -> Option<bool> {
         output.map(|()| *input != Input::Release)
     }
 

@@ -1,54 +1,53 @@
-//! The models of queues: first in, first out, and in any order. Elements may be added more than once.
-//! [`crate::checker::queue`] is the near-linear judge of elements that are not.
+//! FIFO and unordered queues, in which elements may repeat. [`crate::checker::queue`] checks FIFO
+//! queues of unique elements in near-linear time.
 
-use crate::model::{Asked, Model};
+use crate::model::{CallView, Model};
 use crate::operation::Key;
 
 /// A queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Queue {
-    /// Which element a dequeue takes.
+    /// The ordering guarantee.
     pub order: Order,
 }
 
-/// Which element a dequeue takes.
+/// The element that a dequeue may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// The one that was added first.
+    /// The oldest.
     FirstIn,
-    /// Any. A dequeue of unknown outcome must name what it would take.
+    /// Any. An indeterminate dequeue must name the element that it would remove.
     Any,
-    /// Any, and elements have nothing to do with one another, so that they are judged one by one. A
-    /// dequeue of unknown outcome must name what it would take, and one that found nothing an element
-    /// that was not there.
+    /// Any, with each element checked as its own partition. An indeterminate dequeue must name the
+    /// element that it would remove, and an empty dequeue an element that was absent.
     AnyNeverEmpty,
 }
 
-/// What is asked of a queue; elements as the history writes them.
+/// A request to a queue. Elements are in the notation of the history file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
     /// Adds an element.
     Enqueue(Key),
-    /// Takes an element. Which one it was given stands here as well as in the answer, where it is known,
-    /// so that it can be judged with the others of its element.
+    /// Removes an element. If the element is known, it is repeated here, because the input
+    /// determines the partition.
     Dequeue(Option<Key>),
-    /// Tells all elements and leaves them there.
+    /// Reads all elements without removing them.
     Read,
 }
 
-/// What a queue answers.
+/// A queue's response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// It was added.
+    /// An enqueue succeeded.
     Done,
-    /// This element was taken; `None` if there was none.
+    /// A dequeue returned this element; `None` if the queue was empty.
     Took(Option<Key>),
-    /// All elements, the first one first.
+    /// A read returned these elements, oldest first.
     Held(Vec<Key>),
 }
 
 impl Model for Queue {
-    /// The elements: in their order, or sorted where there is none.
+    /// The elements: oldest first in a FIFO queue, otherwise sorted.
     type State = Vec<Key>;
     type Input = Input;
     type Output = Output;
@@ -63,7 +62,9 @@ impl Model for Queue {
             (Input::Enqueue(element), None | Some(Output::Done)) => {
                 let at = match self.order {
                     Order::FirstIn => held.len(),
-                    Order::Any | Order::AnyNeverEmpty => held.partition_point(|it| it < element),
+                    Order::Any | Order::AnyNeverEmpty => {
+                        held.partition_point(|other| other < element)
+                    }
                 };
                 held.insert(at, element.clone());
             }
@@ -79,18 +80,18 @@ impl Model for Queue {
                 }
             }
             (Input::Dequeue(_), Some(Output::Took(Some(element)))) => {
-                let at = held.iter().position(|it| it == element)?;
+                let at = held.iter().position(|other| other == element)?;
                 if self.order == Order::FirstIn && at > 0 {
                     return None;
                 }
                 held.remove(at);
             }
-            // Of unknown outcome: of a queue in order it can only have been the first, of others only what
-            // the input names.
+            // An indeterminate dequeue removes the head of a FIFO queue, and otherwise the element
+            // that its input names.
             (Input::Dequeue(named), None) => {
                 let at = match (self.order, named) {
                     (Order::FirstIn, _) => (!held.is_empty()).then_some(0),
-                    (_, Some(element)) => held.iter().position(|it| it == element),
+                    (_, Some(element)) => held.iter().position(|other| other == element),
                     (_, None) => return None,
                 };
                 if let Some(at) = at {
@@ -102,7 +103,7 @@ impl Model for Queue {
         Some(held)
     }
 
-    fn part<'a>(&self, input: &'a Input) -> Option<&'a Key> {
+    fn partition<'a>(&self, input: &'a Input) -> Option<&'a Key> {
         match (self.order, input) {
             (Order::AnyNeverEmpty, Input::Enqueue(element) | Input::Dequeue(Some(element))) => {
                 Some(element)
@@ -111,13 +112,13 @@ impl Model for Queue {
         }
     }
 
-    fn only_looks(&self, input: &Input, output: Option<&Output>) -> bool {
+    fn is_read_only(&self, input: &Input, output: Option<&Output>) -> bool {
         *input == Input::Read || matches!(output, Some(Output::Took(None)))
     }
 
-    fn explains(&self, (cause, _): Asked<'_, Self>, (_, output): Asked<'_, Self>) -> bool {
+    fn explains(&self, (cause, _): CallView<'_, Self>, (_, output): CallView<'_, Self>) -> bool {
         match (cause, output) {
-            // Without an order, an element more explains nobody who was given another one.
+            // In an unordered queue, an enqueue affects only dequeues of the same element.
             (Input::Enqueue(element), Some(Output::Took(Some(taken))))
                 if self.order != Order::FirstIn =>
             {
@@ -130,7 +131,7 @@ impl Model for Queue {
         }
     }
 
-    fn leaves(&self, _: &Input, output: Option<&Output>) -> Option<Vec<Key>> {
+    fn state_after(&self, _: &Input, output: Option<&Output>) -> Option<Vec<Key>> {
         match output {
             Some(Output::Held(seen)) => {
                 let mut seen = seen.clone();

@@ -1,47 +1,46 @@
-//! The model of registers: read, write, compare-and-set, delete. Each key is a part of its own,
-//! absent at first. Values may repeat, which is what sets it apart from
-//! [`crate::checker::linearizable`].
+//! Registers with read, write, compare-and-set and delete. Unlike the fast algorithms of
+//! [`crate::checker::linearizable`], this model allows repeated values.
 
 use crate::history::{History, Operation, OperationId};
-use crate::model::{Asked, Call, CallOf, Model};
-use crate::operation::{Key, Op, Outcome, Reply, Value};
+use crate::model::{Call, CallOf, CallView, Model};
+use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
 
-/// Registers under keys, all absent at first.
+/// Independent registers, one per key, all initially absent.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register;
 
-/// What is asked of a register.
+/// A request to a register.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Input {
     /// The register.
     pub key: Key,
-    /// What is done to it.
+    /// The operation.
     pub action: Action,
 }
 
-/// What can be done to a register. `None` is absent.
+/// An operation on a register. `None` means absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Tells what it holds.
+    /// Reads the value.
     Read,
-    /// Makes it hold something, or nothing.
+    /// Writes a value, or deletes it.
     Write(Option<Value>),
-    /// Makes it hold the second if it holds the first.
+    /// Writes the second value if the register holds the first.
     CompareAndSet(Option<Value>, Value),
 }
 
-/// What a register answers.
+/// A register's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// To a read: this is what it held.
+    /// A read returned this value.
     Held(Option<Value>),
-    /// To a write.
+    /// A write succeeded.
     Written,
-    /// To a compare-and-set: it held this, and holds the new value.
+    /// A compare-and-set succeeded, and observed this previous value.
     Swapped(Option<Value>),
-    /// To a compare-and-set: it held this, and still does.
+    /// A compare-and-set did not match, and observed this value.
     Refused(Option<Value>),
-    /// To a compare-and-set: it held something else than expected, and still does.
+    /// A compare-and-set did not match, and did not return the value.
     RefusedSilently,
 }
 
@@ -79,11 +78,11 @@ impl Model for Register {
         is_right.then_some(after)
     }
 
-    fn part<'a>(&self, input: &'a Input) -> Option<&'a Key> {
+    fn partition<'a>(&self, input: &'a Input) -> Option<&'a Key> {
         Some(&input.key)
     }
 
-    fn only_looks(&self, input: &Input, output: Option<&Output>) -> bool {
+    fn is_read_only(&self, input: &Input, output: Option<&Output>) -> bool {
         match input.action {
             Action::Read => true,
             Action::Write(_) => false,
@@ -93,9 +92,13 @@ impl Model for Register {
         }
     }
 
-    fn explains(&self, (cause, answer): Asked<'_, Self>, (seen, output): Asked<'_, Self>) -> bool {
+    fn explains(
+        &self,
+        (cause, answer): CallView<'_, Self>,
+        (seen, output): CallView<'_, Self>,
+    ) -> bool {
         let written = match cause.action {
-            _ if self.only_looks(cause, answer) => return false,
+            _ if self.is_read_only(cause, answer) => return false,
             Action::Read => return false,
             Action::Write(value) => value,
             Action::CompareAndSet(_, value) => Some(value),
@@ -109,7 +112,7 @@ impl Model for Register {
             (Action::CompareAndSet(expect, _), Some(Output::RefusedSilently)) => written != expect,
             (Action::CompareAndSet(expect, _), None) => written == expect,
             (Action::Read | Action::Write(_), _) => false,
-            // An answer that does not fit is wrong whatever else happened.
+            // An output of the wrong form is illegal regardless of other calls.
             (Action::CompareAndSet(..), Some(Output::Held(_) | Output::Written)) => false,
         }
     }
@@ -122,11 +125,11 @@ impl Model for Register {
         }
     }
 
-    fn names_states(&self) -> bool {
+    fn describes_states(&self) -> bool {
         true
     }
 
-    fn needs(&self, input: &Input, output: Option<&Output>) -> Option<Option<Value>> {
+    fn required_state(&self, input: &Input, output: Option<&Output>) -> Option<Option<Value>> {
         match (input.action, output) {
             (Action::Read, Some(Output::Held(seen))) => Some(*seen),
             (Action::CompareAndSet(..), Some(Output::Swapped(seen) | Output::Refused(seen))) => {
@@ -137,7 +140,7 @@ impl Model for Register {
         }
     }
 
-    fn makes(&self, input: &Input, output: Option<&Output>) -> Option<Option<Value>> {
+    fn written_state(&self, input: &Input, output: Option<&Output>) -> Option<Option<Value>> {
         match (input.action, output) {
             (Action::Write(value), _) => Some(value),
             (Action::CompareAndSet(_, value), Some(Output::Swapped(_)) | None) => Some(Some(value)),
@@ -145,15 +148,17 @@ impl Model for Register {
         }
     }
 
-    fn avoids(&self, input: &Input, output: Option<&Output>) -> Option<Option<Value>> {
+    fn excluded_state(&self, input: &Input, output: Option<&Output>) -> Option<Option<Value>> {
         match (input.action, output) {
             (Action::CompareAndSet(expect, _), Some(Output::RefusedSilently)) => Some(expect),
             _ => None,
         }
     }
 
-    fn leaves(&self, input: &Input, output: Option<&Output>) -> Option<Option<Value>> {
-        output.and_then(|_| self.makes(input, output).or_else(|| self.needs(input, output)))
+    fn state_after(&self, input: &Input, output: Option<&Output>) -> Option<Option<Value>> {
+        output.and_then(|_| {
+            self.written_state(input, output).or_else(|| self.required_state(input, output))
+        })
     }
 
     fn show_state(&self, state: &Option<Value>) -> String {
@@ -184,8 +189,9 @@ fn text(value: Option<Value>) -> String {
     value.map_or_else(|| "absent".to_string(), |value| value.to_string())
 }
 
-/// The calls that some operations of a history are, each beside its operation. Left out are those
-/// that say nothing: local reads, lists, reads without an answer, operations that failed.
+/// Converts operations to calls, each paired with its ID. Omits operations that carry no
+/// information: local reads, reads without a response, failed operations, and those on other data
+/// types.
 pub fn calls(history: &History, ids: &[OperationId]) -> Vec<(OperationId, CallOf<Register>)> {
     let call = |id: &OperationId| Some((*id, call(history.operation(*id))?));
     ids.iter().filter_map(call).collect()
@@ -223,7 +229,7 @@ fn call(operation: &Operation) -> Option<CallOf<Register>> {
         Outcome::Ok(Reply::Compared { swapped: false, observed }) => {
             Some(Output::Refused(*observed))
         }
-        Outcome::Fail(reason) if is_swap && &*reason.0 == crate::operation::Reason::MISMATCH => {
+        Outcome::Fail(reason) if is_swap && &*reason.0 == Reason::MISMATCH => {
             Some(Output::RefusedSilently)
         }
         Outcome::Info(_) if !operation.op.is_read() => None,

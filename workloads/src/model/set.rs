@@ -1,45 +1,45 @@
-//! The model of sets: add, remove, look for an element, read all. Elements may come and go more than
-//! once, which is what sets it apart from [`crate::checker::linearizable::check_set`].
+//! Sets with add, remove, contains and read. Unlike [`crate::checker::linearizable::check_set`],
+//! this model allows an element to be added and removed repeatedly.
 
 use std::collections::BTreeSet;
 
-use crate::model::{Asked, Model};
+use crate::model::{CallView, Model};
 use crate::operation::{Key, Value};
 
-/// Sets under keys, all empty at first.
+/// Independent sets, one per key, all initially empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Set;
 
-/// What is asked of a set.
+/// A request to a set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Input {
     /// The set.
     pub key: Key,
-    /// What is done to it.
+    /// The operation.
     pub action: Action,
 }
 
-/// What can be done with a set.
+/// An operation on a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Adds an element, if it is not in it.
+    /// Adds an element, unless it is present.
     Add(Value),
-    /// Removes an element, if it is in it.
+    /// Removes an element, if it is present.
     Remove(Value),
-    /// Tells whether an element is in it.
+    /// Tests whether an element is present.
     Contains(Value),
-    /// Tells all elements.
+    /// Reads all elements.
     Read,
 }
 
-/// What a set answers.
+/// A set's response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// It was added, or removed.
+    /// An add or remove succeeded.
     Done,
-    /// It is in it, or is not.
+    /// Whether the element was present.
     Contained(bool),
-    /// All elements, in any order; one that is in it twice is never right.
+    /// All elements, in any order. A duplicate is always illegal.
     Held(Vec<Value>),
 }
 
@@ -80,15 +80,15 @@ impl Model for Set {
         })
     }
 
-    fn part<'a>(&self, input: &'a Input) -> Option<&'a Key> {
+    fn partition<'a>(&self, input: &'a Input) -> Option<&'a Key> {
         Some(&input.key)
     }
 
-    fn only_looks(&self, input: &Input, _: Option<&Output>) -> bool {
+    fn is_read_only(&self, input: &Input, _: Option<&Output>) -> bool {
         matches!(input.action, Action::Contains(_) | Action::Read)
     }
 
-    fn explains(&self, (cause, _): Asked<'_, Self>, (seen, output): Asked<'_, Self>) -> bool {
+    fn explains(&self, (cause, _): CallView<'_, Self>, (seen, output): CallView<'_, Self>) -> bool {
         match (cause.action, seen.action, output) {
             (Action::Add(one), Action::Contains(other), Some(Output::Contained(is))) => {
                 one == other && *is
@@ -102,7 +102,7 @@ impl Model for Set {
         }
     }
 
-    fn leaves(&self, _: &Input, output: Option<&Output>) -> Option<BTreeSet<Value>> {
+    fn state_after(&self, _: &Input, output: Option<&Output>) -> Option<BTreeSet<Value>> {
         match output {
             Some(Output::Held(seen)) => {
                 let held: BTreeSet<Value> = seen.iter().copied().collect();

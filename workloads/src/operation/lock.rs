@@ -1,7 +1,4 @@
-//! The words of locks: fencing tokens, and by which name a store knows a holder.
-//!
-//! Part of the vocabulary, so all of it is used through `operation`. It knows no store: what a target
-//! makes of a lock stands in the target's file, and what must hold of locks in `checker/lock.rs`.
+//! Fencing tokens, and the names of lock holders.
 
 use std::fmt;
 
@@ -9,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ClientId;
 
-/// A fencing token: the number that a lock service gives to a grant of a lock, greater than those of
-/// all grants before it, so that whatever the lock protects can tell an old holder from the newest.
+/// A fencing token. Each grant of a lock gets a greater token than all earlier grants, so that the
+/// protected resource can reject a former holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Token(pub u64);
@@ -21,13 +18,13 @@ impl fmt::Display for Token {
     }
 }
 
-/// The name under which a client holds locks. A client that goes on under a new id is a new holder,
-/// as a process that was started again should be.
+/// Returns the name under which a client holds locks. A client with a new ID is a new holder, like
+/// a restarted process.
 pub fn holder_name(client: ClientId) -> String {
     client.to_string()
 }
 
-/// The client that a holder's name is of; `None` for a name that [`holder_name`] does not make.
+/// Returns the client with this [`holder_name`], if there is one.
 pub fn holder_of(name: &str) -> Option<ClientId> {
     name.strip_prefix('c')?.parse().ok().map(ClientId)
 }
@@ -37,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_of_a_holder_is_that_of_one_client() {
+    fn holder_names_round_trip() {
         assert_eq!(holder_of(&holder_name(ClientId(7))), Some(ClientId(7)));
         assert_eq!(holder_of("n7"), None);
         assert_eq!(holder_of("c"), None);

@@ -1,14 +1,13 @@
-//! The closed vocabulary between workloads, targets and checkers.
+//! The operations that workloads, targets and checkers share.
 //!
-//! A workload says what it wants in [`Op`]s, a target carries out an [`Op`] and answers with an
-//! [`Outcome`], a checker reads both. Nothing else passes between them, so workloads and targets
-//! do not multiply. This file knows no store, no file format and no algorithm; every other file of
-//! the project may import it, and the brute-force judge imports nothing else.
+//! A workload generates [`Op`]s, a target executes each and returns an [`Outcome`], and a checker
+//! reads both. Nothing else passes between them, so any workload runs on any target with the right
+//! [`Capability`]s.
 
+mod intern;
 pub mod lock;
 pub mod queue;
 mod transaction;
-mod word;
 
 use std::fmt;
 use std::str::FromStr;
@@ -19,18 +18,18 @@ use serde::{Deserialize, Serialize};
 pub use lock::Token;
 pub use transaction::{Condition, Step, StepReply, Transaction};
 
-/// The name of a register or of an element, as the store sees it. Cheap to clone.
+/// A key in the store. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Key(pub Arc<str>);
 
 impl Key {
-    /// Makes a key from its text.
+    /// Creates a key.
     pub fn new(text: impl AsRef<str>) -> Self {
         Self(Arc::from(text.as_ref()))
     }
 
-    /// The text of the key.
+    /// Returns the key as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -42,28 +41,29 @@ impl fmt::Display for Key {
     }
 }
 
-/// What is stored under a key. Our workloads write every value at most once, which is what lets
-/// the exact checkers be linear; histories of other tools need not. Their values may also be words.
+/// A stored value. Splitbrain's workloads write each value at most once, which lets the exact
+/// checkers run in near-linear time. Imported histories may repeat values, and may hold strings
+/// ([`Value::intern`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Value(pub i64);
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.as_word() {
+        match self.as_interned() {
             Some(word) => f.write_str(&word),
             None => self.0.fmt(f),
         }
     }
 }
 
-/// One node of the target, counted from one and written `n1`.
+/// A node of the target, numbered from 1 and written `n1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeId(pub u16);
 
 impl NodeId {
-    /// The nodes `n1` to `n<count>`.
+    /// Returns the nodes `n1` to `n<count>`.
     pub fn first(count: u16) -> impl Iterator<Item = NodeId> {
         (1..=count).map(NodeId)
     }
@@ -100,14 +100,14 @@ impl From<NodeId> for String {
     }
 }
 
-/// A logical single-threaded caller: it has one operation open at a time. A caller whose operation
-/// ended [`Outcome::Info`] goes on under a new id, since the old operation may stay open for ever.
+/// A logical client (Jepsen's process), which has at most one open operation. After an
+/// [`Outcome::Info`] it continues under a new ID, because that operation may stay open forever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClientId(pub u32);
 
 impl ClientId {
-    /// Nobody: it wrote what was there before the first client of a history of another tool.
+    /// The pseudo-client that writes the initial values of an imported history.
     pub const INITIAL: ClientId = ClientId(u32::MAX);
 }
 
@@ -120,169 +120,91 @@ impl fmt::Display for ClientId {
     }
 }
 
-/// The promise a read is asked to keep.
+/// The consistency that a read requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Consistency {
-    /// The strongest read the target offers under its settings. Checked as linearizable.
+    /// The strongest read that the target offers with its settings. Checked as linearizable.
     #[default]
     Linearizable,
-    /// Whatever the asked node itself holds. Only the agreement checker uses these.
+    /// The contacted node's own state, however stale. Used to compare replicas.
     Local,
-    /// What the asked node holds, if that is not older than all that this client has written and
-    /// read before. Judged by what a session may expect.
+    /// The contacted node's state, provided that it includes everything this client has written or
+    /// read. Checked against the session guarantees.
     Session,
-    /// What the asked node holds, if it is at most so many milliseconds old. Judged as a read that
-    /// may have begun so much earlier.
+    /// The contacted node's state, provided that it is at most this many milliseconds old. Checked
+    /// as a read that may have begun that much earlier.
     Bounded(u32),
 }
 
-/// What a client asks of a store.
+/// A client's request to a store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[expect(missing_docs, reason = "the variants document their fields")]
 pub enum Op {
     /// Reads one key.
     Read {
-        /// What is read.
         key: Key,
-        /// Which promise the read must keep.
         #[serde(default, skip_serializing_if = "is_linearizable")]
         consistency: Consistency,
     },
-    /// Writes one key, whatever it held.
-    Write {
-        /// What is written.
-        key: Key,
-        /// The new value.
-        value: Value,
-    },
-    /// Writes one key if it holds what is expected; answers with what it held.
-    CompareAndSet {
-        /// What is compared and written.
-        key: Key,
-        /// What the key must hold; `None` is absent.
-        expect: Option<Value>,
-        /// The new value.
-        value: Value,
-    },
+    /// Writes one key unconditionally.
+    Write { key: Key, value: Value },
+    /// Writes one key if it has the value `expect` (`None`: if it is absent). Returns the previous
+    /// value.
+    CompareAndSet { key: Key, expect: Option<Value>, value: Value },
     /// Removes one key.
-    Delete {
-        /// What is removed.
-        key: Key,
-    },
+    Delete { key: Key },
     /// Reads all keys with a prefix, in one snapshot.
     List {
-        /// The common beginning of the keys.
         prefix: Key,
-        /// Which promise the read must keep.
         #[serde(default, skip_serializing_if = "is_linearizable")]
         consistency: Consistency,
     },
-    /// Adds to the number a key holds, in one step; absent counts as zero.
-    Increment {
-        /// What is added to.
-        key: Key,
-        /// What is added.
-        by: i64,
-    },
-    /// Appends to the list a key holds, in one step; absent is an empty list.
-    Append {
-        /// The list.
-        key: Key,
-        /// The new last element.
-        value: Value,
-    },
-    /// Reads the whole list a key holds.
+    /// Atomically adds to a key's number. An absent key counts as 0.
+    Increment { key: Key, by: i64 },
+    /// Atomically appends to a key's list. An absent key is an empty list.
+    Append { key: Key, value: Value },
+    /// Reads a key's whole list.
     ReadList {
-        /// What is read.
         key: Key,
-        /// Which promise the read must keep.
         #[serde(default, skip_serializing_if = "is_linearizable")]
         consistency: Consistency,
     },
-    /// Adds to the end of a queue, if that end is at the place that is expected. Places count from
-    /// zero.
-    Enqueue {
-        /// The queue.
-        queue: Key,
-        /// The new last element.
-        value: Value,
-        /// How many elements were added before it.
-        at: u32,
-    },
-    /// Takes the first element of a queue, if it is at the place that is expected.
-    Dequeue {
-        /// The queue.
-        queue: Key,
-        /// How many elements were taken before it.
-        at: u32,
-    },
-    /// Reads all elements of a queue and leaves them there.
+    /// Appends to a queue, provided that exactly `at` elements were enqueued before.
+    Enqueue { queue: Key, value: Value, at: u32 },
+    /// Removes the first element of a queue, provided that exactly `at` elements were dequeued
+    /// before.
+    Dequeue { queue: Key, at: u32 },
+    /// Reads all elements of a queue without removing them.
     ReadQueue {
-        /// The queue.
         queue: Key,
-        /// Which promise the read must keep.
         #[serde(default, skip_serializing_if = "is_linearizable")]
         consistency: Consistency,
     },
-    /// Takes a lock, if nobody holds it. For its holder it begins the time to live anew.
-    Acquire {
-        /// Which.
-        lock: Key,
-        /// For whom.
-        holder: ClientId,
-        /// For how many milliseconds it is held at least, unless it is given back.
-        ttl_ms: u32,
-    },
-    /// Begins the time to live of a lock anew, if it is still held under the token.
-    Renew {
-        /// Which.
-        lock: Key,
-        /// By whom.
-        holder: ClientId,
-        /// Under which token it was granted.
-        token: Token,
-    },
-    /// Gives a lock back, if it is still held under the token.
-    Release {
-        /// Which.
-        lock: Key,
-        /// By whom.
-        holder: ClientId,
-        /// Under which token it was granted.
-        token: Token,
-    },
-    /// Writes what a lock protects, unless that has seen a greater token.
-    WriteGuarded {
-        /// What is written.
-        resource: Key,
-        /// The new value.
-        value: Value,
-        /// Of the writer's lock.
-        token: Token,
-    },
-    /// Reads what a lock protects.
+    /// Acquires a free lock for at least `ttl_ms` milliseconds. If `holder` already holds it,
+    /// restarts its time to live.
+    Acquire { lock: Key, holder: ClientId, ttl_ms: u32 },
+    /// Restarts a lock's time to live, if the lock is still held under `token`.
+    Renew { lock: Key, holder: ClientId, token: Token },
+    /// Releases a lock, if it is still held under `token`.
+    Release { lock: Key, holder: ClientId, token: Token },
+    /// Writes a lock-protected resource, unless the resource has seen a greater fencing token.
+    WriteGuarded { resource: Key, value: Value, token: Token },
+    /// Reads a lock-protected resource.
     ReadGuarded {
-        /// What is read.
         resource: Key,
-        /// Which promise the read must keep.
         #[serde(default, skip_serializing_if = "is_linearizable")]
         consistency: Consistency,
     },
-    /// Does several things to several keys in one step.
+    /// Executes several steps atomically.
     Transaction(Box<Transaction>),
-    /// Does a write under an idempotency key: however often the same request is sent, under the
-    /// same key, the store does it at most once and answers as it did the first time.
-    Once {
-        /// The idempotency key.
-        request: RequestKey,
-        /// The write.
-        op: Box<Op>,
-    },
+    /// Executes the write `op` under an idempotency key. If the request is sent again, the store
+    /// must not repeat the write, and must return the first reply.
+    Once { request: RequestKey, op: Box<Op> },
 }
 
-/// An idempotency key: the same for every sending of one request, and for no other request of a
-/// run.
+/// An idempotency key: unique to one request of a run, and shared by its retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RequestKey(pub u64);
@@ -298,7 +220,7 @@ fn is_linearizable(consistency: &Consistency) -> bool {
 }
 
 impl Op {
-    /// The kind of the operation, for counting.
+    /// Returns the operation's kind, for statistics.
     pub fn kind(&self) -> OpKind {
         match self {
             Op::Read { .. } => OpKind::Read,
@@ -323,9 +245,10 @@ impl Op {
         }
     }
 
-    /// The key, for a list the prefix, for a transaction the key of its first step.
+    /// Returns the key; for [`Op::List`] the prefix, and for a transaction the key of its first
+    /// step.
     pub fn key(&self) -> &Key {
-        /// A transaction without steps is about nothing.
+        /// The key of a transaction without steps.
         static NOTHING: LazyLock<Key> = LazyLock::new(|| Key::new(""));
         match self {
             Op::Read { key, .. }
@@ -349,7 +272,7 @@ impl Op {
         }
     }
 
-    /// Whether the operation only looks at what the asked node holds.
+    /// Returns whether this is a read with [`Consistency::Local`].
     pub fn is_local(&self) -> bool {
         matches!(
             self,
@@ -361,7 +284,7 @@ impl Op {
         )
     }
 
-    /// Whether the operation cannot change the store.
+    /// Returns whether the operation is read-only.
     pub fn is_read(&self) -> bool {
         match self {
             Op::Read { .. }
@@ -385,7 +308,7 @@ impl Op {
         }
     }
 
-    /// Whether a reply is of the kind that this operation is answered with.
+    /// Returns whether `reply` has the right form for this operation.
     pub fn is_answered_by(&self, reply: &Reply) -> bool {
         match (self, reply) {
             (Op::Read { .. } | Op::ReadGuarded { .. }, Reply::Read(_))
@@ -443,45 +366,29 @@ impl fmt::Display for Op {
     }
 }
 
-/// The kinds of [`Op`], in the order in which reports list them.
+/// The kinds of [`Op`], in the order in which reports list them. A read-only transaction is a kind
+/// of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "named after the variants of `Op`")]
 pub enum OpKind {
-    /// [`Op::Read`].
     Read,
-    /// [`Op::Write`].
     Write,
-    /// [`Op::CompareAndSet`].
     CompareAndSet,
-    /// [`Op::Delete`].
     Delete,
-    /// [`Op::List`].
     List,
-    /// [`Op::Increment`].
     Increment,
-    /// [`Op::Append`].
     Append,
-    /// [`Op::ReadList`].
     ReadList,
-    /// [`Op::Transaction`] that changes something.
     Transaction,
-    /// [`Op::Transaction`] that only reads.
     ReadTransaction,
-    /// [`Op::Enqueue`].
     Enqueue,
-    /// [`Op::Dequeue`].
     Dequeue,
-    /// [`Op::ReadQueue`].
     ReadQueue,
-    /// [`Op::Acquire`].
     Acquire,
-    /// [`Op::Renew`].
     Renew,
-    /// [`Op::Release`].
     Release,
-    /// [`Op::WriteGuarded`].
     WriteGuarded,
-    /// [`Op::ReadGuarded`].
     ReadGuarded,
 }
 
@@ -510,89 +417,91 @@ impl fmt::Display for OpKind {
     }
 }
 
-/// What the store answered to an operation that happened.
+/// The store's response to a completed operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reply {
-    /// To [`Op::Read`] and [`Op::ReadGuarded`]: the value, `None` for absent.
+    /// Answers [`Op::Read`] and [`Op::ReadGuarded`]. `None` means absent.
     Read(Option<Value>),
-    /// To [`Op::Write`], and to [`Op::WriteGuarded`] that was accepted.
+    /// Answers [`Op::Write`], and an accepted [`Op::WriteGuarded`].
     Written,
-    /// To [`Op::CompareAndSet`].
+    /// Answers [`Op::CompareAndSet`].
     Compared {
-        /// Whether the key held what was expected, and so was written.
+        /// Whether the comparison succeeded, so that the key was written.
         swapped: bool,
-        /// What the key held just before; `None` is absent.
+        /// The key's previous value; `None` means absent.
         observed: Option<Value>,
     },
-    /// To [`Op::Delete`].
+    /// Answers [`Op::Delete`].
     Deleted,
-    /// To [`Op::List`]: the values under the prefix in key order. Keys are left out because every
-    /// workload that lists writes values that name their key. To [`Op::ReadList`]: the elements in
-    /// their order. To [`Op::ReadQueue`]: the elements, the first one first.
+    /// Answers [`Op::List`] with the values in key order, and [`Op::ReadList`] and
+    /// [`Op::ReadQueue`] with the elements from first to last. Keys are omitted because workloads
+    /// that list derive each key from its value.
     Listed(Vec<Value>),
-    /// To [`Op::Increment`]: the sum.
+    /// Answers [`Op::Increment`] with the new sum.
     Incremented(Value),
-    /// To [`Op::Append`].
+    /// Answers [`Op::Append`].
     Appended,
-    /// To [`Op::Enqueue`].
+    /// Answers [`Op::Enqueue`].
     Enqueued,
-    /// To [`Op::Dequeue`]: the element, or that there is none.
+    /// Answers [`Op::Dequeue`]. `None` means that the queue was empty.
     Dequeued(Option<Value>),
-    /// To [`Op::Enqueue`] and [`Op::Dequeue`]: somebody else was first, and nothing was done.
+    /// Answers an [`Op::Enqueue`] or [`Op::Dequeue`] whose position was outdated. Nothing was
+    /// changed.
     Missed {
-        /// The place to go on at.
+        /// The current position, for the next attempt.
         next: u32,
     },
-    /// To [`Op::Acquire`]: the lock is the holder's.
+    /// Answers a successful [`Op::Acquire`].
     Granted {
         /// The fencing token of the grant.
         token: Token,
     },
-    /// To [`Op::Acquire`]: somebody else holds the lock.
+    /// Answers an [`Op::Acquire`] of a lock that another client holds.
     Denied {
-        /// Who.
+        /// The current holder.
         holder: ClientId,
-        /// Under which token.
+        /// The current holder's token.
         token: Token,
     },
-    /// To [`Op::Renew`] and [`Op::Release`]: whether the lock was still held under the token, and so
-    /// was renewed or given back.
+    /// Answers [`Op::Renew`] and [`Op::Release`]: whether the lock was still held under the token.
+    /// If not, nothing was changed.
     WasHeld(bool),
-    /// To [`Op::WriteGuarded`]: a greater token was seen before, and nothing was written.
+    /// Answers an [`Op::WriteGuarded`] that was rejected because the resource had seen a greater
+    /// token.
     StaleToken,
-    /// To [`Op::Transaction`].
+    /// Answers [`Op::Transaction`].
     Transacted {
-        /// Whether every condition held, and so `then` was carried out.
+        /// Whether all conditions held, so that `then` was executed.
         succeeded: bool,
-        /// What the steps of that side answered, in their order.
+        /// One reply for each step of the executed branch.
         results: Vec<StepReply>,
     },
 }
 
-/// How an operation ended, as its client knows it.
+/// The outcome of an operation from its client's point of view, as in Jepsen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// It happened, between its invocation and its completion.
+    /// The operation took effect between its invocation and its completion.
     Ok(Reply),
-    /// It certainly did not happen and never will.
+    /// The operation did not take effect and never will.
     Fail(Reason),
-    /// Unknown: it may have happened, may happen at any later time, or never.
+    /// Indeterminate: the operation may have taken effect, or may do so at any later time.
     Info(Reason),
 }
 
-/// What is wrong with an answer that reported success but is no [`Reply`].
+/// The defect of a response that reported success but is not a valid [`Reply`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidAnswer {
-    /// It holds a value that is not an integer. Clients write only integers.
+    /// The response contains a value that is not an integer. Clients write only integers.
     Value,
-    /// It cannot be parsed, or a required field is missing or has the wrong type.
+    /// The response cannot be parsed, or a required field is missing or has the wrong type.
     Form,
 }
 
 impl InvalidAnswer {
-    fn word(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             InvalidAnswer::Value => "phantom-value",
             InvalidAnswer::Form => "malformed-answer",
@@ -601,12 +510,13 @@ impl InvalidAnswer {
 }
 
 impl Outcome {
-    /// The outcome of an operation that got an invalid answer; see [`Reason::invalid_answer`].
+    /// Returns the outcome of an operation with an invalid response; see
+    /// [`Reason::invalid_answer`].
     pub fn invalid(kind: InvalidAnswer, text: &str) -> Outcome {
         Outcome::Info(Reason::invalid_answer(kind, text))
     }
 
-    /// The arguments of [`Outcome::invalid`], if this outcome is one.
+    /// Returns the arguments of [`Outcome::invalid`], if it made this outcome.
     pub fn as_invalid(&self) -> Option<(InvalidAnswer, &str)> {
         match self {
             Outcome::Info(reason) => reason.as_invalid_answer(),
@@ -614,7 +524,7 @@ impl Outcome {
         }
     }
 
-    /// Whether the store answered that a condition did not hold, and so changed nothing.
+    /// Returns whether the store changed nothing because a condition did not hold.
     pub fn is_unmet_condition(&self) -> bool {
         match self {
             Outcome::Ok(reply) => matches!(
@@ -632,47 +542,48 @@ impl Outcome {
         }
     }
 
-    /// Whether a node answered that it will not do it, as a follower does where only the leader serves.
+    /// Returns whether a node rejected the request, as a follower does if only the leader serves.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Outcome::Fail(reason) if &*reason.0 != Reason::NOT_SENT)
     }
 }
 
-/// Why an operation did not end well: a short kebab-case word such as `timeout` or `no-leader`,
-/// the same word for the same cause in every run, so that reports can count them.
+/// The cause of a failed or indeterminate operation: a short kebab-case code such as `timeout` or
+/// `no-leader`. A cause has the same code in every run, so that reports can count them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Reason(pub Arc<str>);
 
 impl Reason {
-    /// Of a compare-and-set that did not match, where the store does not say what it held.
+    /// A compare-and-set did not match, and the store did not return the current value. Unlike
+    /// other failures, this tells something about the key's value.
     pub const MISMATCH: &str = "mismatch";
 
-    /// Of an operation of which no byte reached a node.
+    /// No byte of the request reached a node.
     pub const NOT_SENT: &str = "not-sent";
 
-    /// The reason for an answer that reported success but cannot be interpreted: the word of its
-    /// kind, a colon, and the first 200 characters of what the store said.
+    /// Returns the reason for a response that reported success but cannot be interpreted: the name
+    /// of `kind`, a colon, and the first 200 characters of the response.
     ///
     /// The outcome is [`Outcome::Info`], because the effect of the operation is unknown. The checker
     /// `answers` reports the answer itself as an anomaly.
     pub fn invalid_answer(kind: InvalidAnswer, text: &str) -> Self {
-        Self::new(format!("{}: {text:.200}", kind.word()))
+        Self::new(format!("{}: {text:.200}", kind.name()))
     }
 
-    /// The arguments of [`Reason::invalid_answer`], if this reason is one.
+    /// Returns the arguments of [`Reason::invalid_answer`], if it made this reason.
     pub fn as_invalid_answer(&self) -> Option<(InvalidAnswer, &str)> {
-        let (word, text) = self.0.split_once(": ")?;
+        let (name, text) = self.0.split_once(": ")?;
         let mut kinds = [InvalidAnswer::Value, InvalidAnswer::Form].into_iter();
-        Some((kinds.find(|kind| kind.word() == word)?, text))
+        Some((kinds.find(|kind| kind.name() == name)?, text))
     }
 
-    /// The reason without the text of an invalid answer, for counting.
+    /// Returns the reason without the text of an invalid response, for counting.
     pub fn word(&self) -> Reason {
-        self.as_invalid_answer().map_or_else(|| self.clone(), |(kind, _)| Reason::new(kind.word()))
+        self.as_invalid_answer().map_or_else(|| self.clone(), |(kind, _)| Reason::new(kind.name()))
     }
 
-    /// Makes a reason from its text.
+    /// Creates a reason.
     pub fn new(text: impl AsRef<str>) -> Self {
         Self(Arc::from(text.as_ref()))
     }
@@ -684,11 +595,11 @@ impl fmt::Display for Reason {
     }
 }
 
-/// Something a workload may need and a target may lack.
+/// An optional feature of a target that a workload may need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Capability {
-    /// [`Op::CompareAndSet`] that answers with the observed value.
+    /// [`Op::CompareAndSet`], returning the observed value.
     CompareAndSet,
     /// [`Op::Delete`].
     Delete,
@@ -700,7 +611,7 @@ pub enum Capability {
     SessionRead,
     /// [`Consistency::Bounded`] reads.
     BoundedRead,
-    /// [`Op::Increment`] that answers with the sum.
+    /// [`Op::Increment`], returning the sum.
     Increment,
     /// [`Op::Append`] and [`Op::ReadList`].
     ListAppend,

@@ -1,22 +1,22 @@
-//! Queues out of transactions: one request each, on every target that has compare-then transactions.
+//! Implements queues on any target with conditional transactions, one request per operation.
 //!
-//! Part of the vocabulary, so all of it is used through `operation`. A queue `q` is these keys:
+//! A queue `q` consists of these keys:
 //!
 //! ```text
-//! q/0000000004, q/0000000005   its elements, each under its place
-//! q.head = 4                   the place of the first one; absent is 0
-//! q.tail = 6                   the place of the next one; absent is 0
+//! q/0000000004, q/0000000005   the elements, by position
+//! q.head = 4                   the position of the first element; absent means 0
+//! q.tail = 6                   the position of the next element; absent means 0
 //! ```
 //!
-//! Whoever adds or takes says at which place, as a compare-and-set says what it expects: an element is
-//! added if the tail is there, and taken if that place holds one. Places are not used twice and are
-//! emptied from the first on, so a place that holds an element and is not beyond the head is the head.
-//! Whoever was too late is told where to go on, and nothing was done: a client of the harness never
-//! tries again by itself.
+//! Like a compare-and-set, each operation states the position that it expects. An enqueue succeeds
+//! if the tail is there, a dequeue if that position holds an element. Positions are never reused
+//! and are emptied in order, so an occupied position that is not beyond the head is the head. An
+//! operation with an outdated position changes nothing and returns the current one; clients never
+//! retry by themselves.
 
 use super::{Condition, Key, Op, Reply, Step, StepReply, Transaction, Value};
 
-/// What a target without queues is to be asked instead, or `None` if the operation is not on a queue.
+/// Translates a queue operation to a transaction or list. Returns `None` for any other operation.
 pub fn encoded(op: &Op) -> Option<Op> {
     Some(match op {
         Op::Enqueue { queue, value, at } => transaction(Transaction {
@@ -43,13 +43,12 @@ pub fn encoded(op: &Op) -> Option<Op> {
     })
 }
 
-/// What the answer to [`encoded`] means for the operation on the queue; `None` if it is no answer to
-/// it.
+/// Translates the reply to an [`encoded`] operation back. Returns `None` if the reply does not fit.
 pub fn decoded(op: &Op, reply: Reply) -> Option<Reply> {
     Some(match (op, reply) {
         (Op::Enqueue { .. }, Reply::Transacted { succeeded: true, .. }) => Reply::Enqueued,
         (Op::Enqueue { .. }, Reply::Transacted { succeeded: false, results }) => {
-            Reply::Missed { next: place(&results)? }
+            Reply::Missed { next: position(&results)? }
         }
         (Op::Dequeue { .. }, Reply::Transacted { succeeded: false, results }) => {
             match results.first() {
@@ -58,7 +57,7 @@ pub fn decoded(op: &Op, reply: Reply) -> Option<Reply> {
             }
         }
         (Op::Dequeue { at, .. }, Reply::Transacted { succeeded: true, results }) => {
-            match place(&results)? {
+            match position(&results)? {
                 head if head == *at => Reply::Dequeued(None),
                 next => Reply::Missed { next },
             }
@@ -80,7 +79,7 @@ fn tail(queue: &Key) -> Key {
     Key::new(format!("{queue}.tail"))
 }
 
-/// Padded, so that the order of the keys is the order of the places.
+/// Zero-padded, so that keys sort by position.
 fn element(queue: &Key, at: u32) -> Key {
     Key::new(format!("{queue}/{at:010}"))
 }
@@ -89,7 +88,7 @@ fn number(at: u32) -> Value {
     Value(i64::from(at))
 }
 
-fn place(results: &[StepReply]) -> Option<u32> {
+fn position(results: &[StepReply]) -> Option<u32> {
     match results {
         [StepReply::Read(None)] => Some(0),
         [StepReply::Read(Some(at))] => u32::try_from(at.0).ok(),
@@ -104,7 +103,7 @@ mod tests {
     use super::*;
     use crate::operation::Consistency;
 
-    /// A map that carries out what [`encoded`] asks.
+    /// An in-memory store that executes [`encoded`] operations.
     #[derive(Default)]
     struct Map(BTreeMap<Key, Value>);
 
@@ -112,11 +111,13 @@ mod tests {
         fn ask(&mut self, op: &Op) -> Reply {
             let reply = match encoded(op).expect("an operation on a queue") {
                 Op::List { prefix, .. } => {
-                    let under = |it: &(&Key, &Value)| it.0.as_str().starts_with(prefix.as_str());
-                    Reply::Listed(self.0.iter().filter(under).map(|it| *it.1).collect())
+                    let under =
+                        |entry: &(&Key, &Value)| entry.0.as_str().starts_with(prefix.as_str());
+                    Reply::Listed(self.0.iter().filter(under).map(|entry| *entry.1).collect())
                 }
                 Op::Transaction(transaction) => {
-                    let holds = |it: &Condition| self.0.get(&it.0).copied() == it.1;
+                    let holds =
+                        |condition: &Condition| self.0.get(&condition.0).copied() == condition.1;
                     let succeeded = transaction.conditions.iter().all(holds);
                     let steps = transaction.side(succeeded).to_vec();
                     let results = steps.iter().map(|step| self.step(step)).collect();
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_added_comes_out_in_order_and_who_is_late_is_told_where_to_go() {
+    fn elements_leave_in_order_and_an_outdated_position_returns_the_current_one() {
         let queue = Key::new("q0");
         let add = |value, at| Op::Enqueue { queue: queue.clone(), value: Value(value), at };
         let take = |at| Op::Dequeue { queue: queue.clone(), at };
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_of_another_form_says_nothing() {
+    fn a_reply_of_the_wrong_form_is_not_decoded() {
         let op = Op::Dequeue { queue: Key::new("q0"), at: 0 };
         assert_eq!(decoded(&op, Reply::Written), None);
         let nothing = Reply::Transacted { succeeded: false, results: Vec::new() };

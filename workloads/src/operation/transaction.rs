@@ -1,7 +1,4 @@
-//! Transactions: conditions on keys, and several steps that are done as one or not at all.
-//!
-//! Part of the vocabulary, so all of it is used through `operation`. A target that has compare-then
-//! transactions, as the built-in store and etcd do, carries one out with a single request.
+//! Conditional transactions, as in etcd: a target executes each with a single request.
 
 use std::fmt;
 
@@ -11,22 +8,22 @@ use serde::{Deserialize, Serialize};
 use super::Op;
 use super::{Key, Value};
 
-/// The steps of one side of a transaction are carried out in their order, each seeing what those
-/// before it did, and nobody else sees half of them.
+/// An atomic if-then-else. The steps of the chosen branch run in order, and each sees the effects
+/// of the earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Transaction {
-    /// What must hold for `then` to be carried out; nothing always holds.
+    /// The conditions for `then`. An empty list always holds.
     #[serde(default, rename = "if", skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// The steps if every condition holds.
+    /// The steps to execute if all conditions hold.
     pub then: Vec<Step>,
-    /// The steps if one does not.
+    /// The steps to execute otherwise.
     #[serde(default, rename = "else", skip_serializing_if = "Vec::is_empty")]
     pub otherwise: Vec<Step>,
 }
 
-/// A key that must hold a value: `["tail", 4]`; `null` is absent.
+/// The condition that a key has a value: `["tail", 4]`. `null` means absent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition(pub Key, pub Option<Value>);
 
@@ -48,22 +45,22 @@ pub enum Step {
     Append(Key, Value),
 }
 
-/// What a step answered.
+/// The reply to a [`Step`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StepReply {
-    /// A write, delete or append was done, or an increment whose sum was not told.
+    /// Answers a write, a delete, an append, or an increment whose sum the store did not return.
     Done,
-    /// To [`Step::Read`].
+    /// Answers [`Step::Read`].
     Read(Option<Value>),
-    /// To [`Step::ReadList`].
+    /// Answers [`Step::ReadList`].
     Listed(Vec<Value>),
-    /// To [`Step::Increment`]: the sum.
+    /// Answers [`Step::Increment`] with the new sum.
     Incremented(Value),
 }
 
 impl Step {
-    /// The key it is about.
+    /// Returns the step's key.
     pub fn key(&self) -> &Key {
         match self {
             Step::Read(key)
@@ -75,7 +72,7 @@ impl Step {
         }
     }
 
-    /// Whether a reply is of the kind that this step is answered with.
+    /// Returns whether `reply` has the right form for this step.
     pub fn is_answered_by(&self, reply: &StepReply) -> bool {
         matches!(
             (self, reply),
@@ -100,13 +97,13 @@ impl fmt::Display for Step {
 }
 
 impl Transaction {
-    /// Whether neither side has a step that changes anything.
+    /// Returns whether both branches are read-only.
     pub fn is_read(&self) -> bool {
         let reads = |step: &Step| matches!(step, Step::Read(_) | Step::ReadList(_));
         self.then.iter().chain(&self.otherwise).all(reads)
     }
 
-    /// The side that is carried out if the conditions hold, or if not.
+    /// Returns the branch that runs when the conditions hold (`succeeded`), or when they do not.
     pub fn side(&self, succeeded: bool) -> &[Step] {
         if succeeded { &self.then } else { &self.otherwise }
     }
@@ -157,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_line_of_a_transaction_is_short() {
+    fn transactions_round_trip_through_compact_json() {
         let op = Op::Transaction(Box::new(transfer()));
         let text = serde_json::to_string(&op).unwrap();
         insta::assert_snapshot!(text, @r#"{"transaction":{"if":[["a",9],["b",null]],"then":[{"write":["a",8]},{"append":["l",1]}],"else":[{"read":"a"}]}}"#);
@@ -172,12 +169,12 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_is_read_as_a_sentence() {
+    fn a_transaction_is_displayed_as_a_sentence() {
         insta::assert_snapshot!(transfer(), @"if a=9 and b absent: write a=8, append 1 to l, else read a");
     }
 
     #[test]
-    fn a_transaction_is_answered_by_the_side_that_was_carried_out() {
+    fn a_reply_must_match_the_executed_branch() {
         let op = Op::Transaction(Box::new(transfer()));
         let answered = |succeeded, results: &[StepReply]| {
             op.is_answered_by(&Reply::Transacted { succeeded, results: results.to_vec() })

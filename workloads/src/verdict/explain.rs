@@ -1,9 +1,8 @@
-//! What each anomaly is, for somebody who meets its name in a report: what a client saw, an
-//! example, and what usually lets it happen. Read by `splitbrain explain`; no checker depends on it.
+//! The long description of each anomaly, for `splitbrain explain`.
 
 use super::AnomalyKind;
 
-/// What the circles have in common that only the order of time closes.
+/// The shared text for cycles that need a real-time edge.
 macro_rules! only_by_time {
     ($example:literal) => {
         concat!(
@@ -16,7 +15,7 @@ Serializability allows this; strict serializability does not.\n\n",
     };
 }
 
-/// The same for cycles that only the order of a session closes.
+/// The shared text for cycles that need a session edge.
 macro_rules! only_by_session {
     ($example:literal) => {
         concat!(
@@ -31,14 +30,14 @@ not.\n\n",
 }
 
 impl AnomalyKind {
-    /// A few lines of at most 80 columns each: what happened, an example, the usual cause.
+    /// Returns the definition, an example and the usual cause, in lines of at most 80 columns.
     pub fn explain(self) -> &'static str {
         match self {
             AnomalyKind::LostWrite => {
                 "\
-A client was told that its write succeeded. Later nobody can read the value,
-although no later write replaced it. Reports show the lost writes of a run in
-the section LOSS.
+The store acknowledged a write. Later no read returns the value, although no
+later write replaced it. Reports show the lost writes of a run in the section
+LOSS.
 
 Example   c1 writes x=7 at n1 and gets ok; n1 crashes; every later read of x
           returns 3.
@@ -46,8 +45,8 @@ Cause     the write was acknowledged before enough replicas held it; or a
           replica without it became the leader; or a disk lost data that was not
           synced.
 Counted   by the checker lost-write: acknowledged writes only. For a set, the
-          checker linearizable also counts elements that nobody acknowledged but
-          a client had read, and leaves out those that came back for a while."
+          checker linearizable also counts unacknowledged elements that a client
+          had read, and leaves out those that came back for a while."
             }
             AnomalyKind::StaleRead => {
                 "\
@@ -97,7 +96,7 @@ Cause     a damaged buffer, or an error that was sent as a success. If the
             }
             AnomalyKind::AbortedRead => {
                 "\
-A client was told that its write had certainly failed, but somebody read the
+The store reported that a write had definitely failed, but a client read its
 value.
 
 Example   c1 writes x=7 and gets \"failed: no leader\"; c2 reads x=7.
@@ -130,8 +129,8 @@ Cause     an answer from an old state, as with a stale read."
 Each of these successful compare-and-sets expected a value that another one of
 them wrote, in a cycle. So none of them can have been the first.
 
-Example   c1 swaps 7 for 9, c2 swaps 9 for 7, both get ok, and nobody else wrote
-          7 or 9.
+Example   c1 swaps 7 for 9, c2 swaps 9 for 7, both get ok, and no other client
+          wrote 7 or 9.
 Cause     several nodes answered compare-and-sets from different data."
             }
             AnomalyKind::SpuriousMismatch => {
@@ -154,8 +153,8 @@ Cause     a request was done twice: the client sent it again, or a node applied
             }
             AnomalyKind::Resurrected => {
                 "\
-An element was seen, then it was missing, then it was seen again, and nobody
-removed it.
+An element was seen, then it was missing, then it was seen again, although no
+client removed it.
 
 Cause     some of the nodes that answered had the element and others did not; or
           a node went back to an older state and caught up again."
@@ -191,9 +190,9 @@ order. Here it got what came before and after a message or a change, but not
 that one.
 
 Example   a log holds 1, 2 and 3; a consumer gets 1 and then 3.
-Cause     the consumer went on at another node, which was behind or had other
+Cause     the consumer resumed at another node, which was behind or had other
           offsets; or its position was stored before it had got everything.
-Counted   a message of a log that nobody at all got is a lost-write."
+Counted   a message of a log that no consumer got is a lost-write."
             }
             AnomalyKind::NonmonotonicPoll => {
                 "\
@@ -202,20 +201,20 @@ Here it got one again, or one from before its last one, although its logs had
 not changed.
 
 Example   a consumer gets the offsets 1 and 2, and then 2 and 3.
-Cause     its position was lost or stored too late, so it went on from an older
+Cause     its position was lost or stored too late, so it resumed from an older
           one."
             }
             AnomalyKind::InconsistentOffsets => {
                 "\
-An offset of a log belongs to one message for ever. Here one client was told of
-another message at the same offset than another client.
+An offset of a log belongs to one message forever. Here two clients saw
+different messages at the same offset.
 
 Cause     two nodes took messages at the same time; or a node lost messages that
           it had acknowledged, and gave their offsets to new ones."
             }
             AnomalyKind::IncompatibleOrder => {
                 "\
-A list only grows, so the shorter of two reads must be the beginning of the
+A list only grows, so the shorter of two reads must be a prefix of the
 longer one. Here two reads begin alike and then differ.
 
 Example   one read returns [1 2 3], another one [1 3].
@@ -364,7 +363,7 @@ Cause     the steps of one transaction do not see each other, or they used
             }
             AnomalyKind::TwoHolders => {
                 "\
-Two clients were told that they hold the same lock. At that time neither of them
+The store granted the same lock to two clients. At that time neither of them
 had released it, and neither lease could have run out.
 
 Cause     two lock servers that both believe they lead, or a clock that runs too
@@ -372,7 +371,7 @@ Cause     two lock servers that both believe they lead, or a clock that runs too
             }
             AnomalyKind::LockLost => {
                 "\
-A client held a lock. Nobody had released it, and its time to live was certainly
+A client held a lock. It was not released, and its time to live was certainly
 not over. Still the lock was free, or another client had it.
 
 Cause     the grant was acknowledged before enough replicas held it, and a node
@@ -405,7 +404,6 @@ Term      Kleppmann, How to do distributed locking, 2016."
 mod tests {
     use super::*;
 
-    /// Columns of a line, as `explain` prints it.
     const WIDTH: usize = 80;
 
     #[test]

@@ -1,7 +1,6 @@
-//! What a checker may say about a history, and the names of what can be wrong with one.
+//! The results of checkers: verdicts and anomalies.
 //!
-//! A verdict belongs to a history alone: it knows neither the faults nor what the run expected.
-//! Turning verdicts into results is the harness's work (`evidence`, `gate`).
+//! A verdict depends only on the history, not on the faults or on what the run expected.
 
 mod explain;
 
@@ -14,21 +13,21 @@ use crate::history::OperationId;
 use crate::history::level::Guarantee;
 use crate::operation::Key;
 
-/// Three values, never two: what was not decided is not a pass.
+/// The result of a check. An undecided check never counts as a pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// The history keeps the promise, proven for all of it.
+    /// The whole history satisfies the property.
     Pass,
-    /// The history breaks the promise, proven by at least one [`Anomaly`].
+    /// The history violates the property, as proven by at least one [`Anomaly`].
     Fail,
-    /// Not decided: empty, cut off, outside what the checker can decide, or the checker crashed.
+    /// Undecided: the history is empty, truncated or beyond the checker's abilities, or the checker
+    /// crashed.
     Unknown,
 }
 
 impl Verdict {
-    /// The verdict over two checkers: a proven violation is never masked, an undecided part is
-    /// never passed.
+    /// Combines two verdicts. `Fail` takes precedence over `Unknown`, and `Unknown` over `Pass`.
     pub fn and(self, other: Verdict) -> Verdict {
         match (self, other) {
             (Verdict::Fail, _) | (_, Verdict::Fail) => Verdict::Fail,
@@ -48,10 +47,10 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Makes the kinds of anomalies of a table: variant, name, and what the name means.
+/// Defines [`AnomalyKind`] from rows of the form `Variant "name" "meaning";`.
 macro_rules! anomalies {
     ($($kind:ident $name:literal $meaning:literal;)*) => {
-        /// The name of what is wrong. Suites expect them by these names, reports print them.
+        /// A kind of violation. Suites and reports refer to it by name.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum AnomalyKind {
             $(#[doc = $meaning] #[serde(rename = $name)] $kind,)*
@@ -61,12 +60,12 @@ macro_rules! anomalies {
             /// Every kind, in the order in which `list` prints them.
             pub const ALL: [AnomalyKind; [$(AnomalyKind::$kind,)*].len()] = [$(AnomalyKind::$kind,)*];
 
-            /// The kebab-case name, as suites and reports write it.
+            /// Returns the kebab-case name in suites and reports.
             pub fn name(self) -> &'static str {
                 match self { $(AnomalyKind::$kind => $name,)* }
             }
 
-            /// One sentence on what the name means, for `list` and reports.
+            /// Returns a one-sentence description.
             pub fn meaning(self) -> &'static str {
                 match self { $(AnomalyKind::$kind => $meaning,)* }
             }
@@ -80,7 +79,7 @@ anomalies! {
     StaleRead "stale-read" "a read returned a value that was overwritten before the read began";
     FlipFlop "flip-flop" "reads alternate between two values, although each was written only once";
     FutureRead "future-read" "a read returned a value before its write began";
-    Phantom "phantom" "a client was given a value that nobody ever sent";
+    Phantom "phantom" "a client was given a value that no client ever sent";
     MalformedAnswer "malformed-answer"
         "the store reported success, but its answer cannot be parsed or lacks a field";
     AbortedRead "aborted-read" "a read returned a value whose write had certainly failed";
@@ -133,7 +132,7 @@ anomalies! {
     Internal "internal" "a transaction read a value that its own earlier steps rule out";
     TwoHolders "two-holders" "two clients held the same lock at the same time";
     LockLost "lock-lost"
-        "a lock was lost before its time to live was over, and nobody had released it";
+        "a lock was lost before its time to live was over, although it was never released";
     TokenOrder "token-order"
         "a later grant of a lock has a smaller fencing token than an earlier one";
     StaleToken "stale-token"
@@ -157,64 +156,62 @@ impl fmt::Display for AnomalyKind {
     }
 }
 
-/// One proven violation, with the few operations that prove it.
+/// A proven violation, with its counterexample.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Anomaly {
-    /// Its name.
+    /// The kind of violation.
     pub kind: AnomalyKind,
-    /// The key or set it happened to.
+    /// The affected key or set.
     pub key: Key,
-    /// The operation that was violated or that shows the violation: the lost write, the stale
-    /// read, ... A canary compares its beginning with the first effect.
+    /// The main operation, such as the lost write or the stale read. A canary compares its
+    /// invocation with the time of the first fault.
     pub culprit: OperationId,
-    /// The operations that prove it, in order of invocation: at most six, and the swaps. Only
-    /// [`AnomalyKind::NonLinearizable`] may need more.
+    /// The counterexample, in invocation order. It has at most six operations, except for
+    /// [`AnomalyKind::NonLinearizable`].
     pub operations: Vec<OperationId>,
-    /// The successful compare-and-sets between two versions of one chain. They belong to the
-    /// proof, and are printed as "k swaps".
+    /// The chain of successful compare-and-sets that links two versions in the counterexample.
+    /// Reports abbreviate it as "k swaps".
     pub swaps: Vec<OperationId>,
     /// The contradiction in one or two sentences, with times in seconds since the run's start.
     pub explanation: Vec<String>,
 }
 
-/// What one checker says about one history.
+/// The result of one checker for one history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Judgement {
     /// The checker's name, such as `linearizable`.
     pub checker: String,
-    /// Its verdict.
+    /// The checker's verdict.
     pub verdict: Verdict,
-    /// One line: what was proven, or why it is unknown.
+    /// One line that states what was proven, or why the verdict is unknown.
     pub summary: String,
-    /// The clearest anomalies first, at least one of each kind that was found; at most
-    /// [`Judgement::ANOMALIES_MAX`] of them.
+    /// Up to [`Judgement::ANOMALIES_MAX`] anomalies, the clearest first, with at least one of each
+    /// kind found.
     pub anomalies: Vec<Anomaly>,
-    /// How many anomalies were found of each kind, listed or not.
+    /// The number of anomalies of each kind, including unlisted ones.
     pub found: BTreeMap<AnomalyKind, u64>,
-    /// Of each kind every culprit in order of invocation, listed or not. `anomalies` holds the
-    /// clearest; whoever asks when anomalies happened asks here.
+    /// The culprits of all anomalies of each kind, including unlisted ones, in invocation order.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub culprits: BTreeMap<AnomalyKind, Vec<OperationId>>,
-    /// What was counted on the way, such as `acknowledged` or `lost`, by kebab-case name.
+    /// Statistics such as `acknowledged` or `lost`, by kebab-case name.
     pub counts: BTreeMap<String, u64>,
 }
 
 impl Judgement {
-    /// How many anomalies a judgement carries. A broken store yields one for every operation, and
-    /// nobody reads the second hundred; `found` counts them all.
+    /// The maximum number of listed anomalies. A broken store can cause one for every operation.
     pub const ANOMALIES_MAX: usize = 100;
 
-    /// Counts one more anomaly.
+    /// Records an anomaly in `found` and `culprits`.
     pub(crate) fn count(&mut self, kind: AnomalyKind, culprit: OperationId) {
         *self.found.entry(kind).or_insert(0) += 1;
-        // Ids are given in the order of invocation.
+        // IDs are in invocation order.
         let culprits = self.culprits.entry(kind).or_default();
         culprits.insert(culprits.partition_point(|other| *other <= culprit), culprit);
     }
 
-    /// An undecided judgement and why.
+    /// Creates an undecided judgement.
     pub fn unknown(checker: &str, summary: impl Into<String>) -> Self {
         Judgement {
             checker: checker.to_string(),

@@ -1,6 +1,6 @@
-//! The `append` workload: unique elements are appended to a few lists, and whole lists are read.
-//! With `steps` above one, several of these at once make a transaction. A list that is full makes
-//! way for the next, so that reads stay short and the history linear.
+//! The `append` workload: appends of unique elements to a few lists, and reads of whole lists,
+//! optionally in transactions. A full list is replaced by the next one, so reads stay short and the
+//! history's size is linear.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
@@ -17,13 +17,14 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct AppendSpec {
-    /// How many lists there are, `l0` upwards; clients stop when all are full.
+    /// The number of lists, named from `l0`. Clients stop when all are full.
     pub keys: u32,
-    /// Elements appended to one list, at most.
+    /// The maximum number of elements per list.
     pub elements: u32,
-    /// How many of 100 steps are reads.
+    /// The percentage of steps that are reads.
     pub reads: u8,
-    /// Steps of a transaction, at most; with one there are none, only single operations.
+    /// The maximum number of steps per transaction. With 1, clients issue single operations
+    /// instead.
     pub steps: u8,
 }
 
@@ -36,13 +37,12 @@ impl Default for AppendSpec {
 /// Every list is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
-/// A value of the built-in store holds 64 KiB, some six thousand elements of ten digits.
+/// A value of the built-in store holds 64 KiB, or about 6,000 ten-digit elements.
 const ELEMENTS_MAX: u32 = 5_000;
 
-/// More steps than this are no transaction that anybody would write.
 const STEPS_MAX: u8 = 16;
 
-/// How many lists are in use at a time: few, so that transactions meet.
+/// The number of lists in use at a time; small, so that transactions conflict.
 const OPEN: usize = 4;
 
 impl Workload for AppendSpec {
@@ -112,15 +112,15 @@ fn key(list: u32) -> Key {
 struct AppendGenerator {
     spec: AppendSpec,
     random: Stream,
-    /// The lists in use, and how much has been appended to each.
+    /// The lists in use, each with its number of elements.
     open: Vec<(u32, u32)>,
     next_list: u32,
-    /// Elements count upwards over all lists, so that one in a explanation names one operation.
+    /// Unique across lists, so that an element identifies one operation.
     next_element: i64,
 }
 
 impl AppendGenerator {
-    /// `None` when every list is full.
+    /// Returns the next step, or `None` when every list is full.
     fn step(&mut self) -> Option<Step> {
         if self.open.is_empty() {
             return None;
@@ -163,8 +163,8 @@ impl Generator for AppendGenerator {
         (!transaction.then.is_empty()).then(|| Op::Transaction(Box::new(transaction)))
     }
 
-    /// An append that certainly failed takes no room. Otherwise nodes that refuse every request
-    /// would use up the lists before a fault can hit them.
+    /// A failed append frees its slot. Otherwise nodes that reject every request would use up the
+    /// lists before a fault is injected.
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         let Outcome::Fail(_) = outcome else { return };
         let refused: Vec<&Key> = match op {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_appends_do_not_fill_a_list() {
+    fn failed_appends_do_not_fill_a_list() {
         let spec = AppendSpec { keys: 1, elements: 3, reads: 0, steps: 1 };
         let mut generator = spec.generator(Seed(1));
         let refused = Outcome::Fail(crate::operation::Reason::new("not-leader"));
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_with_the_field() {
+    fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
             AppendSpec { keys: 0, ..Default::default() }.validate().unwrap_err(),
             @"keys: expected 1 to 10000 (each is read at the end), got 0"

@@ -1,9 +1,8 @@
-//! The `bank` workload: accounts that hold the same at first, transfers between two of them, and
-//! reads of all. Whatever order they come in, the sum of all accounts stays the same.
+//! The `bank` workload: transfers between accounts, and reads of all accounts, whose total must
+//! never change.
 //!
-//! A transfer says what it takes the two balances to be and what they become, so that any target
-//! with conditional transactions can carry it out; where the balances are others it reads them and
-//! changes nothing. A balance may become negative.
+//! A transfer is a conditional transaction on the two balances that were last seen. If they have
+//! changed, it only reads them. Balances may become negative.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
@@ -19,9 +18,9 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct BankSpec {
-    /// How many accounts, `a0` upwards.
+    /// The number of accounts, named from `a0`.
     pub accounts: u8,
-    /// How many of 100 operations are reads of all accounts.
+    /// The percentage of operations that read all accounts.
     pub reads: u8,
 }
 
@@ -31,13 +30,13 @@ impl Default for BankSpec {
     }
 }
 
-/// All accounts are read in one transaction, of which the built-in store and etcd take 128 steps.
+/// One transaction reads all accounts, and the built-in store and etcd allow 128 steps.
 const ACCOUNTS_MAX: u8 = 64;
 
-/// What an account holds at first.
+/// The initial balance of each account.
 const OPENING: i64 = 100;
 
-/// What a transfer moves, at most.
+/// The maximum amount of a transfer.
 const AMOUNT_MAX: i64 = 5;
 
 impl Workload for BankSpec {
@@ -66,7 +65,7 @@ impl Workload for BankSpec {
         Box::new(BankGenerator { spec: self.clone(), random: seed.stream("workload"), balances })
     }
 
-    /// All accounts in one transaction; what a node holds by itself, account by account.
+    /// Only linearizable reads can use a transaction; local reads go account by account.
     fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
         match consistency {
             Consistency::Linearizable => vec![self.read_all()],
@@ -93,12 +92,12 @@ fn key(account: usize) -> Key {
 struct BankGenerator {
     spec: BankSpec,
     random: Stream,
-    /// What was last seen of each account.
+    /// The last observed balance of each account.
     balances: Vec<Option<Value>>,
 }
 
 impl BankGenerator {
-    /// Opens all accounts, if they are not open.
+    /// Returns the transaction that opens all accounts unless they exist.
     fn open(&self) -> Op {
         let opened = self.spec.keys().map(|key| Step::Write(key, Value(OPENING)));
         Op::Transaction(Box::new(Transaction {
@@ -145,9 +144,9 @@ impl Generator for BankGenerator {
                 (_, StepReply::Read(value)) => *value,
                 _ => continue,
             };
-            // The accounts are a0, a1, ...: the number is the index.
-            let account = step.key().as_str().strip_prefix('a').and_then(|it| it.parse().ok());
-            if let Some(held) = account.and_then(|it: usize| self.balances.get_mut(it)) {
+            let account =
+                step.key().as_str().strip_prefix('a').and_then(|digits| digits.parse().ok());
+            if let Some(held) = account.and_then(|index: usize| self.balances.get_mut(index)) {
                 *held = seen;
             }
         }
@@ -161,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_client_opens_transfers_and_keeps_the_sum() {
+    fn transfers_of_one_client_preserve_the_total() {
         let spec = BankSpec::default();
         let mut generator = spec.generator(Seed(2));
         let mut store: BTreeMap<Key, Value> = BTreeMap::new();
@@ -169,7 +168,7 @@ mod tests {
         for _ in 0..500 {
             let op = generator.next(ClientId(0)).unwrap();
             let Op::Transaction(transaction) = &op else { panic!("expected a transaction") };
-            let holds = |it: &Condition| store.get(&it.0).copied() == it.1;
+            let holds = |condition: &Condition| store.get(&condition.0).copied() == condition.1;
             let succeeded = transaction.conditions.iter().all(holds);
             let mut results = Vec::new();
             for step in transaction.side(succeeded) {
@@ -190,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_with_the_field() {
+    fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
             BankSpec { accounts: 1, ..Default::default() }.validate().unwrap_err(),
             @"accounts: expected 2 to 64 (one read covers all accounts), got 1"

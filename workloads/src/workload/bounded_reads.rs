@@ -1,5 +1,4 @@
-//! The `bounded-reads` workload: writes of registers, and reads that may be so old and no older,
-//! wherever they are asked.
+//! The `bounded-reads` workload: writes of registers, and reads with a staleness bound at any node.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
@@ -14,11 +13,11 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct BoundedReadsSpec {
-    /// How many registers, `r0` upwards.
+    /// The number of registers, named from `r0`.
     pub keys: u32,
-    /// How many of 100 operations are reads.
+    /// The percentage of operations that are reads.
     pub reads: u8,
-    /// How old what is read may be, in milliseconds.
+    /// The maximum staleness of a read, in milliseconds.
     pub within_ms: u32,
 }
 
@@ -28,10 +27,10 @@ impl Default for BoundedReadsSpec {
     }
 }
 
-/// Every key is read one by one at the end, at every node.
+/// Every key is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
-/// A bound beyond the longest run would promise nothing.
+/// One hour: a bound longer than any run would constrain nothing.
 const WITHIN_MAX: u32 = 3_600_000;
 
 impl Workload for BoundedReadsSpec {
@@ -72,7 +71,7 @@ impl Workload for BoundedReadsSpec {
 struct BoundedReadsGenerator {
     spec: BoundedReadsSpec,
     random: Stream,
-    /// Values count upwards over all keys, so that a value in a explanation names one operation.
+    /// Unique across keys, so that a value identifies one operation.
     next_value: i64,
 }
 
@@ -93,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_ask_for_the_bound_and_every_written_value_is_used_once() {
+    fn reads_carry_the_bound_and_written_values_are_unique() {
         let spec = BoundedReadsSpec { within_ms: 70, ..Default::default() };
         let mut generator = spec.generator(Seed(1));
         let (mut reads, mut last) = (0, 0);

@@ -1,5 +1,5 @@
-//! The `counter` workload: increments by one of a few counters, and reads. Every increment is
-//! answered with the sum, which puts them in one order.
+//! The `counter` workload: increments by one of a few counters, and reads. Each increment returns
+//! the new sum, which reveals the order of the increments.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
@@ -13,9 +13,9 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct CounterSpec {
-    /// How many counters, `n0` upwards.
+    /// The number of counters, named from `n0`.
     pub keys: u32,
-    /// How many of 100 operations are reads.
+    /// The percentage of operations that are reads.
     pub reads: u8,
 }
 
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mix_is_as_asked() {
+    fn the_share_of_reads_matches_the_parameter() {
         let mut generator = CounterSpec::default().generator(Seed(1));
         let ops: Vec<Op> = (0..2000).filter_map(|_| generator.next(ClientId(0))).collect();
         let reads = ops.iter().filter(|op| op.is_read()).count();
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_with_the_field() {
+    fn invalid_parameters_are_rejected() {
         let error = CounterSpec { reads: 100, ..Default::default() }.validate().unwrap_err();
         insta::assert_snapshot!(
             error,

@@ -1,5 +1,8 @@
-//! The `deletes` workload: keys that are written, deleted and written again. What was deleted must
-//! stay gone: a snapshot that forgets a delete, or a replica that missed it, brings it back.
+//! The `deletes` workload: keys are written, deleted and written again. It finds deleted values
+//! that come back because a snapshot or a replica missed the delete.
+//!
+//! It has no lost-write checker, because a final read cannot distinguish a lost write from a
+//! deleted one.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
@@ -15,11 +18,11 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct DeletesSpec {
-    /// How many keys, `r0` upwards.
+    /// The number of keys, named from `r0`.
     pub keys: u32,
-    /// How many of 100 operations are reads.
+    /// The percentage of operations that are reads.
     pub reads: u8,
-    /// How many of 100 operations are deletes; what is left writes.
+    /// The percentage of operations that are deletes. The rest are writes.
     pub deletes: u8,
 }
 
@@ -29,7 +32,7 @@ impl Default for DeletesSpec {
     }
 }
 
-/// Every key is read one by one at the end, at every node.
+/// Every key is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
 impl Workload for DeletesSpec {
@@ -74,7 +77,7 @@ impl Workload for DeletesSpec {
 struct DeletesGenerator {
     spec: DeletesSpec,
     random: Stream,
-    /// Values count upwards over all keys, so that a value in an explanation names one operation.
+    /// Unique across keys, so that a value identifies one operation.
     next_value: i64,
 }
 
@@ -101,7 +104,7 @@ mod tests {
     use crate::verdict::Verdict;
 
     #[test]
-    fn a_deleted_value_that_comes_back_is_no_order_of_operations() {
+    fn reading_a_deleted_value_is_not_linearizable() {
         let deleted = "c1 n1 10-20 write r0=1\nc1 n1 30-40 delete r0";
         let judged = |read: &str| {
             let history = testing::history("deletes", &format!("{deleted}\n{read}"));
@@ -112,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_that_leave_no_writes_are_refused() {
+    fn percentages_that_leave_no_writes_are_rejected() {
         let spec = DeletesSpec { reads: 60, deletes: 40, ..Default::default() };
         assert!(spec.validate().unwrap_err().starts_with("deletes: expected 1 to 39"));
         assert_eq!(DeletesSpec::default().validate(), Ok(()));

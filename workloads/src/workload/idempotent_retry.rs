@@ -1,7 +1,7 @@
-//! The `idempotent-retry` workload: appends under an idempotency key, sent again when the answer was
-//! lost, and now and then although it was not. A store that knows the key does each once; one that
-//! does not leaves an element twice. Sending again is an operation of its own: a client of the
-//! harness never retries.
+//! The `idempotent-retry` workload: appends under an idempotency key, which are sent again after a
+//! lost response, and sometimes after a successful one. A store that forgets the key appends the
+//! element twice. Each retry is a separate operation in the history, because clients never retry by
+//! themselves.
 
 use std::collections::VecDeque;
 
@@ -20,16 +20,16 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct IdempotentRetrySpec {
-    /// How many lists there are, `l0` upwards; clients stop when all are full.
+    /// The number of lists, named from `l0`. Clients stop when all are full.
     pub keys: u32,
-    /// Elements appended to one list, at most.
+    /// The maximum number of elements per list.
     pub elements: u32,
-    /// How many of 100 operations are reads of a list.
+    /// The percentage of operations that read a list.
     pub reads: u8,
-    /// How many of 100 acknowledged requests are sent once more.
+    /// The percentage of acknowledged requests that are sent again.
     pub again: u8,
-    /// How many new requests come between such a request and its repetition, at least; fewer when
-    /// there are no more.
+    /// The minimum number of new requests between an acknowledged request and its repetition,
+    /// unless the lists are full.
     pub apart: u32,
 }
 
@@ -42,14 +42,14 @@ impl Default for IdempotentRetrySpec {
 /// Every list is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
-/// A value of the built-in store holds 64 KiB, some six thousand elements of ten digits.
+/// A value of the built-in store holds 64 KiB, or about 6,000 ten-digit elements.
 const ELEMENTS_MAX: u32 = 5_000;
 
-/// How often a request is sent, at most. A store that is gone must not be asked for ever.
+/// The maximum number of attempts per request, so that retries end when the store is down.
 const SENDINGS_MAX: u8 = 4;
 
-/// The built-in store remembers the keys of its last 100 000 log entries, or 16 MiB of them. Other
-/// operations of the clients take places too.
+/// The built-in store remembers the keys of its last 100,000 log entries, up to 16 MiB. Other
+/// operations use log entries too.
 const APART_MAX: u32 = 10_000;
 
 impl Workload for IdempotentRetrySpec {
@@ -102,13 +102,13 @@ fn key(list: u32) -> Key {
 struct RetryGenerator {
     spec: IdempotentRetrySpec,
     random: Stream,
-    /// Over all lists, one after the other.
+    /// The number of elements appended to all lists, which fill up in order.
     appended: u32,
-    /// What is to be sent again as soon as possible.
+    /// The requests to resend as soon as possible.
     again: VecDeque<Op>,
-    /// What is to be sent again when so many were appended, in this order.
+    /// The requests to resend once `appended` reaches their number.
     later: VecDeque<(u32, Op)>,
-    /// How often each request was sent, as long as it may be sent again.
+    /// The number of attempts of each request that may still be resent.
     sent: FxHashMap<RequestKey, u8>,
 }
 
@@ -141,9 +141,9 @@ impl Generator for RetryGenerator {
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         let Op::Once { request, .. } = op else { return };
         let sent = self.sent.remove(request).unwrap_or(0) + 1;
-        // A store that does not answer is asked again at once, as a client would.
+        // After a lost response, retry at once, as a real client would.
         let is_lost = matches!(outcome, Outcome::Info(_));
-        // Once more is enough to find out whether the store knows the key.
+        // One repetition shows whether the store remembers the key.
         let is_repeated = matches!(outcome, Outcome::Ok(_))
             && sent == 1
             && self.random.random_range(0..100) < self.spec.again;
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
     use crate::operation::{Reason, Reply};
 
-    /// How often each request is sent, if every answer is this one.
+    /// Returns the number of attempts of each request if every attempt has this outcome.
     fn sendings(outcome: &Outcome) -> HashMap<RequestKey, u32> {
         let spec = IdempotentRetrySpec { keys: 4, elements: 50, ..Default::default() };
         let mut generator = spec.generator(Seed(1));
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_without_an_answer_is_sent_again_but_not_for_ever() {
+    fn indeterminate_requests_are_retried_a_limited_number_of_times() {
         let sent = sendings(&Outcome::Info(Reason::new("timeout")));
         assert_eq!(sent.len(), 200);
         assert!(
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn some_requests_are_sent_again_although_they_were_answered() {
+    fn some_acknowledged_requests_are_repeated() {
         let sent = sendings(&Outcome::Ok(Reply::Appended));
         let twice = sent.values().filter(|count| **count == 2).count();
         assert!((5..50).contains(&twice), "{twice}");
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_new_requests_as_asked_come_before_an_answered_one_is_sent_again() {
+    fn repetitions_come_the_configured_number_of_requests_later() {
         let spec = IdempotentRetrySpec { keys: 4, elements: 50, reads: 0, again: 50, apart: 30 };
         let mut generator = spec.generator(Seed(1));
         let (mut last_new, mut repeated) = (0, 0);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_certainly_failed_is_not_sent_again() {
+    fn failed_requests_are_not_retried() {
         let sent = sendings(&Outcome::Fail(Reason::new("no-leader")));
         assert!(sent.values().all(|count| *count == 1));
     }

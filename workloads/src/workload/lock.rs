@@ -1,6 +1,6 @@
-//! The `lock` workload: clients take locks for a while, write what the locks protect, and give them
-//! back; now and then one sleeps beyond its time to live and writes all the same, as a process does
-//! that was stopped between its last look at the clock and its write.
+//! The `lock` workload: clients acquire locks, write to the protected resources, and release the
+//! locks. Some holders sleep past their time to live and then write anyway, like a process that was
+//! paused between checking its lease and writing.
 
 use std::time::Duration;
 
@@ -19,14 +19,14 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct LockSpec {
-    /// How many locks there are, `l0` upwards, each with one resource, `g0` upwards.
+    /// The number of locks, named from `l0`. Each protects one resource, named from `g0`.
     pub locks: u32,
-    /// For how many milliseconds a lock is asked for.
+    /// The time to live of a lock, in milliseconds.
     pub ttl_ms: u32,
-    /// Whether what a lock protects is told the fencing token. Without it is a plain key, and no
-    /// client sleeps, since nothing could keep the late ones out.
+    /// Whether writes carry the fencing token. If not, a resource is a plain key, and no client
+    /// sleeps, because nothing could reject a late write.
     pub fencing: bool,
-    /// How many of 100 holders sleep beyond their time to live, and then write.
+    /// The percentage of holders that sleep past their time to live before their last write.
     pub late: u8,
 }
 
@@ -36,16 +36,16 @@ impl Default for LockSpec {
     }
 }
 
-/// What each lock protects is read at the end.
+/// Every resource is read at the end.
 const LOCKS_MAX: u32 = 1_000;
 
-/// Whoever sleeps sleeps for more than this, and the lock is nobody's meanwhile; a run is seconds.
+/// A late holder sleeps longer than this, and most runs last only seconds.
 const TTL_MS_MAX: u32 = 60_000;
 
-/// What no store counts more exactly.
+/// Stores do not measure shorter leases reliably.
 const TTL_MS_MIN: u32 = 100;
 
-/// Writes of one holder, at most; many short tenures show more than few long ones.
+/// The maximum number of writes per grant. Many short grants test more than a few long ones.
 const WRITES_MAX: u8 = 3;
 
 impl Workload for LockSpec {
@@ -116,14 +116,14 @@ fn resource(lock: u32) -> Key {
     Key::new(format!("g{lock}"))
 }
 
-/// What a client holds, as it believes.
+/// The lock that a client believes it holds.
 #[derive(Clone, Copy, Debug)]
 struct Holder {
     lock: u32,
     token: Token,
-    /// Writes to go.
+    /// The number of remaining writes.
     writes: u8,
-    /// Whether the last write is to come too late.
+    /// Whether the client sleeps before its last write.
     is_late: bool,
 }
 
@@ -169,7 +169,7 @@ impl Generator for LockGenerator {
     fn pause(&mut self, client: ClientId, op: &Op) -> Option<Duration> {
         let holder = self.holders.get(&client)?;
         let is_last = holder.is_late && holder.writes == 1 && !matches!(op, Op::Renew { .. });
-        // From when the lock runs out at the latest: long enough for another to take it and to write.
+        // Sleep past the lock's expiry, long enough for another client to acquire it and write.
         let percent = is_last.then(|| self.random.random_range(150..300))?;
         Some(Duration::from_millis(u64::from(self.spec.ttl_ms) * percent / 100))
     }
@@ -179,11 +179,11 @@ impl Generator for LockGenerator {
             (Op::Acquire { lock, .. }, Outcome::Ok(Reply::Granted { token })) => {
                 let writes = self.random.random_range(1..=WRITES_MAX);
                 let is_late = self.spec.fencing && self.percent() < self.spec.late;
-                // The keys of locks are made here.
+                // The key comes from `lock_key`.
                 let lock = lock.as_str()[1..].parse().unwrap_or(0);
                 self.holders.insert(client, Holder { lock, token: *token, writes, is_late });
             }
-            // Whoever does not know how a write or a release ended goes on as another.
+            // After an unknown outcome, the client continues under a new ID, without its lock.
             (Op::Release { .. }, Outcome::Ok(_))
             | (Op::Renew { .. }, Outcome::Ok(Reply::WasHeld(false)))
             | (Op::WriteGuarded { .. }, Outcome::Ok(Reply::StaleToken))
@@ -204,8 +204,8 @@ impl Generator for LockGenerator {
 mod tests {
     use super::*;
 
-    /// Clients by turns at a lock service that is right and has no clock; how often a client slept,
-    /// and what was asked.
+    /// Runs four clients in turn against a correct lock service without expiry. Returns the number
+    /// of sleeps and the operations.
     fn drive(spec: &LockSpec, turns: u32) -> (usize, Vec<Op>) {
         let mut generator = spec.generator(Seed(5));
         let mut held: FxHashMap<Key, (ClientId, Token)> = FxHashMap::default();
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn holders_write_under_their_token_and_some_sleep_before_they_do() {
+    fn holders_write_with_their_token_and_some_sleep_first() {
         let (slept, asked) = drive(&LockSpec::default(), 2_000);
         let count = |kind| asked.iter().filter(|op| op.kind() == kind).count();
         for kind in LockSpec::default().kinds() {
@@ -249,14 +249,14 @@ mod tests {
     }
 
     #[test]
-    fn without_tokens_nobody_sleeps_and_what_is_protected_is_a_plain_key() {
+    fn without_fencing_no_client_sleeps_and_resources_are_plain_keys() {
         let (slept, asked) = drive(&LockSpec { fencing: false, ..Default::default() }, 1_000);
         assert_eq!(slept, 0);
         assert!(!asked.iter().any(|op| matches!(op, Op::WriteGuarded { .. })));
     }
 
     #[test]
-    fn a_client_that_was_refused_holds_nothing_any_more() {
+    fn a_client_with_a_stale_token_gives_up_its_lock() {
         let mut generator = LockSpec::default().generator(Seed(1));
         let client = ClientId(3);
         let acquire = Op::Acquire { lock: lock_key(1), holder: client, ttl_ms: 400 };
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_with_the_field() {
+    fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
             LockSpec { ttl_ms: 5, ..Default::default() }.validate().unwrap_err(),
             @"ttl-ms: expected 100 to 60000 (a store cannot measure a shorter time), got 5"

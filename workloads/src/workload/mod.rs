@@ -158,10 +158,10 @@ impl WorkloadSpec {
     }
 }
 
-/// A parameter: its name, its value, the least and the most it may be, and the reason.
+/// A parameter's name, value, minimum, maximum, and the reason for this range.
 type InRange<'a> = (&'a str, u32, u32, u32, &'a str);
 
-/// Refuses the first parameter that is out of range.
+/// Returns an error for the first parameter that is out of range.
 fn in_ranges(ranges: &[InRange<'_>]) -> Result<(), String> {
     match ranges.iter().find(|(_, got, least, most, _)| !(least..=most).contains(&got)) {
         None => Ok(()),
@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_are_valid_and_a_name_is_what_a_suite_writes() {
+    fn defaults_are_valid_and_names_match_the_suite_syntax() {
         for (name, _) in WORKLOADS {
             let spec: WorkloadSpec =
                 serde_json::from_value(serde_json::json!({ name: {} })).unwrap();

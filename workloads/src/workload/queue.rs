@@ -1,6 +1,5 @@
-//! The `queue` workload: elements are added to a few queues and taken from them, first in, first out.
-//! Whoever adds or takes says at which place it expects the end or the front, as it was last seen; who
-//! is late is told where to go on, and goes on with an operation of its own.
+//! The `queue` workload: enqueues and dequeues on a few FIFO queues. Each operation states the
+//! position at which the tail or head was last seen; see [`crate::operation::queue`].
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
@@ -15,9 +14,9 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct QueueSpec {
-    /// How many queues there are, `q0` upwards.
+    /// The number of queues, named from `q0`.
     pub queues: u32,
-    /// How many of 100 operations add; what is left takes.
+    /// The percentage of operations that are enqueues. The rest are dequeues.
     pub enqueues: u8,
 }
 
@@ -30,7 +29,7 @@ impl Default for QueueSpec {
 /// Every queue is read at the end, at every node.
 const QUEUES_MAX: u32 = 1_000;
 
-/// More than half of 100 lets a queue grow, and all of it is one answer at the end.
+/// Above 50 % the queues grow, and a single final read must return each of them.
 const ENQUEUES_MAX: u32 = 80;
 
 impl Workload for QueueSpec {
@@ -81,9 +80,9 @@ fn key(queue: u32) -> Key {
 struct QueueGenerator {
     spec: QueueSpec,
     random: Stream,
-    /// Values count upwards over all queues, so that a value in a explanation names one operation.
+    /// Unique across queues, so that a value identifies one operation.
     next_value: i64,
-    /// Where the end of each queue was last seen, and where its front. Absent is 0.
+    /// The last observed tail and head position of each queue; 0 if absent.
     ends: FxHashMap<Key, u32>,
     fronts: FxHashMap<Key, u32>,
 }
@@ -102,16 +101,16 @@ impl Generator for QueueGenerator {
     }
 
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
-        let (places, at) = match op {
+        let (positions, at) = match op {
             Op::Enqueue { at, .. } => (&mut self.ends, *at),
             Op::Dequeue { at, .. } => (&mut self.fronts, *at),
             _ => return,
         };
-        let place = places.entry(op.key().clone()).or_insert(0);
+        let position = positions.entry(op.key().clone()).or_insert(0);
         match outcome {
-            Outcome::Ok(Reply::Enqueued | Reply::Dequeued(Some(_))) => *place = at + 1,
-            // Also backwards: a store that lost something is asked where it is now.
-            Outcome::Ok(Reply::Missed { next }) => *place = *next,
+            Outcome::Ok(Reply::Enqueued | Reply::Dequeued(Some(_))) => *position = at + 1,
+            // The position may also move backwards, if the store lost data.
+            Outcome::Ok(Reply::Missed { next }) => *position = *next,
             _ => {}
         }
     }
@@ -124,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_that_is_told_where_the_ends_are_adds_and_takes_in_order() {
+    fn a_client_learns_the_positions_and_dequeues_in_order() {
         let mut generator = QueueSpec { queues: 1, enqueues: 55 }.generator(Seed(3));
         let (mut queue, mut head, mut tail): (VecDeque<Value>, u32, u32) = (VecDeque::new(), 5, 5);
         let (mut taken, mut missed) = (Vec::new(), 0);
@@ -154,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_with_the_field() {
+    fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
             QueueSpec { enqueues: 100, ..Default::default() }.validate().unwrap_err(),
             @"enqueues: expected 20 to 80 (both enqueues and dequeues are needed, and one read returns what is left), got 100"

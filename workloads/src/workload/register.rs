@@ -1,6 +1,6 @@
-//! The `register` workload: reads, writes and compare-and-sets of a few keys. Every written value
-//! is used once, and a compare-and-set expects what was last seen of its key, so that the exact
-//! near-linear checker applies.
+//! The `register` workload: reads, writes and compare-and-sets of a few keys. Written values are
+//! unique, so the exact near-linear checker applies. A compare-and-set expects a recently observed
+//! value of its key.
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
@@ -15,13 +15,13 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct RegisterSpec {
-    /// How many registers, `r0` upwards.
+    /// The number of registers, named from `r0`.
     pub keys: u32,
-    /// How many of 100 operations are reads.
+    /// The percentage of operations that are reads.
     pub reads: u8,
-    /// How many of 100 operations are compare-and-sets; what is left writes.
+    /// The percentage of operations that are compare-and-sets. The rest are writes.
     pub compare_and_sets: u8,
-    /// How many of 100 operations go to `r0`, beside its fair share of the rest.
+    /// The percentage of operations that go to `r0`, in addition to its share of the others.
     pub hot: u8,
 }
 
@@ -31,12 +31,12 @@ impl Default for RegisterSpec {
     }
 }
 
-/// Every key is read one by one at the end, at every node; more would make the end of a run longer
-/// than the run.
+/// Every key is read at the end, at every node. With more keys, that would take longer than the
+/// run.
 const KEYS_MAX: u32 = 10_000;
 
-/// How many of 100 compare-and-sets expect the value before the last one seen, so that mismatches
-/// occur in runs so calm that the last one seen always holds.
+/// The percentage of compare-and-sets that expect the second-to-last observed value, so that
+/// mismatches also occur without contention.
 const OUTDATED: u8 = 25;
 
 impl Workload for RegisterSpec {
@@ -112,7 +112,7 @@ impl RegisterSpec {
     }
 }
 
-/// The key of a register.
+/// Returns the key of a register.
 pub(super) fn key(index: u32) -> Key {
     Key::new(format!("r{index}"))
 }
@@ -121,11 +121,11 @@ struct RegisterGenerator {
     spec: RegisterSpec,
     random: Stream,
     registers: Vec<Register>,
-    /// Values count upwards over all keys, so that a value in a explanation names one operation.
+    /// Unique across keys, so that a value identifies one operation.
     next_value: i64,
 }
 
-/// What was seen of a key, by any client.
+/// The last two values that any client observed in a register.
 struct Register {
     key: Key,
     last: Option<Value>,
@@ -166,7 +166,6 @@ impl Generator for RegisterGenerator {
             (Op::CompareAndSet { .. }, Reply::Compared { swapped: false, observed }) => *observed,
             _ => return,
         };
-        // The keys are r0, r1, ...: the number is the index.
         let index = op.key().as_str().strip_prefix('r').and_then(|digits| digits.parse().ok());
         let register = index.and_then(|index: usize| self.registers.get_mut(index));
         if let Some(register) = register.filter(|register| register.last != seen) {
@@ -224,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn swaps_and_mismatches_both_occur_and_the_mix_is_as_asked() {
+    fn compare_and_sets_both_succeed_and_mismatch_and_reads_have_their_share() {
         let done = drive(&RegisterSpec::default(), 4000);
         let swapped = |wanted| {
             let is = |reply: &Reply| matches!(reply, Reply::Compared { swapped, .. } if *swapped == wanted);
@@ -237,14 +236,14 @@ mod tests {
     }
 
     #[test]
-    fn a_hot_key_gets_its_part_beside_its_fair_share() {
+    fn the_hot_key_gets_its_extra_share() {
         let done = drive(&RegisterSpec { hot: 50, keys: 10, ..Default::default() }, 4000);
         let hot = done.iter().filter(|(op, _)| op.key().as_str() == "r0").count();
         assert!((2000..2400).contains(&hot), "expected about 55 %, got {hot} of 4000");
     }
 
     #[test]
-    fn nonsense_is_refused_with_the_field() {
+    fn invalid_parameters_are_rejected() {
         let error = |spec: RegisterSpec| spec.validate().unwrap_err();
         insta::assert_snapshot!(
             error(RegisterSpec { keys: 0, ..Default::default() }),

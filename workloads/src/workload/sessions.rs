@@ -1,7 +1,6 @@
-//! The `sessions` workload: every client is a session that writes two keys of its own by turns, and
-//! reads its own and those of others. As a key has one writer, the order of its values is known, and
-//! what a session may expect of them is decided exactly, also where a store promises no more than
-//! that. A client that goes on under a new number is a new session.
+//! The `sessions` workload: each client is a session that alternately writes its own two keys, and
+//! reads its own and other sessions' keys. Each key has one writer, so its version order is known
+//! and the session guarantees can be checked exactly. A client with a new ID is a new session.
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
@@ -15,24 +14,23 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SessionsSpec {
-    /// How many sessions may write; a client beyond that only reads.
+    /// The number of sessions that may write. Further clients only read.
     pub sessions: u32,
-    /// How many of 100 operations are reads.
+    /// The percentage of operations that are reads.
     pub reads: u8,
-    /// `linearizable`; `session`: what the asked node holds, if the client knows of nothing newer;
-    /// or `local`: what the asked node holds by itself.
+    /// The consistency that reads request.
     pub consistency: Reads,
 }
 
-/// The reads of sessions. Those of a bounded age have a workload of their own.
+/// The consistency of a session's reads. Bounded staleness has its own workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reads {
-    /// [`Consistency::Linearizable`].
+    /// The strongest read that the target offers.
     Linearizable,
-    /// [`Consistency::Session`].
+    /// The contacted node's state, provided that it includes everything that the client has seen.
     Session,
-    /// [`Consistency::Local`].
+    /// The contacted node's own state, however stale.
     Local,
 }
 
@@ -102,9 +100,9 @@ fn key(session: u32, which: u32) -> Key {
 struct SessionsGenerator {
     spec: SessionsSpec,
     random: Stream,
-    /// The number of each client's session, and how often it has written.
+    /// Each client's session number and number of writes.
     sessions: FxHashMap<ClientId, (u32, u32)>,
-    /// Values count upwards over all keys, so that a value in a explanation names one operation.
+    /// Unique across keys, so that a value identifies one operation.
     next_value: i64,
 }
 
@@ -120,7 +118,7 @@ impl Generator for SessionsGenerator {
             self.next_value += 1;
             return Some(Op::Write { key, value });
         }
-        // Half of the reads look at the own keys, the others at those of the last few sessions.
+        // Half of the reads go to the session's own keys, the rest to those of the newest sessions.
         let last = (started.max(*own + 1)).min(self.spec.sessions);
         let session = match self.random.random_range(0..2) {
             0 if *own < self.spec.sessions => *own,
@@ -143,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_has_one_writer_and_a_writer_writes_its_two_by_turns() {
+    fn each_key_has_one_writer_that_alternates_between_two_keys() {
         let mut generator = SessionsSpec { sessions: 5, ..Default::default() }.generator(Seed(1));
         let mut writers: HashMap<Key, ClientId> = HashMap::new();
         let mut last: HashMap<ClientId, Key> = HashMap::new();

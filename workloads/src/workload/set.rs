@@ -1,6 +1,6 @@
-//! The `set` workload: adds of unique elements, now and then a read of all, and reads of all at
-//! the end. An element `e` is the key `s/<e>` holding `e`, so any store with a write and an atomic
-//! list has a set.
+//! The `set` workload: adds of unique elements, and occasional reads of the whole set. The element
+//! `e` is the key `s/<e>` with the value `e`, so any store with writes and an atomic list can run
+//! it.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,18 +10,18 @@ use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Value};
 use crate::seed::Seed;
 
-/// The common beginning of the keys of all elements.
+/// The key prefix of all elements.
 const PREFIX: &str = "s/";
 
 /// Parameters of the `set` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SetSpec {
-    /// How many reads of all there are at most while clients work. Each is as long as the set, so
-    /// a fixed number keeps the history's size linear in its operations.
+    /// The maximum number of whole-set reads during the load. A fixed number keeps the history's
+    /// size linear.
     pub lists: u32,
-    /// Elements added at most; after that clients read the lists that are left, and nobody writes.
-    /// Bounds the size of one list.
+    /// The maximum number of elements. Once all are added, clients only perform the remaining
+    /// whole-set reads.
     pub elements: u32,
 }
 
@@ -31,18 +31,17 @@ impl Default for SetSpec {
     }
 }
 
-/// One list of a million elements is a line of some eight megabytes, half of what a history's line
-/// may hold.
+/// A list of a million elements takes about 8 MB, half of the maximum line length of a history.
 const ELEMENTS_MAX: u32 = 1_000_000;
 
-/// Lists grow with the set; more of them than this make a history of lists.
+/// With more lists than this, they would dominate the size of the history.
 const LISTS_MAX: u32 = 1_000;
 
-/// How many elements are added before the first list.
+/// The number of adds before the first list.
 const FIRST_LIST: f64 = 25.0;
 
-/// How many elements are added between two lists, at least. Were it one, adds and lists would come
-/// by turns, and where two nodes are left to ask, one might get all the adds and one all the lists.
+/// The minimum number of adds between two lists. If adds and lists alternated, then with two
+/// reachable nodes one could get all adds and the other all lists.
 const BETWEEN_LISTS: f64 = 4.0;
 
 impl Workload for SetSpec {
@@ -67,10 +66,9 @@ impl Workload for SetSpec {
     }
 
     fn generator(&self, _seed: Seed) -> Box<dyn Generator + Send> {
-        // A run's duration is not known here, so the lists are spread by ratio: each comes when
-        // the set is so much larger than at the one before, and the last one when it is full. All
-        // of them together are then a small multiple of the largest in size, and a run of any
-        // length gets its share.
+        // The run's duration is unknown here, so the lists are spaced geometrically, up to the full
+        // set. Their total size is then a small multiple of the largest, and a run of any length
+        // gets some.
         let span = (f64::from(self.elements) / FIRST_LIST).max(1.0);
         let ratio = span.powf(1.0 / f64::from(self.lists.saturating_sub(1).max(1)));
         Box::new(SetGenerator {
@@ -99,12 +97,10 @@ impl Workload for SetSpec {
     }
 }
 
-/// The read of all of the set.
 fn list_of_all(consistency: Consistency) -> Op {
     Op::List { prefix: Key::new(PREFIX), consistency }
 }
 
-/// The generator of the `set` workload. It has nothing random in it.
 struct SetGenerator {
     elements: u32,
     lists_left: u32,
@@ -127,7 +123,7 @@ impl Generator for SetGenerator {
         }
         let element = self.next_element;
         self.next_element += 1;
-        // Padded, so that the order of the keys is the order of the numbers.
+        // Zero-padded, so that keys sort numerically.
         let key = Key::new(format!("{PREFIX}{element:010}"));
         Some(Op::Write { key, value: Value(i64::from(element)) })
     }
@@ -137,7 +133,7 @@ impl Generator for SetGenerator {
 mod tests {
     use super::*;
 
-    /// The sizes of the set at which it was listed, and how many elements were added in all.
+    /// Returns the size of the set at each list, and the total number of adds.
     fn lists_of(spec: &SetSpec) -> (Vec<u32>, u32) {
         let mut generator = spec.generator(Seed(1));
         let (mut lists, mut added) = (Vec::new(), 0);
@@ -155,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_spread_by_ratio_and_stay_linear_in_the_elements() {
+    fn lists_are_spaced_geometrically_and_have_linear_total_size() {
         let (lists, added) = lists_of(&SetSpec::default());
         assert_eq!(added, 50_000);
         assert!((18..=20).contains(&lists.len()), "{lists:?}");
@@ -164,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn any_number_of_lists_and_elements_comes_to_an_end() {
+    fn the_generator_terminates_for_any_parameters() {
         for (lists, elements) in [(0, 10), (1, 1), (1, 100), (1000, 30), (1000, 3000)] {
             let (seen, added) = lists_of(&SetSpec { lists, elements });
             assert_eq!(added, elements);
@@ -173,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn when_all_elements_are_added_the_lists_that_are_left_are_read() {
+    fn the_remaining_lists_are_read_when_the_set_is_full() {
         let (seen, _) = lists_of(&SetSpec { lists: 1000, elements: 30 });
         assert_eq!(seen.len(), 1000);
         assert_eq!(seen[..2], [25, 29]);
@@ -181,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_keys_is_the_order_of_elements() {
+    fn keys_sort_like_their_elements() {
         let mut generator = SetSpec::default().generator(Seed(1));
         let keys: Vec<Key> =
             (0..20).map(|_| generator.next(ClientId(0)).expect("not full").key().clone()).collect();
@@ -190,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_with_the_field() {
+    fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
             SetSpec { elements: 0, ..Default::default() }.validate().unwrap_err(),
             @"elements: expected 1 to 1000000 (one read returns all of them), got 0"

@@ -1,5 +1,5 @@
-//! The `unique-ids` workload: every client takes ids from one counter, and no id may be given out
-//! twice. Which order they come in does not matter.
+//! The `unique-ids` workload: clients take IDs from one counter. No ID may be issued twice; their
+//! order does not matter.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,10 +7,10 @@ use super::{Generator, Workload};
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind};
 use crate::seed::Seed;
 
-/// The counter.
+/// The key of the counter.
 const KEY: &str = "ids";
 
-/// Parameters of the `unique-ids` workload: there are none yet.
+/// The `unique-ids` workload has no parameters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct UniqueIdsSpec {}

@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use splitbrain_reports::units;
 use splitbrain_workloads::checker::search::Budget;
 use splitbrain_workloads::import::ParsedHistory;
-use splitbrain_workloads::import::jepsen_edn::{self, Exported};
+use splitbrain_workloads::import::jepsen_edn::{self, ExportSummary};
 use splitbrain_workloads::judge::witness::{NoWitness, Witness};
 
 use crate::cli::{CheckArgs, Failure};
@@ -72,17 +72,17 @@ fn export(recording: &ParsedHistory, path: &Path) -> Result<String, Failure> {
     let out = BufWriter::new(create(path)?);
     let exported = jepsen_edn::write(history, out)
         .with_context(|| format!("cannot write {}", path.display()))?;
-    let Exported { operations, initial, silenced, left_out } = exported;
+    let ExportSummary { operations, initial, weakened, omitted } = exported;
     let mut line = format!(
         "{}: {JEPSEN_EDN}, {}; check it with the initial value {initial}",
         path.display(),
         units::counted(operations as u64, "operation")
     );
-    if left_out > 0 {
-        line.push_str(&format!("; left out: {}", units::counted(left_out as u64, "local read")));
+    if omitted > 0 {
+        line.push_str(&format!("; left out: {}", units::counted(omitted as u64, "local read")));
     }
-    if silenced > 0 {
-        let refused = units::counted(silenced as u64, "refused compare-and-set");
+    if weakened > 0 {
+        let refused = units::counted(weakened as u64, "refused compare-and-set");
         line.push_str(&format!("; written without the value that was seen: {refused}"));
     }
     Ok(line)

@@ -102,7 +102,7 @@ fn named(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Opti
             && matches!(operation.op, Op::Delete { .. })
             && operation.reply().is_some()
         {
-            operation.op = Op::Write { key: key.clone(), value: Value::word("absent") };
+            operation.op = Op::Write { key: key.clone(), value: Value::intern("absent") };
             operation.outcome = Outcome::Ok(Reply::Written);
         }
         operation.id = OperationId(index);

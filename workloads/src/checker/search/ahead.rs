@@ -30,7 +30,7 @@ impl Ahead {
         for index in part.iter().copied() {
             let call = &calls[index];
             let (input, output) = asked::<M>(call);
-            if let Some(end) = call.ended.filter(|_| model.only_looks(input, output)) {
+            if let Some(end) = call.ended.filter(|_| model.is_read_only(input, output)) {
                 looks.push((end, index));
             } else if model.overwrites(input, output) {
                 last_end = last_end.max(call.ended.unwrap_or(u64::MAX));

@@ -77,9 +77,9 @@ const NEAR: Budget = Budget { at_once: 2000, in_all: 10_000 };
 ///
 /// If the refusal is not of these calls.
 pub fn core<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], refusal: &Refusal) -> Core {
-    let part = model.part(&calls[refusal.refused].input);
+    let part = model.partition(&calls[refusal.refused].input);
     let mut part: Vec<usize> =
-        (0..calls.len()).filter(|index| model.part(&calls[*index].input) == part).collect();
+        (0..calls.len()).filter(|index| model.partition(&calls[*index].input) == part).collect();
     by_beginning(&mut part, calls);
     let until = calls[refusal.refused].ended.unwrap_or(u64::MAX);
     let effort = Cell::new(0);
@@ -141,7 +141,7 @@ impl<M: Model + ?Sized> Copy for All<'_, M> {}
 fn telling<M: Model + ?Sized>(all: &All<'_, M>, until: u64) -> Vec<usize> {
     let tells = |index: &usize| {
         let (input, output) = asked::<M>(&all.calls[*index]);
-        output.is_some() && all.model.leaves(input, output).is_some()
+        output.is_some() && all.model.state_after(input, output).is_some()
     };
     let ended = all.part.iter().filter_map(|index| Some((all.calls[*index].ended?, *index)));
     let mut ended: Vec<(u64, usize)> =
@@ -154,7 +154,7 @@ fn telling<M: Model + ?Sized>(all: &All<'_, M>, until: u64) -> Vec<usize> {
 /// The state right after a call, if its answer tells it.
 fn told<M: Model + ?Sized>(all: All<'_, M>, index: usize) -> Option<M::State> {
     let (input, output) = asked::<M>(&all.calls[index]);
-    all.model.leaves(input, output)
+    all.model.state_after(input, output)
 }
 
 /// The calls that count from the moment on at which one tells the state, or from the beginning, until a
@@ -165,15 +165,15 @@ fn between<M: Model + ?Sized>(
     until: u64,
 ) -> (Vec<CallOf<M>>, Vec<usize>) {
     let time = known.map(|known| (all.calls[known].began, all.calls[known].ended));
-    let only_looks = |index: usize| {
+    let is_read_only = |index: usize| {
         let (input, output) = asked::<M>(&all.calls[index]);
-        all.model.only_looks(input, output)
+        all.model.is_read_only(input, output)
     };
     // Until here, a call may have changed the state before the known one ended.
     let begins_before = |index: &usize| {
         time.is_some_and(|(_, end)| end.is_some_and(|it| all.calls[*index].began <= it))
     };
-    let changes = all.part.iter().copied().filter(begins_before).filter(|it| !only_looks(*it));
+    let changes = all.part.iter().copied().filter(begins_before).filter(|it| !is_read_only(*it));
     let changed = changes.map(|index| all.calls[index].ended.unwrap_or(u64::MAX)).max();
     let (mut calls, mut indices) = (Vec::new(), Vec::new());
     for index in all.part.iter().copied().filter(|index| Some(*index) != known) {
@@ -185,7 +185,7 @@ fn between<M: Model + ?Sized>(
         // What explains the answer of a call that ends later may be left out with what comes later.
         let is_open = call.ended.is_none_or(|ended| ended > until);
         // A call that only looks may as well come right after the known one if the state was the same.
-        let looks = only_looks(index);
+        let looks = is_read_only(index);
         let is_the_same = looks && changed.is_none_or(|changed| changed < call.began);
         let may_be_before = begins_before(&index) && !is_the_same;
         if (is_open || may_be_before) && looks {
@@ -207,7 +207,7 @@ pub(super) fn is_impossible_near<M: Model + ?Sized>(
     part: &[usize],
     refused: usize,
 ) -> Option<Refusal> {
-    if !model.names_states() {
+    if !model.describes_states() {
         return None;
     }
     let until = calls[refused].ended?;
@@ -267,7 +267,7 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
     /// was overwritten by then.
     fn with_causes(self) -> Self {
         let All { model, calls, part, .. } = self.all;
-        let Some((known, _)) = self.since.as_ref().filter(|_| model.names_states()) else {
+        let Some((known, _)) = self.since.as_ref().filter(|_| model.describes_states()) else {
             return self;
         };
         let mut kept: Vec<usize> = self.kept.iter().map(|at| self.indices[*at]).collect();
@@ -288,7 +288,7 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
             // One that needs no explanation itself, and an answered one, rather than another.
             let cause = before.max_by_key(|index| {
                 let (input, output) = asked::<M>(&calls[*index]);
-                let is_plain = model.needs(input, output).is_none();
+                let is_plain = model.required_state(input, output).is_none();
                 (is_plain, calls[*index].ended.is_some(), calls[*index].began)
             });
             kept.extend(cause);
@@ -343,7 +343,7 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
     /// Whether a call only looks.
     fn is_idle(&self, at: usize) -> bool {
         let (input, output) = asked::<M>(&self.calls[at]);
-        self.all.model.only_looks(input, output)
+        self.all.model.is_read_only(input, output)
     }
 
     /// Leaves out single calls until no more can be.
@@ -376,7 +376,7 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
     fn may_go(&self, index: usize) -> bool {
         let call = &self.calls[index];
         let cause = asked::<M>(call);
-        if self.all.model.only_looks(cause.0, cause.1) {
+        if self.all.model.is_read_only(cause.0, cause.1) {
             return true;
         }
         let others = || self.kept.iter().copied().filter(|other| *other != index);

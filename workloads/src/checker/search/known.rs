@@ -2,7 +2,7 @@
 //! needs a state, whether it comes but once, and which calls would rather have another one.
 //!
 //! It is asked of models whose states are named by the calls that make them, such as registers
-//! ([`Model::names_states`]), and cuts a long history into windows: where a state comes but once and
+//! ([`Model::describes_states`]), and cuts a long history into windows: where a state comes but once and
 //! somebody who begins later needs it, there is nothing to choose. What is left to be searched lies
 //! between such places. `search` says why each use loses no order. Called by `search` alone.
 
@@ -59,7 +59,7 @@ impl<M: Model + ?Sized> Default for Known<M> {
 impl<M: Model + ?Sized> Known<M> {
     pub(super) fn of(model: &M, calls: &[CallOf<M>], part: &[usize], initial: M::State) -> Self {
         let mut known = Known::default();
-        if !model.names_states() {
+        if !model.describes_states() {
             return known;
         }
         known.states.insert(initial, About { times: 1, ..About::default() });
@@ -81,8 +81,8 @@ impl<M: Model + ?Sized> Known<M> {
             let (first_end, last_begin) = about.zone.unwrap_or((u64::MAX, 0));
             about.zone = Some((first_end.min(end), last_begin.max(call.began)));
         };
-        let made = model.makes(input, output);
-        if let Some(state) = model.needs(input, output) {
+        let made = model.written_state(input, output);
+        if let Some(state) = model.required_state(input, output) {
             let about = self.states.entry(state).or_insert_with(About::unmade);
             about.is_stepped_on |= made.is_some();
             if let Some(end) = call.ended {
@@ -106,9 +106,9 @@ impl<M: Model + ?Sized> Known<M> {
         for index in part.iter().copied() {
             let (Some(end), began) = (calls[index].ended, calls[index].began) else { continue };
             let (input, output) = asked::<M>(&calls[index]);
-            if let Some(state) = model.avoids(input, output) {
+            if let Some(state) = model.excluded_state(input, output) {
                 avoiders.push((began, end, index, state));
-            } else if model.makes(input, output).is_some() {
+            } else if model.written_state(input, output).is_some() {
                 makers.push((began, end, index));
             }
         }
@@ -138,7 +138,7 @@ impl<M: Model + ?Sized> Known<M> {
                     .filter(|it| it.1 <= end)
                     .any(|it| {
                         let (input, output) = asked::<M>(&calls[it.2]);
-                        model.makes(input, output).is_some_and(|made| made != state)
+                        model.written_state(input, output).is_some_and(|made| made != state)
                     });
             if !is_excused {
                 self.hazards.insert(index);

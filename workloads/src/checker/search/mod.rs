@@ -182,7 +182,7 @@ pub fn parts<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>]) -> Vec<Vec<usize
     let mut places: FxHashMap<Option<&Key>, usize> = FxHashMap::default();
     let mut parts: Vec<Vec<usize>> = Vec::new();
     for (index, call) in calls.iter().enumerate() {
-        let place = *places.entry(model.part(&call.input)).or_insert_with(|| {
+        let place = *places.entry(model.partition(&call.input)).or_insert_with(|| {
             parts.push(Vec::new());
             parts.len() - 1
         });

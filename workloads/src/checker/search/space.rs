@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::model::{Asked, CallOf, Model};
+use crate::model::{CallOf, CallView, Model};
 
 /// Index of a state of the model.
 pub(super) type StateId = u32;
@@ -18,7 +18,7 @@ pub(super) const NOT_ALLOWED: StateId = StateId::MAX;
 const COMPARISONS_MAX: usize = 20_000_000;
 
 /// What a call asked and was answered. What one without end answered is not known.
-pub(super) fn asked<M: Model + ?Sized>(call: &CallOf<M>) -> Asked<'_, M> {
+pub(super) fn asked<M: Model + ?Sized>(call: &CallOf<M>) -> CallView<'_, M> {
     (&call.input, call.output.as_ref().filter(|_| call.ended.is_some()))
 }
 
@@ -37,7 +37,7 @@ fn is_noticed<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], kinds: &[usize]
         .iter()
         .map(|kind| {
             // Whether it looked or not, nobody knows what it saw.
-            let changes = !model.only_looks(&calls[*kind].input, None);
+            let changes = !model.is_read_only(&calls[*kind].input, None);
             calls[*kind].ended.is_none() && changes && explains(*kind)
         })
         .collect()
@@ -60,7 +60,7 @@ pub(super) struct Space<'c, M: Model + ?Sized> {
 
 impl<'c, M: Model + ?Sized> Space<'c, M> {
     pub(super) fn new(model: &'c M, calls: &'c [CallOf<M>], part: &[usize]) -> Self {
-        let mut numbers: FxHashMap<Asked<'_, M>, KindId> = FxHashMap::default();
+        let mut numbers: FxHashMap<CallView<'_, M>, KindId> = FxHashMap::default();
         let mut kinds = Vec::new();
         let mut kind_of = FxHashMap::default();
         kind_of.reserve(part.len());

@@ -1,93 +1,99 @@
-//! An operation of another tool: its invocation and completion together, not yet in the terms of a model.
+//! An imported operation whose invocation and completion are paired, but not yet interpreted by a
+//! model.
 
 use bumpalo::Bump;
 
 use super::shortened;
 use crate::history::{HistoryError, Micros};
 use crate::import::edn::Edn;
-use crate::import::forms::{Consumed, Place};
+use crate::import::forms::{ConsumerFields, Position};
 use crate::operation::ClientId;
 
-/// An operation as its events tell it.
+/// A paired invocation and completion.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Told<'a> {
+pub(crate) struct RawOperation<'a> {
     pub(crate) client: ClientId,
-    /// Where it was invoked, for error messages.
-    pub(crate) place: Place,
+    /// The position of the invocation, for error messages.
+    pub(crate) position: Position,
     /// The function, without its colon.
     pub(crate) function: &'a str,
     pub(crate) key: Option<Edn<'a>>,
-    /// The value of the invocation, completed by [`crate::import::answers`].
-    pub(crate) asked: Edn<'a>,
-    /// Whether it is a read whose invocation is missing or already had the result.
+    /// The value of the invocation; [`crate::import::answers`] fills in what only the completion
+    /// has.
+    pub(crate) argument: Edn<'a>,
+    /// Whether this is a read whose invocation is missing or already contains the result.
     pub(crate) repeats_result: bool,
-    pub(crate) end: End<'a>,
-    /// Where it was completed, if it was.
-    pub(crate) end_place: Option<Place>,
+    pub(crate) end: Completion<'a>,
+    /// The position of the completion, if there is one.
+    pub(crate) end_position: Option<Position>,
     /// The `:error` of the completion.
     pub(crate) error: Option<&'a str>,
-    /// The value of a completion that is no answer: of logs, what came before the failure.
-    pub(crate) again: Edn<'a>,
-    /// What only operations on logs tell.
-    pub(crate) consumed: Consumed<'a>,
-    /// Whether it is marked as one of the reads at the end, of what is left.
+    /// The value of a `:fail` or `:info` completion. For logs, the results before the failure.
+    pub(crate) error_value: Edn<'a>,
+    /// Fields that only log operations have.
+    pub(crate) consumer: ConsumerFields<'a>,
+    /// Whether the operation is marked as a final read.
     pub(crate) is_final: bool,
-    /// How many operations were invoked before.
+    /// The number of earlier invocations.
     pub(crate) number: usize,
-    /// Places in the order of events: line numbers, unless several events share a line.
+    /// Sequence numbers of the two events: line numbers, unless several events share a line.
     pub(crate) began: u64,
     pub(crate) ended: Option<u64>,
     pub(crate) invoked_at: Micros,
     pub(crate) completed_at: Micros,
 }
 
-impl<'a> Told<'a> {
-    /// The line of the completion, or else of the invocation.
+impl<'a> RawOperation<'a> {
+    /// Returns the line of the completion, or else of the invocation.
     pub(crate) fn end_line(&self) -> u64 {
-        self.end_place.unwrap_or(self.place).line
+        self.end_position.unwrap_or(self.position).line
     }
 
-    /// That a value is none of the model, at the event that has it.
-    pub(crate) fn wrong(&self, expected: &str, got: &Edn<'_>) -> HistoryError {
-        let place = match self.end_place {
-            Some(place) if !self.asked.holds(got) => place,
-            _ => self.place,
+    /// Returns the error for a value that does not fit the model, at the event that contains it.
+    pub(crate) fn malformed(&self, expected: &str, got: &Edn<'_>) -> HistoryError {
+        let position = match self.end_position {
+            Some(position) if !self.argument.holds(got) => position,
+            _ => self.position,
         };
-        place.wrong(format!("expected {expected}, got :{} {}", self.function, shortened(got)))
+        position.malformed(format!(
+            "expected {expected}, got :{} {}",
+            self.function,
+            shortened(got)
+        ))
     }
 
-    /// A copy that lives as long as an arena.
-    pub(crate) fn copied_to<'b>(&self, arena: &'b Bump) -> Told<'b> {
-        Told {
+    /// Copies the operation into an arena.
+    pub(crate) fn copied_to<'b>(&self, arena: &'b Bump) -> RawOperation<'b> {
+        RawOperation {
             function: arena.alloc_str(self.function),
             key: self.key.map(|key| key.copied_to(arena)),
-            asked: self.asked.copied_to(arena),
+            argument: self.argument.copied_to(arena),
             end: match self.end {
-                End::Ok(done) => End::Ok(done.copied_to(arena)),
-                End::Fail => End::Fail,
-                End::Info => End::Info,
-                End::Open => End::Open,
+                Completion::Ok(done) => Completion::Ok(done.copied_to(arena)),
+                Completion::Fail => Completion::Fail,
+                Completion::Info => Completion::Info,
+                Completion::Open => Completion::Open,
             },
             error: self.error.map(|error| &*arena.alloc_str(error)),
-            again: self.again.copied_to(arena),
-            consumed: Consumed {
-                rebalances: self.consumed.rebalances.map(|form| form.copied_to(arena)),
-                ..self.consumed
+            error_value: self.error_value.copied_to(arena),
+            consumer: ConsumerFields {
+                rebalances: self.consumer.rebalances.map(|form| form.copied_to(arena)),
+                ..self.consumer
             },
             ..*self
         }
     }
 }
 
-/// How an operation ended.
+/// The completion of a [`RawOperation`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End<'a> {
-    /// Done, with the value of the completion.
+pub(crate) enum Completion<'a> {
+    /// `:ok`, with its value.
     Ok(Edn<'a>),
-    /// Certainly not done.
+    /// `:fail`: the operation did not take effect.
     Fail,
-    /// Unknown.
+    /// `:info`: the outcome is unknown.
     Info,
-    /// Not before the end of the file.
+    /// The file ends before the completion.
     Open,
 }

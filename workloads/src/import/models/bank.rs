@@ -1,15 +1,13 @@
-//! Banks, as the tests around Jepsen write them: transfers, and reads of all accounts, as a history of
-//! ours.
+//! Imports Jepsen's bank workload: transfers, and reads of all accounts.
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :transfer, :value {:from 1, :to 0, :amount 5}}
 //! {:process 1, :type :ok, :f :read,     :value {0 97, 1 3}}
 //! ```
 //!
-//! No operation opens the accounts in these files. Their total is said by the caller, or it is that of most
-//! reads, so that one wrong read does not accuse all others. No account may be overdrawn, unless the caller
-//! says so. What a transfer made of two balances is not told; the checker looks at the
-//! reads. Called by [`super`] alone.
+//! These files do not open the accounts. The total comes from `--initial`, or else from the
+//! majority of reads, so that one wrong read does not make all others look wrong. A transfer does
+//! not report the resulting balances, so only reads are checked.
 
 use std::cmp::Reverse;
 
@@ -19,30 +17,35 @@ use super::{Keys, initial, no_answer};
 use crate::history::{History, HistoryError, Kind, Operation, SEQ_MAX};
 use crate::import::Remark;
 use crate::import::edn::Edn;
-use crate::import::events::{End, Told};
+use crate::import::events::{Completion, RawOperation};
 use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
 
-/// An operation of a bank and how it ended.
-pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
+/// Converts a transfer or a read.
+pub(super) fn operation(
+    raw: &RawOperation<'_>,
+    keys: &mut Keys,
+) -> Result<(Op, Outcome), HistoryError> {
     let transaction =
         |then| Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }));
-    match told.function {
-        // A read has the accounts that it lists; the checker knows which ones are missing.
+    match raw.function {
+        // A read covers the accounts that it lists; the checker detects missing ones.
         "read" => {
-            let balances = match told.end {
-                End::Ok(Edn::Map(balances)) => balances,
-                End::Ok(Edn::Nil) => &[],
-                End::Ok(other) => {
-                    return Err(told.wrong("balances such as {0 97, 1 3} as what was read", &other));
+            let balances = match raw.end {
+                Completion::Ok(Edn::Map(balances)) => balances,
+                Completion::Ok(Edn::Nil) => &[],
+                Completion::Ok(other) => {
+                    return Err(
+                        raw.malformed("balances such as {0 97, 1 3} as what was read", &other)
+                    );
                 }
-                _ => return Ok((transaction(Vec::new()), no_answer(told))),
+                _ => return Ok((transaction(Vec::new()), no_answer(raw))),
             };
             let mut results = Vec::with_capacity(balances.len());
             for (_, balance) in balances {
                 results.push(StepReply::Read(match balance {
                     Edn::Int(amount) => Some(Value(*amount)),
                     Edn::Nil => None,
-                    other => return Err(told.wrong("whole numbers as balances", other)),
+                    other => return Err(raw.malformed("whole numbers as balances", other)),
                 }));
             }
             let steps =
@@ -50,31 +53,31 @@ pub(super) fn operation(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome
             Ok((transaction(steps), Outcome::Ok(Reply::Transacted { succeeded: true, results })))
         }
         "transfer" => {
-            let part = |name: &str| told.asked.get(name);
+            let part = |name: &str| raw.argument.get(name);
             let (Some(from), Some(to), Some(Edn::Int(amount))) =
                 (part("from"), part("to"), part("amount"))
             else {
                 let what = "a transfer such as {:from 1, :to 0, :amount 5}";
-                return Err(told.wrong(what, &told.asked));
+                return Err(raw.malformed(what, &raw.argument));
             };
             let steps = vec![
                 Step::Increment(key(from, keys), amount.wrapping_neg()),
                 Step::Increment(key(to, keys), *amount),
             ];
-            let outcome = match &told.end {
-                End::Ok(_) => {
+            let outcome = match &raw.end {
+                Completion::Ok(_) => {
                     let results = vec![StepReply::Done, StepReply::Done];
                     Outcome::Ok(Reply::Transacted { succeeded: true, results })
                 }
-                _ => no_answer(told),
+                _ => no_answer(raw),
             };
             Ok((transaction(steps), outcome))
         }
-        _ => Err(told.wrong("a function of a bank: transfer or read", &told.asked)),
+        _ => Err(raw.malformed("a function of a bank: transfer or read", &raw.argument)),
     }
 }
 
-/// The key of an account. In JSON, a read names by a string what a transfer names by a number.
+/// Returns an account's key. In JSON, reads name accounts by strings and transfers by numbers.
 fn key(account: &Edn<'_>, keys: &mut Keys) -> Key {
     match account {
         Edn::Text(name) => keys.of(&name.parse().map_or(*account, Edn::Int)),
@@ -82,27 +85,27 @@ fn key(account: &Edn<'_>, keys: &mut Keys) -> Key {
     }
 }
 
-/// The history with the opening of its accounts before everything, with a total or else with what the
-/// first read saw that has the total of most.
-pub(super) fn opened(
+/// Prepends a transaction that opens the accounts: with `total`, or else with the balances of the
+/// first read that has the most common total.
+pub(super) fn with_opening(
     history: History,
     total: Option<&str>,
     remarks: &mut Vec<Remark>,
 ) -> Result<History, HistoryError> {
     let total = total.map(|text| {
         text.parse::<i64>().map_err(|_| {
-            initial::unfit_value("a whole number, the total of all accounts of a bank", text)
+            initial::invalid_value("a whole number, the total of all accounts of a bank", text)
         })
     });
     let total = total.transpose()?;
     let reads =
         history.operations.iter().filter(|read| read.op.is_read() && !seen(read).is_empty());
-    // A read without any balance shows no total, unless all reads are such.
+    // Ignore reads without any balance, unless there are no others.
     let has_balance =
         |read: &&Operation| seen(read).iter().any(|seen| *seen != StepReply::Read(None));
     let any_has_balance = reads.clone().any(|read| has_balance(&read));
     let reads = reads.filter(|read| !any_has_balance || has_balance(read));
-    // Of each total, how many reads have it and which was the first.
+    // For each total, the number of reads that have it, and the first of them.
     let mut totals: FxHashMap<i128, (usize, Reverse<u64>, &Operation)> = FxHashMap::default();
     for read in reads {
         let ended = Reverse(read.ended().unwrap_or(SEQ_MAX));
@@ -128,15 +131,15 @@ pub(super) fn opened(
     }
     let first = most.map(|(.., read)| read);
     let Some((Op::Transaction(read), Some(Reply::Transacted { results, .. }))) =
-        first.map(|it| (&it.op, it.reply()))
+        first.map(|read| (&read.op, read.reply()))
     else {
         return Ok(history);
     };
-    // Reads of another total show no balances that can be trusted.
+    // If the read's total is not the given one, its balances cannot be trusted.
     let total = total.filter(|total| first.map(sum) != Some(i128::from(*total)));
-    let balance = |(place, (step, seen)): (usize, (&Step, &StepReply))| {
+    let balance = |(index, (step, seen)): (usize, (&Step, &StepReply))| {
         let value = match (total, seen) {
-            (Some(total), _) => Value(if place == 0 { total } else { 0 }),
+            (Some(total), _) => Value(if index == 0 { total } else { 0 }),
             (None, StepReply::Read(Some(seen))) => *seen,
             _ => Value(0),
         };
@@ -147,13 +150,13 @@ pub(super) fn opened(
     let results = then.iter().map(|_| StepReply::Done).collect();
     let transaction = Transaction { conditions, then, ..Transaction::default() };
     let reply = Reply::Transacted { succeeded: true, results };
-    Ok(super::initial::behind(
+    Ok(super::initial::prepend(
         [(Op::Transaction(Box::new(transaction)), reply)].into_iter(),
         history,
     ))
 }
 
-/// The balances that a read saw.
+/// Returns the balances that a read returned.
 fn seen(read: &Operation) -> &[StepReply] {
     match read.reply() {
         Some(Reply::Transacted { results, .. }) => results,
@@ -161,7 +164,7 @@ fn seen(read: &Operation) -> &[StepReply] {
     }
 }
 
-/// What all accounts together held.
+/// Returns the total of a read.
 fn sum(read: &Operation) -> i128 {
     let held = seen(read).iter().map(|seen| match seen {
         StepReply::Read(Some(value)) => i128::from(value.0),

@@ -1,14 +1,12 @@
-//! What registers hold before anything else happens.
+//! The initial values of registers.
 //!
-//! A history of ours begins with all keys absent, so what other tools call the initial value is written by
-//! a client of its own before everything else. It is the one that the command line says or the format implies.
-//! A file that shows 0 before 0 was written is ambiguous.
-//!
-//! Called by [`super`] alone.
+//! A [`History`] begins with all keys absent, so an initial value becomes a write by
+//! [`ClientId::INITIAL`] before all other operations. The value comes from `--initial` or from the
+//! format. A file that reads 0 before 0 was written is ambiguous.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::unfit;
+use super::incompatible;
 use crate::history::{History, HistoryError, Micros, Operation, OperationId, Operations, Stamp};
 use crate::import::edn::Edn;
 use crate::import::events::line;
@@ -17,23 +15,23 @@ use crate::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply, Value
 
 const ZERO: Value = Value(0);
 
-/// The initial value of a register, as the command line says it.
+/// Parses the argument of `--initial`.
 pub(super) fn value(text: Option<&str>) -> Option<Value> {
     match text {
         None | Some("nil" | "absent") => None,
         Some(text) => Some(match text.parse() {
             Ok(number) => Value::number(number),
-            Err(_) if text.starts_with([':', '"']) => Value::word(text),
-            Err(_) => Value::word(&Edn::Text(text).to_string()),
+            Err(_) if text.starts_with([':', '"']) => Value::intern(text),
+            Err(_) => Value::intern(&Edn::Text(text).to_string()),
         }),
     }
 }
 
-pub(super) fn unfit_value(expected: &str, got: &str) -> HistoryError {
-    unfit(format!("--initial: expected {expected}, got \"{got}\""))
+pub(super) fn invalid_value(expected: &str, got: &str) -> HistoryError {
+    incompatible(format!("--initial: expected {expected}, got \"{got}\""))
 }
 
-/// What an answered operation saw in a register, or left there.
+/// A value that a successful operation read from a register, or wrote to it.
 struct Access<'o> {
     operation: &'o Operation,
     key: &'o Key,
@@ -65,8 +63,8 @@ fn each_access<'o>(operations: &'o [Operation], mut take: impl FnMut(Access<'o>)
     }
 }
 
-/// The line of the first answer that shows `value` in a register, and that began after (`is_after`) or before
-/// the first of the `earlier` accesses to that register had ended.
+/// Returns the line of the first read of `value` that began after (`is_after`) or before the end of
+/// the first `earlier` access to the same register.
 fn first_read(
     operations: &[Operation],
     value: Option<Value>,
@@ -75,7 +73,8 @@ fn first_read(
 ) -> Option<u64> {
     let mut first_end: FxHashMap<&Key, u64> = FxHashMap::default();
     let mut found = None;
-    // Operations are sorted by invocation, so all that ended before one began were seen before it.
+    // Operations are sorted by invocation, so all that ended before a read began are visited before
+    // it.
     each_access(operations, |access| {
         let Some(ended) = access.operation.ended().filter(|_| found.is_none()) else { return };
         if earlier(&access) {
@@ -90,14 +89,14 @@ fn first_read(
     found
 }
 
-/// The line of the first read of nil that the initial absence of its register does not explain. The other
-/// reads of nil fit before everything else, so it does not matter what they mean.
+/// Returns the line of the first nil read that the register's initial absence cannot explain. All
+/// other nil reads can be linearized first, so their meaning does not matter.
 pub(super) fn late_nil_read(operations: &[Operation]) -> Option<u64> {
     first_read(operations, None, true, |access| access.value.is_some())
 }
 
-/// The initial value of registers if the caller gave none. `has_nil_reads` includes reads whose nil was taken
-/// for an unknown result.
+/// Infers the initial value when `--initial` is not given. `has_nil_reads` also counts reads whose
+/// nil was interpreted as an unknown result.
 pub(super) fn of_registers(
     operations: &[Operation],
     is_knossos: bool,
@@ -113,7 +112,7 @@ pub(super) fn of_registers(
         return Some("0");
     }
     let writes_zero = |access: &Access<'_>| access.is_write && access.value == Some(ZERO);
-    if (!has_nil_reads || choices.reading.nil_read.is_some())
+    if (!has_nil_reads || choices.options.nil_read.is_some())
         && let Some(line) = first_read(operations, Some(ZERO), false, writes_zero)
     {
         choices.ask_initial_zero(line);
@@ -121,18 +120,19 @@ pub(super) fn of_registers(
     None
 }
 
-/// Writes the initial value of every key before everything.
+/// Prepends a write of the initial value to every key.
 pub(super) fn with(history: History, initial: Option<Value>) -> History {
     let Some(value) = initial else { return history };
-    let keys: FxHashSet<&Key> = history.operations.iter().map(|it| it.op.key()).collect();
+    let keys: FxHashSet<&Key> =
+        history.operations.iter().map(|operation| operation.op.key()).collect();
     let mut keys: Vec<Key> = keys.into_iter().cloned().collect();
     keys.sort();
     let write = |key| (Op::Write { key, value }, Reply::Written);
-    behind(keys.into_iter().map(write), history)
+    prepend(keys.into_iter().map(write), history)
 }
 
-/// A history with operations of nobody that are over before it begins.
-pub(super) fn behind(first: impl Iterator<Item = (Op, Reply)>, history: History) -> History {
+/// Prepends operations of [`ClientId::INITIAL`] that complete before the history begins.
+pub(super) fn prepend(first: impl Iterator<Item = (Op, Reply)>, history: History) -> History {
     let stamp = |seq| Stamp { seq, at: Micros(0) };
     let first = first.zip(0..).map(|((op, reply), index)| Operation {
         id: OperationId(0),

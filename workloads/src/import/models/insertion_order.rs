@@ -1,59 +1,63 @@
-//! Elements in the order of their insertion, as the tests around Jepsen write them:
+//! Imports Jepsen's workloads that check the order of insertions.
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :write, :value 2}
 //! {:process 1, :type :ok, :f :read,  :value [1 2]}
 //! ```
 //!
-//! These are `causal-reverse`, and with a key before each value `comments` of CockroachDB and TiDB. Their test
-//! `sequential` inserts several rows for each write, one after the other, and looks for them in the opposite
-//! order, for `nil` where there was none:
+//! This is `causal-reverse`, or, with a key before each value, `comments` of CockroachDB and TiDB.
+//! In their `sequential` test, each write inserts several rows in order, and a read looks them up
+//! in reverse order, with `nil` for a missing row:
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :write, :value 7}
 //! {:process 1, :type :ok, :f :read,  :value [7 [nil "7_1" "7_0"]]}
 //! ```
 //!
-//! There a row that came later was looked for earlier, so what was found is a beginning of the rows, as if all
-//! had been looked for at once. Called by [`super`] alone.
+//! Later rows are looked up first, so the rows found must be a prefix, just as with an atomic read.
 
 use bumpalo::Bump;
 use rustc_hash::FxHashMap;
 
-use super::{KEY, history_of, no_answer, prefix, whole_value};
+use super::{KEY, history_of, no_answer, prefix, value_or_nil};
 use crate::history::Kind;
 use crate::history::{History, HistoryError};
 use crate::import::edn::Edn;
-use crate::import::events::{End, Told};
+use crate::import::events::{Completion, RawOperation};
 use crate::operation::{Consistency, Key, Op, Outcome, Reply};
 
-/// Whether several values were written and every read lists values. A single write could as well be of
-/// a register that was read wrongly.
-pub(super) fn is_told(told: &[Told<'_>]) -> bool {
-    let is_known = |it: &Told<'_>| match (it.function, &it.end) {
-        ("write", _) => !matches!(unkeyed(&it.asked).1, Edn::Nil | Edn::Sequence(_) | Edn::Map(_)),
-        ("read", End::Ok(seen)) => *seen == Edn::Nil || listed(it).is_some(),
+/// Returns whether several values were written and every read returns a list. With a single write,
+/// it could also be a register with a wrong read.
+pub(super) fn matches_model(raw: &[RawOperation<'_>]) -> bool {
+    let is_known = |operation: &RawOperation<'_>| match (operation.function, &operation.end) {
+        ("write", _) => {
+            !matches!(unkeyed(&operation.argument).1, Edn::Nil | Edn::Sequence(_) | Edn::Map(_))
+        }
+        ("read", Completion::Ok(seen)) => *seen == Edn::Nil || listed(operation).is_some(),
         (function, _) => function == "read",
     };
-    // Where writes have keys and a read asks for none, its pair is a key and a value.
-    let is_keyed = |told: &Told<'_>| told.function == "write" && unkeyed(&told.asked).0.is_some();
-    let has_no_key = |told: &Told<'_>| told.asked == Edn::Nil && listed(told).is_some();
-    told.iter().filter(|it| it.function == "write").count() > 1
-        && !(told.iter().any(is_keyed) && told.iter().any(has_no_key))
-        && told.iter().any(|it| listed(it).is_some())
-        && told.iter().all(is_known)
+    // If writes have keys and a read requests none, the read's pair is a key and a value.
+    let is_keyed =
+        |raw: &RawOperation<'_>| raw.function == "write" && unkeyed(&raw.argument).0.is_some();
+    let has_no_key = |raw: &RawOperation<'_>| raw.argument == Edn::Nil && listed(raw).is_some();
+    raw.iter().filter(|operation| operation.function == "write").count() > 1
+        && !(raw.iter().any(is_keyed) && raw.iter().any(has_no_key))
+        && raw.iter().any(|operation| listed(operation).is_some())
+        && raw.iter().all(is_known)
 }
 
-/// A history of sets.
-pub(super) fn history<'f>(told: &[Told<'f>], arena: &'f Bump) -> Result<History, HistoryError> {
-    let rows = told.iter().filter_map(rows).map(<[_]>::len).max();
-    let expanded = rows.map(|rows| one_by_one(told, rows, arena));
-    let told = expanded.as_deref().unwrap_or(told);
-    let operations = told.iter().map(operation).collect::<Result<Vec<_>, _>>()?;
-    Ok(history_of(Kind::InsertionOrder, told, operations))
+pub(super) fn history<'f>(
+    raw: &[RawOperation<'f>],
+    arena: &'f Bump,
+) -> Result<History, HistoryError> {
+    let rows = raw.iter().filter_map(rows).map(<[_]>::len).max();
+    let expanded = rows.map(|rows| one_by_one(raw, rows, arena));
+    let raw = expanded.as_deref().unwrap_or(raw);
+    let operations = raw.iter().map(operation).collect::<Result<Vec<_>, _>>()?;
+    Ok(history_of(Kind::InsertionOrder, raw, operations))
 }
 
-/// A value behind the key of its set, if it has one.
+/// Splits a value into the key of its set, if any, and the rest.
 fn unkeyed<'t, 'f>(value: &'t Edn<'f>) -> (Option<&'t Edn<'f>>, &'t Edn<'f>) {
     match value {
         Edn::Sequence(pair) if pair.len() == 2 => (Some(&pair[0]), &pair[1]),
@@ -61,91 +65,93 @@ fn unkeyed<'t, 'f>(value: &'t Edn<'f>) -> (Option<&'t Edn<'f>>, &'t Edn<'f>) {
     }
 }
 
-/// What a read listed, of the set that it asked for.
-fn listed<'f>(told: &Told<'f>) -> Option<&'f [Edn<'f>]> {
-    let End::Ok(seen) = &told.end else { return None };
-    let seen = if told.asked == Edn::Nil { seen } else { unkeyed(seen).1 };
+/// Returns the elements that a read listed.
+fn listed<'f>(raw: &RawOperation<'f>) -> Option<&'f [Edn<'f>]> {
+    let Completion::Ok(seen) = &raw.end else { return None };
+    let seen = if raw.argument == Edn::Nil { seen } else { unkeyed(seen).1 };
     match seen {
-        Edn::Sequence(elements) if told.function == "read" => Some(*elements),
+        Edn::Sequence(elements) if raw.function == "read" => Some(*elements),
         _ => None,
     }
 }
 
-/// The rows that were looked for one by one, if a read asked for a key alone.
-fn rows<'f>(told: &Told<'f>) -> Option<&'f [Edn<'f>]> {
-    let is_key = !matches!(told.asked, Edn::Nil | Edn::Sequence(_) | Edn::Map(_));
-    listed(told).filter(|_| is_key)
+/// Returns the rows of a read in the `sequential` test, whose request is only a key.
+fn rows<'f>(raw: &RawOperation<'f>) -> Option<&'f [Edn<'f>]> {
+    let is_key = !matches!(raw.argument, Edn::Nil | Edn::Sequence(_) | Edn::Map(_));
+    listed(raw).filter(|_| is_key)
 }
 
-/// Makes an operation for each row that was inserted.
-fn one_by_one<'f>(told: &[Told<'f>], rows: usize, arena: &'f Bump) -> Vec<Told<'f>> {
-    // How many rows somebody found of each key. All but the last of them had been acknowledged.
+/// Expands each write of the `sequential` test into one write per row.
+fn one_by_one<'f>(raw: &[RawOperation<'f>], rows: usize, arena: &'f Bump) -> Vec<RawOperation<'f>> {
+    // The most rows that any read found of each key. All but the last of those had been
+    // acknowledged.
     let mut found: FxHashMap<String, usize> = FxHashMap::default();
-    for it in told {
-        let first = self::rows(it).and_then(|rows| rows.iter().position(|row| *row != Edn::Nil));
+    for operation in raw {
+        let first =
+            self::rows(operation).and_then(|rows| rows.iter().position(|row| *row != Edn::Nil));
         if let Some(first) = first {
-            let found = found.entry(it.asked.to_string()).or_default();
+            let found = found.entry(operation.argument.to_string()).or_default();
             *found = (*found).max(rows - first);
         }
     }
-    // Room for the beginnings and ends of all rows behind the beginning of their write.
+    // Spread the sequence numbers, to fit all rows' events after the invocation of their write.
     let room = 2 * rows as u64 + 1;
     let mut all = Vec::new();
-    for it in told {
-        let keyed = |value| Edn::Sequence(arena.alloc([it.asked, value]));
-        let row = |row: usize| Edn::Text(arena.alloc_str(&format!("{}_{row}", it.asked)));
-        let (began, ended) = (it.began * room, it.ended.map(|ended| ended * room));
-        if it.function != "write" {
-            let end = match self::rows(it) {
+    for operation in raw {
+        let keyed = |value| Edn::Sequence(arena.alloc([operation.argument, value]));
+        let row = |row: usize| Edn::Text(arena.alloc_str(&format!("{}_{row}", operation.argument)));
+        let (began, ended) = (operation.began * room, operation.ended.map(|ended| ended * room));
+        if operation.function != "write" {
+            let end = match self::rows(operation) {
                 Some(rows) => {
                     let found = rows.iter().rev().enumerate().filter(|(_, row)| **row != Edn::Nil);
-                    let found: Vec<Edn<'_>> = found.map(|(place, _)| row(place)).collect();
-                    End::Ok(keyed(Edn::Sequence(arena.alloc_slice_copy(&found))))
+                    let found: Vec<Edn<'_>> = found.map(|(index, _)| row(index)).collect();
+                    Completion::Ok(keyed(Edn::Sequence(arena.alloc_slice_copy(&found))))
                 }
-                None => it.end,
+                None => operation.end,
             };
-            all.push(Told { asked: keyed(Edn::Nil), end, began, ended, ..*it });
+            all.push(RawOperation { argument: keyed(Edn::Nil), end, began, ended, ..*operation });
             continue;
         }
-        let found = found.get(&it.asked.to_string()).copied().unwrap_or(0);
-        for place in 0..rows {
-            let asked = keyed(row(place));
-            let end = match &it.end {
-                End::Ok(_) => End::Ok(asked),
-                _ if place + 1 < found => End::Ok(asked),
-                End::Fail if found == 0 => End::Fail,
-                _ => End::Info,
+        let found = found.get(&operation.argument.to_string()).copied().unwrap_or(0);
+        for index in 0..rows {
+            let argument = keyed(row(index));
+            let end = match &operation.end {
+                Completion::Ok(_) => Completion::Ok(argument),
+                _ if index + 1 < found => Completion::Ok(argument),
+                Completion::Fail if found == 0 => Completion::Fail,
+                _ => Completion::Info,
             };
-            let began = began + 2 * place as u64 + 1;
-            let ended = (end != End::Info).then_some(began + 1);
-            all.push(Told { asked, end, began, ended, ..*it });
+            let began = began + 2 * index as u64 + 1;
+            let ended = (end != Completion::Info).then_some(began + 1);
+            all.push(RawOperation { argument, end, began, ended, ..*operation });
         }
     }
     all
 }
 
-fn operation(told: &Told<'_>) -> Result<(Op, Outcome), HistoryError> {
+fn operation(raw: &RawOperation<'_>) -> Result<(Op, Outcome), HistoryError> {
     let name = |key: Option<&Edn<'_>>| match key {
         Some(key) => prefix(&super::text(key)),
         None => prefix(KEY),
     };
-    let (op, reply) = match told.function {
+    let (op, reply) = match raw.function {
         "write" | "add" => {
-            let (key, value) = unkeyed(&told.asked);
+            let (key, value) = unkeyed(&raw.argument);
             let value = match value {
-                Edn::Nil => return Err(told.wrong("an element to insert", value)),
-                value => whole_value(value),
+                Edn::Nil => return Err(raw.malformed("an element to insert", value)),
+                value => value_or_nil(value),
             };
             let key = Key::new(format!("{}{value}", name(key)));
             (Op::Write { key, value }, Some(Reply::Written))
         }
         "read" => {
-            let key = unkeyed(&told.asked).0;
-            let seen = match &told.end {
-                End::Ok(Edn::Nil) => Some(Vec::new()),
-                End::Ok(seen) => match listed(told) {
-                    Some(elements) => Some(elements.iter().map(whole_value).collect()),
-                    None => return Err(told.wrong("the elements that were read", seen)),
+            let key = unkeyed(&raw.argument).0;
+            let seen = match &raw.end {
+                Completion::Ok(Edn::Nil) => Some(Vec::new()),
+                Completion::Ok(seen) => match listed(raw) {
+                    Some(elements) => Some(elements.iter().map(value_or_nil).collect()),
+                    None => return Err(raw.malformed("the elements that were read", seen)),
                 },
                 _ => None,
             };
@@ -155,12 +161,12 @@ fn operation(told: &Told<'_>) -> Result<(Op, Outcome), HistoryError> {
         }
         _ => {
             let expected = "a function of elements that are inserted: write or read";
-            return Err(told.wrong(expected, &told.asked));
+            return Err(raw.malformed(expected, &raw.argument));
         }
     };
-    let outcome = match (&told.end, reply) {
-        (End::Ok(_), Some(reply)) => Outcome::Ok(reply),
-        _ => no_answer(told),
+    let outcome = match (&raw.end, reply) {
+        (Completion::Ok(_), Some(reply)) => Outcome::Ok(reply),
+        _ => no_answer(raw),
     };
     Ok((op, outcome))
 }

@@ -1,5 +1,4 @@
-//! Logs with offsets, as Jepsen's workload `kafka` writes them, with which it tests Kafka and Redpanda
-//! and Maelstrom its students:
+//! Imports Jepsen's `kafka` workload, which is also used for Redpanda and by Maelstrom.
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :assign, :value [x y]}
@@ -7,28 +6,27 @@
 //! {:process 1, :type :ok, :f :poll, :value [[:poll {x [[6 b] [7 a]], y []}]]}
 //! ```
 //!
-//! Each message stands behind its offset. `:txn` has steps of both kinds. A send that was asked has no
-//! offset yet, and one that was answered may have none or `nil`. `:crash` ends a consumer;
-//! `:debug-topic-partitions` is passed over. Called by [`super`] alone.
+//! Each message follows its offset. A `:txn` mixes sends and polls. The invocation of a send has no
+//! offset, and its completion may have none or `nil`. `:crash` ends a consumer, and
+//! `:debug-topic-partitions` is ignored.
 
 use rustc_hash::FxHashMap;
 
-use super::{text_key, whole_value};
+use super::{text_key, value_or_nil};
 use crate::checker::streams::log::{Action, History, How, LogId, Message, Operation, Step};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
-use crate::import::events::{End, Told};
+use crate::import::events::{Completion, RawOperation};
 use crate::operation::{Key, Value};
 
 const STEPS: &str = "steps such as [[:send x 1]] or [[:poll]]";
 
-/// A history of logs.
-pub(super) fn history(told: &[Told<'_>]) -> Result<History, HistoryError> {
+pub(super) fn history(raw: &[RawOperation<'_>]) -> Result<History, HistoryError> {
     let mut reader = Reader::default();
-    for told in told {
-        if let Some(what) = reader.action(told)? {
-            let is_failed = told.end == End::Fail;
-            let Told { client, began, ended, .. } = *told;
+    for raw in raw {
+        if let Some(what) = reader.action(raw)? {
+            let is_failed = raw.end == Completion::Fail;
+            let RawOperation { client, began, ended, .. } = *raw;
             reader.history.operations.push(Operation { client, began, ended, is_failed, what });
         }
     }
@@ -59,59 +57,59 @@ impl Reader {
         }
     }
 
-    fn action(&mut self, told: &Told<'_>) -> Result<Option<Action>, HistoryError> {
-        let how = match told.function {
+    fn action(&mut self, raw: &RawOperation<'_>) -> Result<Option<Action>, HistoryError> {
+        let how = match raw.function {
             "debug-topic-partitions" => return Ok(None),
-            // The next consumer of the client has no logs yet.
+            // The client's next consumer starts without logs.
             "crash" => return Ok(Some(Action::Choose { logs: Vec::new(), how: How::Assigned })),
-            "send" | "poll" | "txn" => return self.transaction(told).map(Some),
-            "assign" if told.consumed.from_beginning => How::AssignedFromBeginning,
+            "send" | "poll" | "txn" => return self.transaction(raw).map(Some),
+            "assign" if raw.consumer.from_beginning => How::AssignedFromBeginning,
             "assign" => How::Assigned,
             "subscribe" => How::Subscribed,
             _ => {
                 let expected = "a function of a log: send, poll, txn, assign or subscribe";
-                return Err(told.wrong(expected, &told.asked));
+                return Err(raw.malformed(expected, &raw.argument));
             }
         };
-        let logs = self.logs(&told.asked);
-        let logs = logs.ok_or_else(|| told.wrong("logs such as [x y]", &told.asked))?;
+        let logs = self.logs(&raw.argument);
+        let logs = logs.ok_or_else(|| raw.malformed("logs such as [x y]", &raw.argument))?;
         Ok(Some(Action::Choose { logs, how }))
     }
 
-    fn transaction(&mut self, told: &Told<'_>) -> Result<Action, HistoryError> {
-        let asked = match (&told.asked, &told.end) {
-            (Edn::Nil, End::Ok(answer)) => answer,
-            (asked, _) => asked,
+    fn transaction(&mut self, raw: &RawOperation<'_>) -> Result<Action, HistoryError> {
+        let argument = match (&raw.argument, &raw.end) {
+            (Edn::Nil, Completion::Ok(answer)) => answer,
+            (argument, _) => argument,
         };
-        let asked = steps(asked).ok_or_else(|| told.wrong(STEPS, asked))?;
-        let answer = match &told.end {
-            End::Ok(answer) => Some(answer),
-            // What came before it failed or got lost.
-            _ => Some(&told.again).filter(|value| matches!(value, Edn::Sequence(_))),
+        let argument = steps(argument).ok_or_else(|| raw.malformed(STEPS, argument))?;
+        let answer = match &raw.end {
+            Completion::Ok(answer) => Some(answer),
+            // The results before the failure or timeout.
+            _ => Some(&raw.error_value).filter(|value| matches!(value, Edn::Sequence(_))),
         };
         let answered = match answer {
-            None | Some(Edn::Nil) => asked,
+            None | Some(Edn::Nil) => argument,
             Some(answer) => {
-                // One poll may have asked several times.
+                // One poll operation may contain several polls.
                 let fits = |answered: &&[Edn<'_>]| {
-                    answered.len() == asked.len()
-                        || [*answered, asked].iter().all(|it| only_polls(it))
+                    answered.len() == argument.len()
+                        || [*answered, argument].iter().all(|steps| only_polls(steps))
                 };
                 let answered = steps(answer).filter(fits);
                 let expected = "an answer to each step of the transaction";
-                answered.ok_or_else(|| told.wrong(expected, answer))?
+                answered.ok_or_else(|| raw.malformed(expected, answer))?
             }
         };
-        // In a history of completions alone, what was asked is what was answered.
+        // In a completions-only history, the request is just a copy of the response.
         let is_asked =
-            told.asked != Edn::Nil && (told.end_place.is_some() || told.end == End::Open);
+            raw.argument != Edn::Nil && (raw.end_position.is_some() || raw.end == Completion::Open);
         let steps = answered.iter().enumerate().map(|(at, answered)| {
-            let asked = asked.get(at).filter(|_| is_asked);
-            self.step(told, asked, answered)
+            let argument = argument.get(at).filter(|_| is_asked);
+            self.step(raw, argument, answered)
         });
         let steps = steps.collect::<Result<Vec<_>, _>>()?;
         let mut rebalanced = Vec::new();
-        if let Some(Edn::Sequence(events)) = told.consumed.rebalances {
+        if let Some(Edn::Sequence(events)) = raw.consumer.rebalances {
             self.history.tells_rebalances = true;
             for keys in events.iter().filter_map(|event| event.get("keys")) {
                 rebalanced.extend(self.logs(keys).unwrap_or_default());
@@ -122,30 +120,33 @@ impl Reader {
 
     fn step(
         &mut self,
-        told: &Told<'_>,
-        asked: Option<&Edn<'_>>,
+        raw: &RawOperation<'_>,
+        argument: Option<&Edn<'_>>,
         answered: &Edn<'_>,
     ) -> Result<Step, HistoryError> {
         match answered.items() {
             [what, log, message] if what.is_named("send") => {
-                let was_asked = asked.is_some_and(|asked| asked.items().get(2) == Some(message));
+                let was_asked =
+                    argument.is_some_and(|argument| argument.items().get(2) == Some(message));
                 let (offset, value) = match message {
-                    // Before it was answered a pair is a message.
+                    // If the invocation has the same pair, the pair is the message, not an offset
+                    // and a message.
                     Edn::Sequence(pair) if pair.len() == 2 && !was_asked => {
-                        (self.offset(told, &pair[0])?, whole_value(&pair[1]))
+                        (self.offset(raw, &pair[0])?, value_or_nil(&pair[1]))
                     }
-                    message => (None, whole_value(message)),
+                    message => (None, value_or_nil(message)),
                 };
-                let sent =
-                    asked.and_then(|asked| asked.items().get(2)).filter(|sent| **sent != Edn::Nil);
+                let sent = argument
+                    .and_then(|argument| argument.items().get(2))
+                    .filter(|sent| **sent != Edn::Nil);
                 if let Some(sent) = sent.filter(|sent| !message.holds(sent)) {
                     let expected = format!("the message {sent} that was sent, behind its offset");
-                    return Err(told.wrong(&expected, answered));
+                    return Err(raw.malformed(&expected, answered));
                 }
-                if let Some(key) = asked.and_then(|asked| asked.items().get(1))
+                if let Some(key) = argument.and_then(|argument| argument.items().get(1))
                     && key != log
                 {
-                    return Err(told.wrong(&format!("an answer for the log {key}"), answered));
+                    return Err(raw.malformed(&format!("an answer for the log {key}"), answered));
                 }
                 Ok(Step::Send { log: self.log(log), value, offset })
             }
@@ -156,39 +157,48 @@ impl Reader {
                 for (log, messages) in *logs {
                     let log = self.log(log);
                     let Edn::Sequence(messages) = messages else {
-                        return Err(told.wrong("messages such as [[0 a] [1 b]]", messages));
+                        return Err(raw.malformed("messages such as [[0 a] [1 b]]", messages));
                     };
                     for message in *messages {
-                        let (offset, value) = self.message(told, message)?;
+                        let (offset, value) = self.message(raw, message)?;
                         all.push(Message { log, offset, value });
                     }
                 }
                 Ok(Step::Poll(all))
             }
-            _ => Err(told.wrong(STEPS, answered)),
+            _ => Err(raw.malformed(STEPS, answered)),
         }
     }
 
-    fn message(&self, told: &Told<'_>, message: &Edn<'_>) -> Result<(u64, Value), HistoryError> {
+    fn message(
+        &self,
+        raw: &RawOperation<'_>,
+        message: &Edn<'_>,
+    ) -> Result<(u64, Value), HistoryError> {
         if let Edn::Sequence(pair) = message
             && let [offset, value] = *pair
-            && let Some(offset) = self.offset(told, offset)?
+            && let Some(offset) = self.offset(raw, offset)?
         {
-            return Ok((offset, whole_value(value)));
+            return Ok((offset, value_or_nil(value)));
         }
-        Err(told.wrong("a message behind its offset, such as [0 a]", message))
+        Err(raw.malformed("a message behind its offset, such as [0 a]", message))
     }
 
-    fn offset(&self, told: &Told<'_>, offset: &Edn<'_>) -> Result<Option<u64>, HistoryError> {
+    fn offset(
+        &self,
+        raw: &RawOperation<'_>,
+        offset: &Edn<'_>,
+    ) -> Result<Option<u64>, HistoryError> {
         match offset {
             Edn::Nil => Ok(None),
             Edn::Int(number) if *number >= 0 => Ok(Some(number.unsigned_abs())),
-            other => Err(told.wrong("an offset, a whole number from 0 on", other)),
+            other => Err(raw.malformed("an offset, a whole number from 0 on", other)),
         }
     }
 }
 
-/// The steps of a transaction; one may stand alone, as `[:send x 1]`. Who asks for nothing polls.
+/// Returns the steps of a transaction. A single step need not be wrapped, as in `[:send x 1]`, and
+/// nil is a poll.
 fn steps<'t>(value: &'t Edn<'t>) -> Option<&'t [Edn<'t>]> {
     match value {
         Edn::Nil => Some(std::slice::from_ref(value)),

@@ -1,26 +1,23 @@
-//! Histories of other tools: from the events that [`super::events`] pairs to operations of ours or to
-//! the calls of a model, with the rules that each format's own tool has.
+//! Converts [`RawOperation`]s to a [`ParsedHistory`], with one submodule for each model.
 //!
-//! | format | file | a register holds at first |
+//! | format | file | initial value of a register |
 //! |---|---|---|
-//! | `knossos` | one EDN vector or list of events | 0, unless one is found absent |
-//! | `jepsen-edn` | EDN events, one after the other | nothing |
-//! | `jepsen-json` | the same in JSON, in an array or one after the other | nothing |
-//! | `porcupine-kv` | EDN events with `:key`; get, put, append of strings | the empty string |
+//! | `knossos` | one EDN vector or list of events | 0, unless a read finds it absent |
+//! | `jepsen-edn`, `jepsen-log` | a sequence of events | absent |
+//! | `jepsen-json` | JSON events, in an array or in sequence | absent |
+//! | `porcupine-kv` | EDN events with `:key`: get, put and append of strings | the empty string |
 //!
-//! In all of them `:fail` certainly did not happen, a compare-and-set included, so that nothing is
-//! known of what it saw; `:info` and what is still open at the end may have happened. A value of an
-//! invocation is what is asked, and of a read it is not looked at; [`super::answers`] holds the completion
-//! against it. The model is found out from the functions; what each means stands in the file of the model. The
-//! text logs of [`super::jepsen_log`] are read as `jepsen-edn`.
+//! In all formats, `:fail` means that the operation had no effect, and reveals nothing about the
+//! state, even for a compare-and-set. `:info` and unfinished operations may have taken effect.
+//! Unless `--model` is given, the functions in the file determine the model.
 
 mod bank;
+mod collector;
 mod counter;
 mod ids;
 mod initial;
 mod insertion_order;
 mod jobs;
-mod kept;
 mod list_append;
 mod log;
 mod monotonic;
@@ -36,10 +33,10 @@ mod watches;
 use std::io::BufRead;
 use std::sync::Arc;
 
-use self::kept::{All, Kept};
+use self::collector::{CollectedOperations, Collector};
 use super::answers::{are_steps, is_step};
 use super::edn::{Edn, Notation};
-use super::events::{self, End, Events, Told};
+use super::events::{self, Completion, FileSummary, RawOperation};
 use super::options::{Choices, NilRead};
 use crate::history::HistoryError;
 use crate::history::{Header, History, Kind, Micros, Operation, OperationId, Operations, Stamp};
@@ -52,25 +49,26 @@ use crate::model::key_value::{self, KeyValue};
 use crate::model::{Call, CallOf, Model};
 use crate::operation::{Key, Op, Outcome, Reason, Value};
 
-/// The name that the one register of a history without keys gets.
+/// The key of the only register in a history without keys.
 const KEY: &str = "register";
 
-/// Reads events for a model; without one, for that which has these functions. Says in which of the
-/// formats they were, and remarks how they were read where it is not as usual.
+/// Reads a file of events. Returns the history and the exact format, and adds remarks on its
+/// interpretation.
 pub(crate) fn read(
     input: impl BufRead,
     notation: Notation,
     choices: &Choices<'_>,
     remarks: &mut Vec<Remark>,
 ) -> Result<(ParsedHistory, Format), HistoryError> {
-    let initial = choices.reading.initial.as_deref();
+    let initial = choices.options.initial.as_deref();
     let arena = Bump::new();
-    let mut kept = Kept::new(choices, &arena);
-    let events = events::read(input, notation, choices, |told| kept.take(told))?;
-    let Events { are_enclosed, cut_off, remarks: found, late, answers } = events;
+    let mut collector = Collector::new(choices, &arena);
+    let events = events::read(input, notation, choices, |raw| collector.take(raw))?;
+    let FileSummary { are_enclosed, cut_off, remarks: found, renumbering, answers } = events;
     remarks.extend(found);
-    let All { model, mut told, operations, mut keys, is_elle } = kept.finish(&late)?;
-    let format = choices.reading.format.unwrap_or(match (notation, model, are_enclosed) {
+    let CollectedOperations { model, mut raw, operations, mut keys, is_elle } =
+        collector.finish(&renumbering)?;
+    let format = choices.options.format.unwrap_or(match (notation, model, are_enclosed) {
         (Notation::Json, ..) => Format::JepsenJson,
         (Notation::Log, ..) => Format::JepsenLog,
         (_, ModelName::KeyValue, _) => Format::PorcupineKv,
@@ -95,14 +93,14 @@ pub(crate) fn read(
     {
         let what =
             format!("the model {} always begins empty; help: leave out --initial", model.name());
-        return Err(unfit(what));
+        return Err(incompatible(what));
     }
     if model != ModelName::KeyValue {
-        objects::expect_one(model, &told)?;
+        objects::expect_one(model, &raw)?;
     }
-    // Knossos begins registers at 0, but brackets around a file do not prove that it is from Knossos.
-    // With the short names of Elle, a key that was never written is read as nil.
-    let is_knossos = choices.reading.format == Some(Format::Knossos) && !is_elle;
+    // Knossos initializes registers to 0, but enclosing brackets alone do not prove that a file is
+    // from Knossos. With Elle's short step names, an unwritten key reads as nil.
+    let is_knossos = choices.options.format == Some(Format::Knossos) && !is_elle;
     let of_registers =
         || initial::of_registers(&operations, is_knossos, answers.nil_read.is_some(), choices);
     let initial = match model {
@@ -110,7 +108,7 @@ pub(crate) fn read(
         _ => initial,
     };
     let nil_read = match model {
-        // Where keys are deleted, nil is how a read shows it.
+        // If keys are deleted, a nil read shows the deletion.
         _ if answers.has_deletes => None,
         ModelName::Register
             if answers.has_values && !is_knossos && initial::value(initial).is_none() =>
@@ -120,7 +118,7 @@ pub(crate) fn read(
         _ => answers.nil_read,
     };
     if let Some(line) = nil_read {
-        // If all reads are nil, a pass rests on what that means.
+        // If all reads are nil, even a pass depends on their meaning.
         choices.ask_with::<NilRead>(line, answers.has_values);
     }
     if answers.show_nothing() {
@@ -133,117 +131,117 @@ pub(crate) fn read(
         )));
     }
     match model {
-        ModelName::FifoQueue | ModelName::UnorderedQueue => queue::empty_as_nil(&mut told),
-        ModelName::UniqueIds => remarks.extend(ids::doubt(&told).map(Remark::NoPass)),
+        ModelName::FifoQueue | ModelName::UnorderedQueue => queue::empty_as_nil(&mut raw),
+        ModelName::UniqueIds => remarks.extend(ids::no_pass_reason(&raw).map(Remark::NoPass)),
         _ => {}
     }
-    let recording = match model {
+    let parsed = match model {
         ModelName::Register => {
             let history = history(Kind::Register, operations);
             ParsedHistory::Operations(initial::with(history, initial::value(initial)))
         }
         ModelName::KeyValue => {
             let model = KeyValue { initial: Arc::from(initial.unwrap_or_default()) };
-            ParsedHistory::KeyValue(calls(model, &told, |told| key_value_call(told, &mut keys))?)
+            ParsedHistory::KeyValue(calls(model, &raw, |raw| key_value_call(raw, &mut keys))?)
         }
         ModelName::MultiRegister => {
             let history = history(Kind::RwRegister, operations);
             ParsedHistory::Operations(rw_register::with_initial(history, initial)?)
         }
-        ModelName::Predicate => ParsedHistory::Operations(predicates::history(&told)?),
+        ModelName::Predicate => ParsedHistory::Operations(predicates::history(&raw)?),
         ModelName::Mutex => {
             let held = match initial {
                 None | Some("free") => false,
                 Some("held") => true,
                 Some(other) => {
-                    return Err(initial::unfit_value("free or held, for a mutex", other));
+                    return Err(initial::invalid_value("free or held, for a mutex", other));
                 }
             };
-            ParsedHistory::Mutex(mutex::history(&told, held)?)
+            ParsedHistory::Mutex(mutex::history(&raw, held)?)
         }
         ModelName::ListAppend => ParsedHistory::Operations(history(Kind::Append, operations)),
         ModelName::Set => {
-            for told in &mut told {
-                told.function = match told.function {
+            for raw in &mut raw {
+                raw.function = match raw.function {
                     "write" => "add",
                     "delete" => "remove",
                     other => other,
                 };
             }
-            set::recording(&told, &mut keys)?
+            set::parsed(&raw, &mut keys)?
         }
         ModelName::UniqueIds => {
-            let operations = told.iter().map(ids::operation).collect::<Result<Vec<_>, _>>()?;
-            ParsedHistory::Operations(history_of(Kind::UniqueIds, &told, operations))
+            let operations = raw.iter().map(ids::operation).collect::<Result<Vec<_>, _>>()?;
+            ParsedHistory::Operations(history_of(Kind::UniqueIds, &raw, operations))
         }
-        ModelName::Bank => ParsedHistory::Operations(bank::opened(
+        ModelName::Bank => ParsedHistory::Operations(bank::with_opening(
             history(Kind::SolventBank, operations),
             initial,
             remarks,
         )?),
-        ModelName::BankWithDebts => ParsedHistory::Operations(bank::opened(
+        ModelName::BankWithDebts => ParsedHistory::Operations(bank::with_opening(
             history(Kind::Bank, operations),
             initial,
             remarks,
         )?),
-        ModelName::Monotonic => ParsedHistory::Operations(monotonic::history(&told, remarks)?),
-        ModelName::Counter => ParsedHistory::Counter(counter::history(&told, initial, &mut keys)?),
-        ModelName::FifoQueue => ParsedHistory::Operations(queue::in_order(&told)?),
-        ModelName::UnorderedQueue => ParsedHistory::UnorderedQueue(queue::in_any_order(&told)?),
+        ModelName::Monotonic => ParsedHistory::Operations(monotonic::history(&raw, remarks)?),
+        ModelName::Counter => ParsedHistory::Counter(counter::history(&raw, initial, &mut keys)?),
+        ModelName::FifoQueue => ParsedHistory::Operations(queue::in_order(&raw)?),
+        ModelName::UnorderedQueue => ParsedHistory::UnorderedQueue(queue::in_any_order(&raw)?),
         ModelName::InsertionOrder => {
-            ParsedHistory::Operations(insertion_order::history(&told, &arena)?)
+            ParsedHistory::Operations(insertion_order::history(&raw, &arena)?)
         }
-        ModelName::Log => ParsedHistory::Log(log::history(&told)?),
+        ModelName::Log => ParsedHistory::Log(log::history(&raw)?),
         ModelName::Jobs => {
-            let operations = told.iter().filter_map(|told| jobs::operation(told).transpose());
+            let operations = raw.iter().filter_map(|raw| jobs::operation(raw).transpose());
             ParsedHistory::Jobs(operations.collect::<Result<_, _>>()?)
         }
         ModelName::Watch => {
-            let operations = told.iter().map(watches::operation).collect::<Result<_, _>>()?;
+            let operations = raw.iter().map(watches::operation).collect::<Result<_, _>>()?;
             ParsedHistory::Watch(operations)
         }
     };
-    let recording = match cut_off {
-        None => recording,
+    let parsed = match cut_off {
+        None => parsed,
         Some(error) => {
             remarks.push(Remark::CutOff(error.to_string()));
-            recording.into_truncated().ok_or(error)?
+            parsed.into_truncated().ok_or(error)?
         }
     };
-    Ok((recording, format))
+    Ok((parsed, format))
 }
 
-/// The model whose functions these are. Where a name says nothing, as `read` does, the others do, and
-/// of sets and counters what was read.
-fn model_of(told: &[Told<'_>]) -> Result<ModelName, HistoryError> {
-    if told.iter().any(|it| matches!(it.function, "watch" | "final-watch")) {
+/// Infers the model from the function names, and from the values where names such as `read` and
+/// `add` are ambiguous.
+fn model_of(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
+    if raw.iter().any(|op| matches!(op.function, "watch" | "final-watch")) {
         return Ok(ModelName::Watch);
     }
-    if told.iter().any(|it| it.function == "init" || has_step(it, &["rp"])) {
+    if raw.iter().any(|op| op.function == "init" || has_step(op, &["rp"])) {
         return Ok(ModelName::Predicate);
     }
-    let mut named = told.iter().filter(|told| !matches!(told.function, "read" | "delete"));
+    let mut named = raw.iter().filter(|raw| !matches!(raw.function, "read" | "delete"));
     let Some(first) = named.next() else {
-        return Ok(if told.iter().any(is_of_steps) {
+        return Ok(if raw.iter().any(is_transaction) {
             ModelName::MultiRegister
-        } else if told.iter().any(reads_zeros) {
+        } else if raw.iter().any(reads_zeros) {
             ModelName::Monotonic
-        } else if told.iter().any(|it| matches!(it.end, End::Ok(Edn::Map(_)))) {
+        } else if raw.iter().any(|op| matches!(op.end, Completion::Ok(Edn::Map(_)))) {
             ModelName::Bank
-        } else if told.iter().any(reads_all) {
+        } else if raw.iter().any(reads_all) {
             ModelName::Set
         } else {
             ModelName::Register
         });
     };
     Ok(match first.function {
-        "txn" if told.iter().any(|it| has_step(it, &["send", "poll"])) => ModelName::Log,
-        "txn" if told.iter().any(|it| has_step(it, &["append"]) || reads_list(it)) => {
+        "txn" if raw.iter().any(|op| has_step(op, &["send", "poll"])) => ModelName::Log,
+        "txn" if raw.iter().any(|op| has_step(op, &["append"]) || reads_list(op)) => {
             ModelName::ListAppend
         }
         "txn" | "insert" => ModelName::MultiRegister,
-        "write" if told.iter().any(is_of_steps) => ModelName::MultiRegister,
-        "write" if insertion_order::is_told(told) => ModelName::InsertionOrder,
+        "write" if raw.iter().any(is_transaction) => ModelName::MultiRegister,
+        "write" if insertion_order::matches_model(raw) => ModelName::InsertionOrder,
         "write" | "cas" => ModelName::Register,
         "get" | "put" | "append" => ModelName::KeyValue,
         "acquire" | "release" => ModelName::Mutex,
@@ -256,10 +254,10 @@ fn model_of(told: &[Told<'_>]) -> Result<ModelName, HistoryError> {
             ModelName::Log
         }
         "add-job" | "submit" | "run-job" | "run" => ModelName::Jobs,
-        "add" if counter::is_told(told) => ModelName::Counter,
+        "add" if counter::matches_model(raw) => ModelName::Counter,
         "add" => ModelName::Set,
         other => {
-            return Err(first.place.wrong(format!(
+            return Err(first.position.malformed(format!(
                 "expected a function of a known model (read, write, cas, delete; get, put, append; txn; init; insert; \
                  acquire, release; add, broadcast, remove; transfer; inc; enqueue, dequeue, drain; generate; send, \
                  poll; add-job, run-job; watch), got :{other}"
@@ -268,10 +266,10 @@ fn model_of(told: &[Told<'_>]) -> Result<ModelName, HistoryError> {
     })
 }
 
-/// Whether it read many values at once, as of a set, perhaps behind a key.
-fn reads_all(told: &Told<'_>) -> bool {
-    let End::Ok(Edn::Sequence(seen)) = &told.end else { return false };
-    match &told.asked {
+/// Returns whether an operation read a collection, possibly after a key.
+fn reads_all(raw: &RawOperation<'_>) -> bool {
+    let Completion::Ok(Edn::Sequence(seen)) = &raw.end else { return false };
+    match &raw.argument {
         Edn::Nil => true,
         Edn::Sequence(items) if items.len() == 2 => {
             matches!(seen, [_, Edn::Sequence(_)])
@@ -280,109 +278,110 @@ fn reads_all(told: &Told<'_>) -> bool {
     }
 }
 
-/// Whether it read several counters that were all zero. A bank without any money is none.
-fn reads_zeros(told: &Told<'_>) -> bool {
-    let End::Ok(Edn::Map(seen)) = &told.end else { return false };
+/// Returns whether an operation read a map of zeros. Those are counters, since a bank has money.
+fn reads_zeros(raw: &RawOperation<'_>) -> bool {
+    let Completion::Ok(Edn::Map(seen)) = &raw.end else { return false };
     !seen.is_empty() && seen.iter().all(|(_, value)| *value == Edn::Int(0))
 }
 
-/// Whether one of its steps was answered with a list.
-fn reads_list(told: &Told<'_>) -> bool {
-    let End::Ok(Edn::Sequence(steps)) = &told.end else { return false };
+/// Returns whether a step of the transaction returned a list.
+fn reads_list(raw: &RawOperation<'_>) -> bool {
+    let Completion::Ok(Edn::Sequence(steps)) = &raw.end else { return false };
     steps.iter().any(|step| {
-        matches!(step, Edn::Sequence(words)
-            if matches!(words, [_, _, Edn::Sequence(_)]))
+        matches!(step, Edn::Sequence(parts)
+            if matches!(parts, [_, _, Edn::Sequence(_)]))
     })
 }
 
-/// Whether what was asked are the steps of a transaction.
-fn is_of_steps(told: &Told<'_>) -> bool {
-    are_steps(&told.asked)
+/// Returns whether the operation is a transaction on registers or lists.
+fn is_transaction(raw: &RawOperation<'_>) -> bool {
+    are_steps(&raw.argument)
 }
 
-/// Whether what was asked are the steps of a transaction, one of them of these.
-fn has_step(told: &Told<'_>, names: &[&str]) -> bool {
-    told.asked.items().iter().any(|step| is_step(step, names))
+/// Returns whether the operation has a step with one of these names.
+fn has_step(raw: &RawOperation<'_>, names: &[&str]) -> bool {
+    raw.argument.items().iter().any(|step| is_step(step, names))
 }
 
-/// A history of ours, of operations by order of invocation.
+/// Builds a history from operations in invocation order.
 fn history(kind: Kind, operations: Vec<Operation>) -> History {
     let header = Header::new(kind, 0);
     History { header, operations: Operations::in_order(operations), complete: true }
 }
 
-/// The same, of what was told and what each is in our vocabulary.
-fn history_of(kind: Kind, told: &[Told<'_>], encoded: Vec<(Op, Outcome)>) -> History {
-    let operations = told.iter().zip(encoded).zip(0..);
+/// Builds a history from raw operations and their conversions.
+fn history_of(kind: Kind, raw: &[RawOperation<'_>], encoded: Vec<(Op, Outcome)>) -> History {
+    let operations = raw.iter().zip(encoded).zip(0..);
     let operations = operations
-        .map(|((told, encoded), id)| Operation { id: OperationId(id), ..operation(told, encoded) });
+        .map(|((raw, encoded), id)| Operation { id: OperationId(id), ..operation(raw, encoded) });
     history(kind, operations.collect())
 }
 
-/// An operation of ours, of what was told and what it is in our vocabulary.
-fn operation(told: &Told<'_>, (op, outcome): (Op, Outcome)) -> Operation {
+/// Combines the timing of a raw operation with its conversion.
+fn operation(raw: &RawOperation<'_>, (op, outcome): (Op, Outcome)) -> Operation {
     Operation {
-        id: OperationId(told.number as u32),
-        client: told.client,
+        id: OperationId(raw.number as u32),
+        client: raw.client,
         node: None,
         op,
-        is_final: told.is_final,
+        is_final: raw.is_final,
         waited: Micros(0),
-        invoked: Stamp { seq: told.began, at: told.invoked_at },
-        completed: told.ended.map(|seq| Stamp { seq, at: told.completed_at }),
+        invoked: Stamp { seq: raw.began, at: raw.invoked_at },
+        completed: raw.ended.map(|seq| Stamp { seq, at: raw.completed_at }),
         outcome,
     }
 }
 
-/// The outcome of what was not answered, or with nothing.
-fn no_answer(told: &Told<'_>) -> Outcome {
-    let why = |otherwise: &str| match told.error {
-        // That would say what the key held, and a failure says only that nothing was done.
+/// Returns the outcome of an operation without a usable response.
+fn no_answer(raw: &RawOperation<'_>) -> Outcome {
+    let why = |otherwise: &str| match raw.error {
+        // `MISMATCH` would claim something about the key's value, but `:fail` only means "no
+        // effect".
         None | Some(Reason::MISMATCH) => Reason::new(otherwise),
         Some(error) => Reason::new(error),
     };
-    match told.end {
-        End::Ok(_) => Outcome::Info(Reason::new("nil")),
-        End::Fail => Outcome::Fail(why("fail")),
-        End::Info => Outcome::Info(why("info")),
-        End::Open => Outcome::Info(Reason::new("open")),
+    match raw.end {
+        Completion::Ok(_) => Outcome::Info(Reason::new("nil")),
+        Completion::Fail => Outcome::Fail(why("fail")),
+        Completion::Info => Outcome::Info(why("info")),
+        Completion::Open => Outcome::Info(Reason::new("open")),
     }
 }
 
-fn unfit(what: String) -> HistoryError {
+fn incompatible(what: String) -> HistoryError {
     HistoryError::Incompatible { what }
 }
 
-/// Any value; nil is a word like others.
-fn whole_value(edn: &Edn<'_>) -> Value {
-    value_of(edn).unwrap_or_else(|| Value::word("nil"))
+/// Converts a value, treating nil as an ordinary value.
+fn value_or_nil(edn: &Edn<'_>) -> Value {
+    value_of(edn).unwrap_or_else(|| Value::intern("nil"))
 }
 
-/// A value; `None` for nil. Whatever is no integer is compared by its text.
+/// Converts a value; `None` for nil. Non-integers are compared by their text.
 #[inline]
 fn value_of(edn: &Edn<'_>) -> Option<Value> {
     match edn {
         Edn::Int(number) => Some(Value::number(*number)),
         Edn::Nil => None,
-        other => Some(Value::word(&other.to_string())),
+        other => Some(Value::intern(&other.to_string())),
     }
 }
 
-/// The prefix of the keys of a set's elements. A name with a slash is quoted, so that no prefix begins
-/// with another one.
+/// Returns the key prefix of a set's elements. A name with a slash is quoted, so that no prefix is
+/// a prefix of another.
 fn prefix(set: &str) -> String {
     if set.contains(['/', '"']) { format!("{}/", Edn::Text(set)) } else { format!("{set}/") }
 }
 
-/// The keys of a file, each once: a million operations share ten of them.
+/// Interns the keys of a file, since many operations share few keys.
 struct Keys {
     numbers: FxHashMap<i64, Key>,
     texts: FxHashMap<Arc<str>, Key>,
     keywords: FxHashMap<Arc<str>, Key>,
     others: FxHashMap<String, Key>,
-    /// The names that are taken.
+    /// The names in use.
     taken: FxHashSet<Arc<str>>,
-    /// The one register of a history without keys.
+    /// The key for a history without keys.
     only: Key,
 }
 
@@ -409,7 +408,7 @@ impl Keys {
         known.cloned().unwrap_or_else(|| self.new_key(key))
     }
 
-    /// The key of an operation, which need not have one.
+    /// Returns an operation's key, or the default key if it has none.
     fn or_only(&mut self, key: Option<Edn<'_>>) -> Key {
         match key {
             Some(key) => self.of(&key),
@@ -417,7 +416,8 @@ impl Keys {
         }
     }
 
-    /// Names a key. `"x"` and `:x` are different ones, and only the first of them is called x.
+    /// Assigns a unique name. `"x"` and `:x` are different keys, and only the first to occur is
+    /// named x.
     fn new_key(&mut self, key: &Edn<'_>) -> Key {
         let mut name = text(key);
         if self.taken.contains(&name) {
@@ -448,41 +448,49 @@ fn text(edn: &Edn<'_>) -> Arc<str> {
     }
 }
 
-/// An input and what is known of its output; `None` for what says nothing.
+/// An input and its output, if known; `None` for an operation that carries no information.
 type Encoded<M> = Option<(<M as Model>::Input, Option<<M as Model>::Output>)>;
 
-/// Calls of a model, encoded one by one.
+/// Converts each operation to a call of `model`.
 fn calls<M: Model>(
     model: M,
-    told: &[Told<'_>],
-    mut encode: impl FnMut(&Told<'_>) -> Result<Encoded<M>, HistoryError>,
+    raw: &[RawOperation<'_>],
+    mut encode: impl FnMut(&RawOperation<'_>) -> Result<Encoded<M>, HistoryError>,
 ) -> Result<Calls<M>, HistoryError> {
-    let mut calls: Vec<CallOf<M>> = Vec::with_capacity(told.len());
-    for told in told {
-        // What certainly did not happen must still be of the format.
-        let encoded = encode(told)?;
-        let Some((input, output)) = encoded.filter(|_| told.end != End::Fail) else { continue };
-        let client = told.client;
-        calls.push(Call { client, input, output, began: told.began, ended: told.ended });
+    let mut calls: Vec<CallOf<M>> = Vec::with_capacity(raw.len());
+    for raw in raw {
+        // Failed operations are dropped, but must still be well-formed.
+        let encoded = encode(raw)?;
+        let Some((input, output)) = encoded.filter(|_| raw.end != Completion::Fail) else {
+            continue;
+        };
+        let client = raw.client;
+        calls.push(Call { client, input, output, began: raw.began, ended: raw.ended });
     }
-    Ok(Calls { model, calls, operations: told.len(), no_pass_reason: None })
+    Ok(Calls { model, calls, operations: raw.len(), no_pass_reason: None })
 }
 
-fn key_value_call(told: &Told<'_>, keys: &mut Keys) -> Result<Encoded<KeyValue>, HistoryError> {
-    let wrong = |what: &str| told.place.wrong(format!("expected {what}, got :{}", told.function));
-    let key = told.key.as_ref().ok_or_else(|| wrong("an event with :key"))?;
+fn key_value_call(
+    raw: &RawOperation<'_>,
+    keys: &mut Keys,
+) -> Result<Encoded<KeyValue>, HistoryError> {
+    let malformed =
+        |what: &str| raw.position.malformed(format!("expected {what}, got :{}", raw.function));
+    let key = raw.key.as_ref().ok_or_else(|| malformed("an event with :key"))?;
     // An absent key holds the empty string.
     let string = |edn: &Edn<'_>| if *edn == Edn::Nil { Arc::from("") } else { text(edn) };
-    let action = match (told.function, &told.asked) {
+    let action = match (raw.function, &raw.argument) {
         ("get", _) => key_value::Action::Get,
         ("put", value) => key_value::Action::Put(string(value)),
         ("append", value) => key_value::Action::Append(string(value)),
         ("delete", _) => key_value::Action::Put(string(&Edn::Nil)),
-        _ => return Err(wrong("a function of a map of strings: get, put, append or delete")),
+        _ => return Err(malformed("a function of a map of strings: get, put, append or delete")),
     };
-    let output = match (&action, &told.end) {
-        (key_value::Action::Get, End::Ok(seen)) => Some(key_value::Output::Got(string(seen))),
-        (_, End::Ok(_)) => Some(key_value::Output::Done),
+    let output = match (&action, &raw.end) {
+        (key_value::Action::Get, Completion::Ok(seen)) => {
+            Some(key_value::Output::Got(string(seen)))
+        }
+        (_, Completion::Ok(_)) => Some(key_value::Output::Done),
         _ => None,
     };
     Ok(Some((key_value::Input { key: keys.of(key), action }, output)))

@@ -1,5 +1,5 @@
-//! Transactions that read rows by a condition, as the closed-world model of Elle writes them
-//! (`elle.closed-predicate`):
+//! Imports transactions with predicate reads, in Elle's closed-world model
+//! (`elle.closed-predicate`).
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :init, :value {:x 0, :y 0}}
@@ -7,53 +7,50 @@
 //! {:process 1, :type :ok, :f :txn,  :value [[:delete :x] [:insert :z 2] [:rp :true {:z 2}]]}
 //! ```
 //!
-//! Such a read shows the rows that match. It also shows of every other row of the file that it did not match,
-//! and so which of its values it had, if only one does not match. Every row is a register that the transaction
-//! read then. Where several values do not match, nobody knows which one was there: that is left out, and the
-//! history cannot pass. An insert finds no row.
-//!
-//! Called by [`super`] alone.
+//! Each row becomes a register. A predicate read returns the matching rows, and shows that every
+//! other row did not match. If only one of a row's possible values does not match, that becomes a
+//! read of this value. If several do not, the read of the row is dropped and the history cannot
+//! pass. An insert also reads its row as absent.
 
 use std::collections::BTreeMap;
 
-use super::{history_of, initial, no_answer, text_key, whole_value};
+use super::{history_of, initial, no_answer, text_key, value_or_nil};
 use crate::history::Kind;
 use crate::history::{History, HistoryError};
 use crate::import::edn::Edn;
-use crate::import::events::{End, Told};
+use crate::import::events::{Completion, RawOperation};
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
 
 const STEPS: &str =
     "steps such as [:r :x nil], [:w :x 1], [:insert :x 1], [:delete :x] or [:rp :true nil]";
 
-/// What a row was and can have become. `nil` is that of one that is not there.
+/// The values that a row can have. `nil` means absent.
 #[derive(Default)]
 struct Row<'t> {
     first: Option<Edn<'t>>,
     written: Vec<Edn<'t>>,
 }
 
-/// What an answer says of the register of a row.
-enum Seen {
+/// The value that a response implies for a row's register.
+enum RowValue {
     Held(Option<Value>),
     OneOfSeveral,
 }
 
-/// A history of rows.
-pub(super) fn history(told: &[Told<'_>]) -> Result<History, HistoryError> {
+pub(super) fn history(raw: &[RawOperation<'_>]) -> Result<History, HistoryError> {
     let mut rows: BTreeMap<Key, Row<'_>> = BTreeMap::new();
-    let (opening, rest): (Vec<&Told<'_>>, Vec<&Told<'_>>) =
-        told.iter().partition(|it| it.function == "init");
-    for it in &opening {
-        let Edn::Map(all) = &it.asked else {
-            return Err(it.wrong("rows such as {:x 0}", &it.asked));
+    let (opening, rest): (Vec<&RawOperation<'_>>, Vec<&RawOperation<'_>>) =
+        raw.iter().partition(|operation| operation.function == "init");
+    for operation in &opening {
+        let Edn::Map(all) = &operation.argument else {
+            return Err(operation.malformed("rows such as {:x 0}", &operation.argument));
         };
         for (key, value) in *all {
             rows.entry(text_key(key)).or_default().first = Some(*value);
         }
     }
-    for it in &rest {
-        for step in steps(it)? {
+    for operation in &rest {
+        for step in steps(operation)? {
             match step.items() {
                 [what, _, Edn::Map(seen)] if what.is_named("rp") => {
                     for (key, _) in *seen {
@@ -70,69 +67,75 @@ pub(super) fn history(told: &[Told<'_>]) -> Result<History, HistoryError> {
                 [what, key] if what.is_named("delete") => {
                     rows.entry(text_key(key)).or_default().written.push(Edn::Nil);
                 }
-                _ => return Err(it.wrong(STEPS, step)),
+                _ => return Err(operation.malformed(STEPS, step)),
             }
         }
     }
-    let mut doubt = None;
-    let operations = rest.iter().map(|told| operation(told, &rows, &mut doubt));
+    let mut no_pass_reason = None;
+    let operations = rest.iter().map(|raw| operation(raw, &rows, &mut no_pass_reason));
     let operations = operations.collect::<Result<Vec<_>, _>>()?;
-    let rest: Vec<Told<'_>> = rest.into_iter().copied().collect();
+    let rest: Vec<RawOperation<'_>> = rest.into_iter().copied().collect();
     let first = rows.iter().filter_map(|(key, row)| Some((key.clone(), row.first?)));
-    let then: Vec<Step> = first.map(|(key, value)| Step::Write(key, whole_value(&value))).collect();
+    let then: Vec<Step> =
+        first.map(|(key, value)| Step::Write(key, value_or_nil(&value))).collect();
     let results = then.iter().map(|_| StepReply::Done).collect();
     let reply = Reply::Transacted { succeeded: true, results };
     let opening = Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }));
     let mut history = history_of(Kind::RwRegister, &rest, operations);
     history.header.reads_by_condition = true;
-    history.header.no_pass_reason = doubt;
-    Ok(initial::behind([(opening, reply)].into_iter(), history))
+    history.header.no_pass_reason = no_pass_reason;
+    Ok(initial::prepend([(opening, reply)].into_iter(), history))
 }
 
-/// The steps with their results, or as they were asked if there is no answer.
-fn steps<'t>(told: &Told<'t>) -> Result<&'t [Edn<'t>], HistoryError> {
-    match (told.asked, told.end) {
-        (Edn::Sequence(asked), End::Ok(Edn::Sequence(done))) if asked.len() == done.len() => {
+/// Returns the steps of the completion, or those of the invocation if there is no response.
+fn steps<'t>(raw: &RawOperation<'t>) -> Result<&'t [Edn<'t>], HistoryError> {
+    match (raw.argument, raw.end) {
+        (Edn::Sequence(argument), Completion::Ok(Edn::Sequence(done)))
+            if argument.len() == done.len() =>
+        {
             Ok(done)
         }
-        (_, End::Ok(other)) => Err(told.wrong("an answer to each step of its transaction", &other)),
-        (Edn::Sequence(asked), _) => Ok(asked),
-        (other, _) => Err(told.wrong(STEPS, &other)),
+        (_, Completion::Ok(other)) => {
+            Err(raw.malformed("an answer to each step of its transaction", &other))
+        }
+        (Edn::Sequence(argument), _) => Ok(argument),
+        (other, _) => Err(raw.malformed(STEPS, &other)),
     }
 }
 
-/// A transaction and how it ended. `doubt` gets why something that it read is left out.
+/// Converts a transaction. Sets `no_pass_reason` if a read had to be dropped.
 fn operation(
-    told: &Told<'_>,
+    raw: &RawOperation<'_>,
     rows: &BTreeMap<Key, Row<'_>>,
-    doubt: &mut Option<String>,
+    no_pass_reason: &mut Option<String>,
 ) -> Result<(Op, Outcome), HistoryError> {
-    let is_ok = matches!(told.end, End::Ok(_));
+    let is_ok = matches!(raw.end, Completion::Ok(_));
     let mut all: Vec<(Step, StepReply)> = Vec::new();
-    let mut read = |all: &mut Vec<_>, key: &Key, seen: Seen| match seen {
-        Seen::Held(_) if !is_ok => {}
-        Seen::Held(value) => all.push((Step::Read(key.clone()), StepReply::Read(value))),
-        Seen::OneOfSeveral => {
-            doubt.get_or_insert_with(|| format!("an answer does not show which value {key} had"));
+    let mut read = |all: &mut Vec<_>, key: &Key, seen: RowValue| match seen {
+        RowValue::Held(_) if !is_ok => {}
+        RowValue::Held(value) => all.push((Step::Read(key.clone()), StepReply::Read(value))),
+        RowValue::OneOfSeveral => {
+            no_pass_reason
+                .get_or_insert_with(|| format!("an answer does not show which value {key} had"));
         }
     };
     let mut own: BTreeMap<Key, Edn<'_>> = BTreeMap::new();
-    for step in steps(told)? {
+    for step in steps(raw)? {
         match step.items() {
             [what, condition, rest @ ..] if what.is_named("rp") => {
                 let shown = match rest {
                     [Edn::Map(shown)] => *shown,
                     _ if is_ok => {
-                        return Err(told.wrong("the rows that match, such as {:x 1}", step));
+                        return Err(raw.malformed("the rows that match, such as {:x 1}", step));
                     }
                     _ => continue,
                 };
                 for (key, row) in rows {
                     let seen = match shown.iter().find(|(shown, _)| text_key(shown) == *key) {
-                        Some((_, value)) if matches(told, condition, value)? => row.held(value),
-                        // No row can have had this value and matched.
+                        Some((_, value)) if matches(raw, condition, value)? => row.held(value),
+                        // A value that does not match cannot have been returned.
                         Some((_, value)) => impossible(&format!("{value} for {condition}")),
-                        None => row.unmatched(told, condition, own.get(key))?,
+                        None => row.unmatched(raw, condition, own.get(key))?,
                     };
                     read(&mut all, key, seen);
                 }
@@ -147,53 +150,53 @@ fn operation(
                 if what.is_named("insert") && !own.contains_key(&key) {
                     read(&mut all, &key, rows[&key].held(&Edn::Nil));
                 }
-                let left = if value == Edn::Nil { deleted() } else { whole_value(&value) };
+                let left = if value == Edn::Nil { deleted() } else { value_or_nil(&value) };
                 own.insert(key.clone(), value);
                 all.push((Step::Write(key, left), StepReply::Done));
             }
-            _ => return Err(told.wrong(STEPS, step)),
+            _ => return Err(raw.malformed(STEPS, step)),
         }
     }
     let (then, results) = all.into_iter().unzip();
     let outcome = match is_ok {
         true => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
-        false => no_answer(told),
+        false => no_answer(raw),
     };
     Ok((Op::Transaction(Box::new(Transaction { then, ..Transaction::default() })), outcome))
 }
 
-/// What a register holds of which the row was deleted.
+/// Returns the register value of a deleted row.
 fn deleted() -> Value {
-    Value::word("deleted")
+    Value::intern("deleted")
 }
 
-/// What no register can have held.
-fn impossible(what: &str) -> Seen {
-    Seen::Held(Some(Value::word(what)))
+/// Returns a read of a value that was never written, which the checker will report.
+fn impossible(what: &str) -> RowValue {
+    RowValue::Held(Some(Value::intern(what)))
 }
 
 impl<'t> Row<'t> {
-    /// What the register held if the row had this value.
-    fn held(&self, value: &Edn<'_>) -> Seen {
+    /// Returns the register value for a value of the row.
+    fn held(&self, value: &Edn<'_>) -> RowValue {
         if *value != Edn::Nil {
-            return Seen::Held(Some(whole_value(value)));
+            return RowValue::Held(Some(value_or_nil(value)));
         }
         match (self.written.contains(&Edn::Nil), self.first) {
-            (false, None) => Seen::Held(None),
+            (false, None) => RowValue::Held(None),
             (false, Some(_)) => impossible("absent"),
-            (true, Some(_)) => Seen::Held(Some(deleted())),
-            (true, None) => Seen::OneOfSeveral,
+            (true, Some(_)) => RowValue::Held(Some(deleted())),
+            (true, None) => RowValue::OneOfSeveral,
         }
     }
 
-    /// What the register held if the row did not match a condition. `own` is what the transaction left there
-    /// before.
+    /// Returns the register value of a row that did not match `condition`. `own` is the
+    /// transaction's own earlier write to the row.
     fn unmatched(
         &self,
-        told: &Told<'_>,
+        raw: &RawOperation<'_>,
         condition: &Edn<'_>,
         own: Option<&Edn<'t>>,
-    ) -> Result<Seen, HistoryError> {
+    ) -> Result<RowValue, HistoryError> {
         let mut values = vec![self.first.unwrap_or(Edn::Nil)];
         values.extend(&self.written);
         if let Some(own) = own {
@@ -202,21 +205,25 @@ impl<'t> Row<'t> {
         let mut unmatched: Vec<Edn<'_>> = Vec::new();
         for value in values {
             let is_new = !unmatched.contains(&value);
-            if is_new && (value == Edn::Nil || !matches(told, condition, &value)?) {
+            if is_new && (value == Edn::Nil || !matches(raw, condition, &value)?) {
                 unmatched.push(value);
             }
         }
         Ok(match *unmatched {
-            // It should have been there, whatever its value was.
+            // Every possible value matches, so the row should have been returned.
             [] => impossible("absent"),
             [value] => self.held(&value),
-            _ => Seen::OneOfSeveral,
+            _ => RowValue::OneOfSeveral,
         })
     }
 }
 
-/// Whether a value matches a condition: `:true`, `[:= 3]`, or `[:mod 2 1]` for odd numbers.
-fn matches(told: &Told<'_>, condition: &Edn<'_>, value: &Edn<'_>) -> Result<bool, HistoryError> {
+/// Evaluates a condition: `:true`, `[:= 3]`, or `[:mod 2 1]` for odd numbers.
+fn matches(
+    raw: &RawOperation<'_>,
+    condition: &Edn<'_>,
+    value: &Edn<'_>,
+) -> Result<bool, HistoryError> {
     match (condition.items(), value) {
         ([], _) if condition.is_named("true") => Ok(true),
         ([what, other], _) if what.is_named("=") => Ok(other == value),
@@ -225,6 +232,6 @@ fn matches(told: &Told<'_>, condition: &Edn<'_>, value: &Edn<'_>) -> Result<bool
         {
             Ok(number.rem_euclid(*by) == *rest)
         }
-        _ => Err(told.wrong("a condition, :true, [:= 3] or [:mod 2 1]", condition)),
+        _ => Err(raw.malformed("a condition, :true, [:= 3] or [:mod 2 1]", condition)),
     }
 }

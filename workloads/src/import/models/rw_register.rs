@@ -1,5 +1,4 @@
-//! Transactions that read and write registers, as Elle and Knossos and the tests around them write
-//! them, as a history of ours:
+//! Imports the read-write register transactions of Elle and Knossos.
 //!
 //! ```text
 //! {:process 0, :type :invoke, :f :txn, :value [[:w :x 1] [:r :y nil]]}
@@ -7,17 +6,16 @@
 //! {:process 1, :type :ok,     :f :txn, :value [[:write :x 1] [:read :y nil]]}
 //! ```
 //!
-//! In the short names of Elle `nil` is what a register holds that was never written. In the long ones of
-//! Knossos it may also be an unknown result (`--nil-read`), and the step is then left out.
+//! With Elle's short step names, `nil` means that the register was never written. With the long
+//! names of Knossos it may also be an unknown result (`--nil-read`); the step is then dropped.
 //!
-//! Jepsen's test of write skew by a condition (`jepsen.tests.adya`) inserts a row into one of two tables, if
-//! neither has a row with this key. That is a transaction that finds both absent and writes one:
+//! Jepsen's test for predicate write skew (`jepsen.tests.adya`) inserts a row into one of two
+//! tables if neither has a row with this key. That becomes a transaction that reads both as absent
+//! and writes one:
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :insert, :value [7 [1 nil]]}      read 7/a, read 7/b, write 7/a=1
 //! ```
-//!
-//! Called by [`super`] alone.
 
 use rustc_hash::FxHashSet;
 
@@ -25,12 +23,12 @@ use super::{Keys, initial, no_answer, value_of as value};
 use crate::history::{History, HistoryError};
 use crate::import::NilRead;
 use crate::import::edn::Edn;
-use crate::import::events::{End, Told};
+use crate::import::events::{Completion, RawOperation};
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
 
 const EXPECTED: &str = "a :txn of steps such as [[:read :x nil] [:write :y 1]]";
 
-/// Lets the registers begin with `initial`, which is `0` for all or `x=0,y=1` for these.
+/// Prepends a write of the initial values: `0` for all registers, or `x=0,y=1` for some.
 pub(super) fn with_initial(
     history: History,
     initial: Option<&str>,
@@ -42,13 +40,13 @@ pub(super) fn with_initial(
                 Some((key, value)) => {
                     Ok((Key::new(key.trim()), initial::value(Some(value.trim()))))
                 }
-                None => Err(initial::unfit_value("values such as x=0,y=0", pair)),
+                None => Err(initial::invalid_value("values such as x=0,y=0", pair)),
             };
             pairs.split(',').map(pair).collect::<Result<Vec<_>, _>>()?
         }
         Some(value) => {
             let value = initial::value(Some(value));
-            let steps = history.operations.iter().filter_map(|it| match &it.op {
+            let steps = history.operations.iter().filter_map(|operation| match &operation.op {
                 Op::Transaction(transaction) => Some(&transaction.then),
                 _ => None,
             });
@@ -66,14 +64,15 @@ pub(super) fn with_initial(
     let results = then.iter().map(|_| StepReply::Done).collect();
     let reply = Reply::Transacted { succeeded: true, results };
     let opening = Transaction { then, ..Transaction::default() };
-    Ok(super::initial::behind([(Op::Transaction(Box::new(opening)), reply)].into_iter(), history))
+    Ok(super::initial::prepend([(Op::Transaction(Box::new(opening)), reply)].into_iter(), history))
 }
 
-/// An insert under the condition that there is no row with its key.
-fn insert(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
-    let wrong = || told.wrong("a key and a row of one of two tables, [7 [1 nil]]", &told.asked);
-    let Edn::Sequence([key, Edn::Sequence([first, second])]) = &told.asked else {
-        return Err(wrong());
+/// Converts a conditional insert of `jepsen.tests.adya`.
+fn insert(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
+    let malformed =
+        || raw.malformed("a key and a row of one of two tables, [7 [1 nil]]", &raw.argument);
+    let Edn::Sequence([key, Edn::Sequence([first, second])]) = &raw.argument else {
+        return Err(malformed());
     };
     let [a, b] = ["a", "b"].map(|table| {
         let name = format!("{}/{table}", super::text(key));
@@ -82,39 +81,41 @@ fn insert(told: &Told<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryErro
     let write = match (value(first), value(second)) {
         (Some(row), None) => Step::Write(a.clone(), row),
         (None, Some(row)) => Step::Write(b.clone(), row),
-        _ => return Err(wrong()),
+        _ => return Err(malformed()),
     };
     let then = vec![Step::Read(a), Step::Read(b), write];
     let results = vec![StepReply::Read(None), StepReply::Read(None), StepReply::Done];
-    let outcome = match told.end {
-        End::Ok(_) => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
-        _ => no_answer(told),
+    let outcome = match raw.end {
+        Completion::Ok(_) => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
+        _ => no_answer(raw),
     };
     Ok((Op::Transaction(Box::new(Transaction { then, ..Transaction::default() })), outcome))
 }
 
-/// A transaction and how it ended.
+/// Converts a transaction.
 pub(super) fn operation(
-    told: &Told<'_>,
+    raw: &RawOperation<'_>,
     keys: &mut Keys,
     nil_read: NilRead,
 ) -> Result<(Op, Outcome), HistoryError> {
-    if told.function == "insert" {
-        return insert(told, keys);
+    if raw.function == "insert" {
+        return insert(raw, keys);
     }
-    let Edn::Sequence(asked) = &told.asked else { return Err(told.wrong(EXPECTED, &told.asked)) };
-    let done = match &told.end {
-        End::Ok(Edn::Sequence(answered)) if answered.len() == asked.len() => answered,
-        End::Ok(other) => return Err(told.wrong(EXPECTED, other)),
-        _ => asked,
+    let Edn::Sequence(argument) = &raw.argument else {
+        return Err(raw.malformed(EXPECTED, &raw.argument));
     };
-    let is_ok = matches!(told.end, End::Ok(_));
+    let done = match &raw.end {
+        Completion::Ok(Edn::Sequence(answered)) if answered.len() == argument.len() => answered,
+        Completion::Ok(other) => return Err(raw.malformed(EXPECTED, other)),
+        _ => argument,
+    };
+    let is_ok = matches!(raw.end, Completion::Ok(_));
     let (mut then, mut results) = (Vec::with_capacity(done.len()), Vec::with_capacity(done.len()));
     for step in done.iter() {
-        let Edn::Sequence(words) = step else { return Err(told.wrong(EXPECTED, step)) };
-        let (step, result) = match words {
+        let Edn::Sequence(parts) = step else { return Err(raw.malformed(EXPECTED, step)) };
+        let (step, result) = match parts {
             [what, key] | [what, key, _] if what.is_named("r") || what.is_named("read") => {
-                let seen = value(words.get(2).unwrap_or(&Edn::Nil));
+                let seen = value(parts.get(2).unwrap_or(&Edn::Nil));
                 if is_ok && seen.is_none() && what.is_named("read") && nil_read == NilRead::Unknown
                 {
                     continue;
@@ -132,14 +133,14 @@ pub(super) fn operation(
             [what, key] | [what, key, Edn::Nil] if what.is_named("delete") => {
                 (Step::Delete(keys.of(key)), StepReply::Done)
             }
-            _ => return Err(told.wrong(EXPECTED, step)),
+            _ => return Err(raw.malformed(EXPECTED, step)),
         };
         then.push(step);
         results.push(result);
     }
     let outcome = match is_ok {
         true => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
-        false => no_answer(told),
+        false => no_answer(raw),
     };
     let transaction = Transaction { then, ..Transaction::default() };
     Ok((Op::Transaction(Box::new(transaction)), outcome))

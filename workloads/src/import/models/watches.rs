@@ -1,38 +1,38 @@
-//! Watches of one key, as Jepsen's test of etcd writes them:
+//! Imports the watch workload of Jepsen's etcd test.
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :write, :value 3}
 //! {:process 5, :type :ok, :f :watch, :value {:revision 4, :log [1 2 3], :events [...]}}
 //! ```
 //!
-//! Each client watches from the beginning on, and its next watch goes on behind the last revision that
-//! it saw. `:final-watch` lasts until all clients are at the same revision. A list of values alone is taken for
-//! the `:log`. Called by [`super`] alone.
+//! Each client watches one key from the first revision, and each watch resumes after the last
+//! revision that the client saw. `:final-watch` runs until all clients reach the same revision. A
+//! plain list of values is interpreted as the `:log`.
 
-use super::whole_value;
+use super::value_or_nil;
 use crate::checker::streams::watches::{Action, Operation};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
-use crate::import::events::{End, Told};
+use crate::import::events::{Completion, RawOperation};
 
-/// The error of a client that was shown an older revision after a newer one.
+/// The error that a client records when it sees an older revision after a newer one.
 const BACKWARDS: &str = "nonmonotonic-watch";
 
-/// A write or a watch.
-pub(super) fn operation(told: &Told<'_>) -> Result<Operation, HistoryError> {
-    let what = match told.function {
-        "write" => Action::Write(whole_value(&told.asked)),
+/// Converts a write or a watch.
+pub(super) fn operation(raw: &RawOperation<'_>) -> Result<Operation, HistoryError> {
+    let what = match raw.function {
+        "write" => Action::Write(value_or_nil(&raw.argument)),
         "watch" | "final-watch" => {
-            let answer = match &told.end {
-                End::Ok(answer) => answer,
+            let answer = match &raw.end {
+                Completion::Ok(answer) => answer,
                 _ => &Edn::Nil,
             };
             let seen = match answer.get("log").unwrap_or(answer) {
                 Edn::Nil => Vec::new(),
-                Edn::Sequence(values) => values.iter().map(whole_value).collect(),
+                Edn::Sequence(values) => values.iter().map(value_or_nil).collect(),
                 _ => {
                     let expected = "what was seen, such as {:revision 4, :log [1 2]}";
-                    return Err(told.wrong(expected, answer));
+                    return Err(raw.malformed(expected, answer));
                 }
             };
             let revision = match answer.get("revision") {
@@ -42,15 +42,15 @@ pub(super) fn operation(told: &Told<'_>) -> Result<Operation, HistoryError> {
             Action::Watch {
                 seen,
                 revision,
-                is_final: told.function == "final-watch",
-                is_backwards: told.error.as_ref().is_some_and(|error| error.contains(BACKWARDS)),
+                is_final: raw.function == "final-watch",
+                is_backwards: raw.error.as_ref().is_some_and(|error| error.contains(BACKWARDS)),
             }
         }
         _ => {
             let expected = "a function of a watched key: write, watch or final-watch";
-            return Err(told.wrong(expected, &told.asked));
+            return Err(raw.malformed(expected, &raw.argument));
         }
     };
-    let Told { client, began, ended, .. } = *told;
-    Ok(Operation { client, began, ended, is_failed: told.end == End::Fail, what })
+    let RawOperation { client, began, ended, .. } = *raw;
+    Ok(Operation { client, began, ended, is_failed: raw.end == Completion::Fail, what })
 }

@@ -75,8 +75,8 @@ pub struct Contradiction {
 
 /// Explains what [`decide`] refused. `None` for a counter that was searched.
 pub fn explain(model: &Counter, calls: &[Call], refusal: &Refusal) -> Option<Contradiction> {
-    let key = model.part(&calls[refusal.refused].input);
-    let of_it = |index: &usize| model.part(&calls[*index].input) == key;
+    let key = model.partition(&calls[refusal.refused].input);
+    let of_it = |index: &usize| model.partition(&calls[*index].input) == key;
     let part: Vec<usize> = (0..calls.len()).filter(of_it).collect();
     let Some(part) = Part::of(model, calls, &part) else {
         return Some(out_of_reach(model, calls, &part)?.told(calls));

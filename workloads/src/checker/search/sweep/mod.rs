@@ -153,7 +153,7 @@ struct Open {
     call: usize,
     kind: KindId,
     end: u64,
-    only_looks: bool,
+    is_read_only: bool,
     /// Whether it avoids a state, and needs luck for it.
     is_hazard: bool,
     /// The equal calls that must take effect before it.
@@ -399,9 +399,9 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
                 let (classes, known) = (&mut at.classes, &self.known);
                 let model = self.space.model;
                 let class = *at.class_of.entry(kind).or_insert_with(|| {
-                    let made = model.makes(&call.input, None);
+                    let made = model.written_state(&call.input, None);
                     let is_idle = made.as_ref().is_some_and(|state| known.is_idle(state));
-                    let is_plain = model.needs(&call.input, None).is_none();
+                    let is_plain = model.required_state(&call.input, None).is_none();
                     let is_free = is_plain && made.is_some_and(|state| !known.is_avoided(&state));
                     classes.push(Class { kind, available: 0, is_idle, is_free });
                     classes.len() as u32 - 1
@@ -410,16 +410,16 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
             }
             return Ok(());
         };
-        let only_looks = self.space.model.only_looks(&call.input, call.output.as_ref());
+        let is_read_only = self.space.model.is_read_only(&call.input, call.output.as_ref());
         let is_hazard = self.known.is_hazard(index);
         let slot = at.open.iter().position(Option::is_none).unwrap_or(at.open.len());
         if slot == OPEN_MAX {
             let why = format!("more than {OPEN_MAX} calls are open at once");
             return Err(Stop::Overrun(self.overrun(why)));
         }
-        let mut new = Open { call: index, kind, end, only_looks, is_hazard, earlier_twins: 0 };
+        let mut new = Open { call: index, kind, end, is_read_only, is_hazard, earlier_twins: 0 };
         for (other, it) in at.open.iter_mut().enumerate() {
-            let Some(twin) = it.as_mut().filter(|it| it.kind == kind && !only_looks) else {
+            let Some(twin) = it.as_mut().filter(|it| it.kind == kind && !is_read_only) else {
                 continue;
             };
             if (twin.end, other) < (end, slot) || is_seeded(Bug::TwinsWait) {
@@ -493,7 +493,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
     fn expand(&mut self, slot: usize, place: u64) -> Result<(Frontier, Frontier), Stop> {
         let target: Slots = 1 << slot;
         let open = self.at.open.iter().enumerate();
-        let looks = open.filter(|(_, open)| open.is_some_and(|open| open.only_looks));
+        let looks = open.filter(|(_, open)| open.is_some_and(|open| open.is_read_only));
         let looks = looks.fold(0, |looks, (slot, _)| looks | 1 << slot);
         let (mut seen, mut found) = (Frontier::new(looks), Frontier::new(looks & !target));
         let starts = std::mem::take(&mut self.at.frontier);
@@ -585,7 +585,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
             let mut next = Next::default();
             for (slot, open) in at.open.iter().enumerate() {
                 let Some(open) = open else { continue };
-                match (space.step(state, open.kind), open.only_looks) {
+                match (space.step(state, open.kind), open.is_read_only) {
                     (NOT_ALLOWED, true) if is_seeded(Bug::LooksAway) => next.looks |= 1 << slot,
                     (NOT_ALLOWED, _) => {}
                     (_, true) => next.looks |= 1 << slot,

@@ -16,18 +16,19 @@ impl<M: Model + ?Sized> Search<'_, M> {
     pub(super) fn passing_at(&mut self, place: u64) -> Vec<Passing> {
         let mut passing = Vec::new();
         for slot in 0..self.at.open.len() {
-            let Some(open) = self.at.open[slot].filter(|open| !open.only_looks) else { continue };
+            let Some(open) = self.at.open[slot].filter(|open| !open.is_read_only) else { continue };
             let (input, output) = asked::<M>(&self.calls[open.call]);
             let model = self.space.model;
-            let Some(state) = model.makes(input, output) else { continue };
-            if model.needs(input, output).is_some() || !self.known.may_pass(&state, place, open.end)
+            let Some(state) = model.written_state(input, output) else { continue };
+            if model.required_state(input, output).is_some()
+                || !self.known.may_pass(&state, place, open.end)
             {
                 continue;
             }
             let state = self.space.state(state);
             let mut looks = 0;
             for (other, it) in self.at.open.iter().enumerate() {
-                let Some(it) = it.filter(|it| it.only_looks) else { continue };
+                let Some(it) = it.filter(|it| it.is_read_only) else { continue };
                 if self.space.step(state, it.kind) != NOT_ALLOWED {
                     looks |= 1 << other;
                 }
@@ -49,7 +50,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
         }
         // A call that needs a state must find it there.
         let (input, output) = asked::<M>(&self.calls[self.space.kinds[before as usize]]);
-        if self.space.model.needs(input, output).is_some() {
+        if self.space.model.required_state(input, output).is_some() {
             return;
         }
         for passing in &self.passing {

@@ -565,7 +565,7 @@ impl<'h> Reader<'h> {
         for (object, step) in self.of(node) {
             match step {
                 Step::Read(Some(value)) => seen.push((*object, *value)),
-                Step::List(values) if !self.is_beginning(*object, values) => {
+                Step::List(values) if !self.is_prefix(*object, values) => {
                     seen.extend(values.iter().map(|value| (*object, *value)));
                 }
                 _ => {}
@@ -579,7 +579,7 @@ impl<'h> Reader<'h> {
         values.iter().filter(|value| !written.get(value).is_some_and(|it| it.failed))
     }
 
-    fn is_beginning(&self, object: u32, values: &[Value]) -> bool {
+    fn is_prefix(&self, object: u32, values: &[Value]) -> bool {
         self.objects[object as usize].longest.is_some_and(|(_, all)| all.starts_with(values))
     }
 
