@@ -1,14 +1,15 @@
-//! Everything that touches the world, and the command.
+//! The harness: it starts clusters, injects faults, records histories, and is the command.
 //!
-//! [`suite`] reads what people want and plans it, [`target`] knows the systems under test,
-//! [`cluster`] runs their processes and [`network`] carries their bytes, [`nemesis`] breaks both,
-//! [`run`] goes through the phases of a run. [`evidence`], [`gate`], [`liveness`] and [`result`]
-//! decide its result. [`recorded`] opens an earlier run, [`shrink`] finds a smaller plan that still
-//! fails, and [`explore`] finds plans that bring the cluster into new states. [`cli`] is the command.
+//! The modules are layers, and each imports only those after it: [`cli`] parses and prints,
+//! [`search`] chooses plans to run, [`run`] executes them, [`suite`] reads and plans suites,
+//! [`faults`] breaks the cluster, [`testbed`] runs it, [`store`] describes and calls the store,
+//! [`results`] owns the run directory, and [`config`] reads YAML. ARCHITECTURE.md follows one run
+//! through them.
 //!
-//! This is a library only so that its tests can reach it. ARCHITECTURE.md has the map.
+//! This is a library only so that its tests can use it.
 
-/// What `--version` and every summary say, such as `0.1.0 (1a2b3c4, x86_64)`. `build.rs` makes it.
+/// The version in `--version` and in every summary, such as `0.1.0 (1a2b3c4, x86_64)`. Set by
+/// `build.rs`.
 pub const VERSION: &str = env!("SPLITBRAIN_VERSION");
 
 pub mod cli;

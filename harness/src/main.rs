@@ -1,7 +1,8 @@
-//! The command: hands over to the reaper, to one node of the built-in store, or to `cli`.
+//! The entry point: dispatches to the reaper, a node of the built-in store, the file layer, or
+//! `cli`.
 //!
-//! This is the only file of the harness that links the node, so that one file is enough to
-//! install. The harness itself reaches the node as it would reach a stranger's store.
+//! Only this file of the harness links the node, so that there is one program to install. The
+//! harness talks to the built-in store as it does to any other.
 
 use std::process::ExitCode;
 
@@ -9,7 +10,7 @@ use clap::Parser;
 use splitbrain::testbed::file_layer::{self, DiskArgs};
 use splitbrain_node::NodeArgs;
 
-/// One node of the built-in store.
+/// Run one node of the built-in store.
 #[derive(Parser)]
 #[command(name = "splitbrain node", bin_name = "splitbrain node", version)]
 struct Node {
@@ -17,7 +18,7 @@ struct Node {
     arguments: NodeArgs,
 }
 
-/// A program that sees one directory through a file system that can be made to fail.
+/// Run a program with one directory on a file system that can be made to fail.
 #[derive(Parser)]
 #[command(name = "splitbrain disk", bin_name = "splitbrain disk", version)]
 struct Disk {
@@ -26,14 +27,14 @@ struct Disk {
 }
 
 fn main() -> ExitCode {
-    // Before any thread exists: the reaper and the launcher are this same program.
+    // The reaper and the launcher are this same program, and must start before any thread does.
     if let Some(code) = splitbrain::testbed::host::local::reaper::main() {
         return code;
     }
-    let own = std::env::args_os().skip(1);
+    let arguments = std::env::args_os().skip(1);
     match std::env::args().nth(1).as_deref() {
-        Some("node") => splitbrain_node::run(Node::parse_from(own).arguments),
-        Some("disk") => file_layer::run(Disk::parse_from(own).arguments),
+        Some("node") => splitbrain_node::run(Node::parse_from(arguments).arguments),
+        Some("disk") => file_layer::run(Disk::parse_from(arguments).arguments),
         _ => splitbrain::cli::main(),
     }
 }

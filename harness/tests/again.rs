@@ -181,11 +181,11 @@ fn what_is_no_recorded_run_is_refused_with_what_to_do() {
 
 #[test]
 fn a_repeated_run_is_counted_side_by_side_and_every_run_is_left() {
-    let arguments = ["repro", "first/latest", "-n", "3", "-j", "2", "--out", "rate", "--fresh"];
+    let arguments = ["replay", "first/latest", "-n", "3", "-j", "2", "--out", "rate", "--fresh"];
     let (code, stdout, stderr) = ended(folder(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(
-        line(&stdout, "REPRO").contains("-unsafe/cut-off, 2 at a time, a fresh seed"),
+        line(&stdout, "REPLAY").contains("-unsafe/cut-off, by role, 2 at a time, a fresh seed"),
         "{stdout}"
     );
     // A run that a busy machine leaves undecided counts on neither side.
@@ -236,7 +236,7 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
     fs::write(other.join("shrink.jsonl"), before.replace("cut-off", "cut-of")).unwrap();
     let (code, _, stderr) = ended(folder(), &["shrink", "first/latest", "--resume", "other"]);
     assert_eq!(code, 2);
-    assert!(stderr.contains("it belongs to another search"), "{stderr}");
+    assert!(stderr.contains("this search belongs to another run"), "{stderr}");
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn a_run_that_did_not_fail_is_not_shrunk() {
 #[test]
 fn an_interrupted_repetition_says_what_is_known_so_far() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    command.args(["repro", "first/latest", "-n", "100", "--out", "stopped"]);
+    command.args(["replay", "first/latest", "-n", "100", "--out", "stopped"]);
     command.current_dir(folder()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     // The first run is over; whatever came of it is known.

@@ -77,7 +77,7 @@ while [ "$done_" -lt "$times" ]; do
   # Spread the kills evenly over the phase, with a period that no other cycle in this script shares.
   offset=$((round * 617 % reach[round % ${#phases[@]}]))
   if [ $((round % 3)) = 2 ]; then
-    (cd "$work" && exec "$splitbrain" repro recorded/latest -n 2 -j 2 --quiet --out runs) >/dev/null 2>&1 &
+    (cd "$work" && exec "$splitbrain" replay recorded/latest -n 2 -j 2 --quiet --out runs) >/dev/null 2>&1 &
     run=busy-1
   else
     suite=$([ $((round % 3)) = 0 ] && echo busy || echo apart)

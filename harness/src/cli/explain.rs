@@ -1,5 +1,5 @@
-//! `splitbrain explain`: explains a name that `list` prints, a word of the reports (`terms`) or a word
-//! of the glossary. Each text comes from docs/manual.md or from the place that defines the name.
+//! `splitbrain explain`: explains a name from `list`, a term of the reports or an entry of the
+//! glossary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,30 +11,37 @@ use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::workload::WORKLOADS;
 
-use super::{Ended, ExplainArgs, Failure, list, print, terms};
+use super::{CommandResult, Failure, list, print, terms};
 use crate::faults::KINDS;
 use crate::store::catalog::{self, Bug, Profile, StoreMetadata, Switch};
 use crate::suite;
 use crate::suite::manual;
 
-pub(super) fn main(args: &ExplainArgs) -> Ended {
-    let asked = args.name.join(" ");
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// A name from `splitbrain list` or a term from a report; it may contain spaces, as in `brute force`
+    #[arg(required = true)]
+    name: Vec<String>,
+}
+
+pub(super) fn main(args: &Args) -> CommandResult {
+    let query = args.name.join(" ");
     let store = catalog::describe()?;
     let topics = topics(&store)?;
-    let told = |name: String| {
+    let lookup = |name: String| {
         let text = topics.iter().filter(|topic| topic.name == name).map(|topic| (topic.text)());
         Some(text.collect::<Vec<String>>()).filter(|text| !text.is_empty())
     };
-    let name = terms::plain(&asked);
-    let Some(text) = told(name.clone()).or_else(|| told(singular(&name))) else {
-        return Err(unknown(&asked, &topics));
+    let name = terms::plain(&query);
+    let Some(text) = lookup(name.clone()).or_else(|| lookup(singular(&name))) else {
+        return Err(unknown(&query, &topics));
     };
-    // One name may stand for two things; both are told.
+    // A name can have several meanings; print all.
     print(&splitbrain_reports::text::fitted(&text.join("\n")));
     Ok(ExitCode::Pass)
 }
 
-/// Headings of reports, such as `CANARIES`, stand for several of what they name.
+/// Returns the singular of a report heading such as `CANARIES`.
 fn singular(name: &str) -> String {
     match name.strip_suffix("ies") {
         Some(stem) => format!("{stem}y"),
@@ -42,7 +49,7 @@ fn singular(name: &str) -> String {
     }
 }
 
-/// Something that can be explained.
+/// A name with a function that renders its explanation.
 struct Topic<'a> {
     name: String,
     text: Box<dyn Fn() -> String + 'a>,
@@ -52,7 +59,7 @@ fn topic<'a>(name: impl ToString, text: impl Fn() -> String + 'a) -> Topic<'a> {
     Topic { name: name.to_string(), text: Box::new(text) }
 }
 
-/// Each word of the glossary with its explanation, without the links to other pages.
+/// Returns the entries of the glossary, without links to other pages.
 fn glossary() -> impl Iterator<Item = (&'static str, String)> {
     include_str!("../../../docs/glossary.md").lines().filter_map(|line| {
         let (word, text) = line.strip_prefix("- **")?.split_once("**: ")?;
@@ -63,7 +70,7 @@ fn glossary() -> impl Iterator<Item = (&'static str, String)> {
     })
 }
 
-/// Everything that `list` names, the words of reports, and other words of the glossary.
+/// Returns all topics.
 fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
     let mut topics = Vec::new();
     for (file, text) in suite::shipped() {
@@ -92,9 +99,13 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
                 + &example
         }));
     }
-    topics.extend(store.profiles.iter().map(|it| topic(&it.name, move || profile(it, store))));
-    topics.extend(store.switches.iter().map(|it| topic(&it.name, move || switch(it, store))));
-    topics.extend(store.bugs.iter().map(|it| topic(&it.name, move || bug(it))));
+    topics.extend(
+        store.profiles.iter().map(|entry| topic(&entry.name, move || profile(entry, store))),
+    );
+    topics.extend(
+        store.switches.iter().map(|entry| topic(&entry.name, move || switch(entry, store))),
+    );
+    topics.extend(store.bugs.iter().map(|entry| topic(&entry.name, move || bug(entry))));
     for (name, text) in terms::all() {
         topics.push(topic(name, move || format!("{text}\n")));
     }
@@ -139,7 +150,7 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
             topics.push(topic(name, move || paragraph(&format!("{word}: "), &text)));
         }
     }
-    // After the glossary, which has some of these words, too.
+    // Settings come last, because they must not hide glossary entries of the same name.
     let mut target = String::new();
     for (name, text) in list::targets()? {
         let Some(setting) = name.strip_prefix("  ") else {
@@ -155,7 +166,7 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
 
 fn workload(name: &str, summary: &str) -> String {
     let mut text = paragraph(&format!("workload {name}: "), summary) + "\n";
-    // Every parameter has a default, so the empty map is the workload as `list` means it.
+    // Every parameter has a default, so the empty map gives the default workload.
     if let Ok(spec) = suite::workload(&json!({ name: {} })) {
         let names = |names: Vec<String>| names.join(", ");
         let needs = names(spec.needs().iter().map(ToString::to_string).collect());
@@ -173,10 +184,11 @@ fn workload(name: &str, summary: &str) -> String {
     text + "\nParameters: docs/suite-reference.md\n"
 }
 
-/// A value of plain words and numbers as people write it in YAML, on one line.
+/// Formats a value without special characters as one line of YAML.
 fn flow(value: &Value) -> String {
-    let signs = [("\"", ""), (":", ": "), (",", ", "), ("{", "{ "), ("}", " }"), ("{  }", "{}")];
-    signs.iter().fold(value.to_string(), |text, (json, yaml)| text.replace(json, yaml))
+    let replacements =
+        [("\"", ""), (":", ": "), (",", ", "), ("{", "{ "), ("}", " }"), ("{  }", "{}")];
+    replacements.iter().fold(value.to_string(), |text, (json, yaml)| text.replace(json, yaml))
 }
 
 fn profile(profile: &Profile, store: &StoreMetadata) -> String {
@@ -226,19 +238,19 @@ fn switch(switch: &Switch, store: &StoreMetadata) -> String {
             false => format!("{value}: {}", profiles.join(", ")),
         });
     text.push_str(&paragraph("Profiles  ", &set.collect::<Vec<_>>().join("; ")));
-    text.push_str(&breaks(switch));
+    text.push_str(&allowed_anomalies(switch));
     text + &format!("\n  target: {{ store: {{ set: {{ {name}: ... }} }} }}\n")
 }
 
-/// What the store predicts of profile raft with this one switch set otherwise: of each value that is
-/// a word, since a number has no typical one.
-fn breaks(switch: &Switch) -> String {
+/// Lists the anomalies that the profile raft allows if only this switch is changed. Skips numeric
+/// values.
+fn allowed_anomalies(switch: &Switch) -> String {
     let is_word =
-        |value: &&str| value.chars().all(|glyph| glyph.is_ascii_alphabetic() || glyph == '-');
+        |value: &&str| value.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '-');
     let mut text = String::new();
     for value in switch.values.split(", ").filter(is_word) {
         let set = format!("{}={value}", switch.name);
-        // Some values make no sense beside the rest of raft, so nothing is predicted of them.
+        // Some values are invalid with the other settings of raft.
         for predicted in catalog::predicted("raft", &set).unwrap_or_default() {
             let why = format!("{}: {}", predicted.anomaly, predicted.why);
             text.push_str(&paragraph(&format!("  {set}  "), &why));
@@ -261,7 +273,8 @@ fn bug(bug: &Bug) -> String {
     )
 }
 
-/// The name of an anomaly in suites, and the words in which reports count it: `2 own writes not seen`.
+/// Returns the names of an anomaly: the one in suites, and those in reports (`2 own writes not
+/// seen`).
 fn names(kind: AnomalyKind) -> BTreeSet<String> {
     let counted = |number| terms::plain(&wording::anomalies(number, kind)[2..]);
     BTreeSet::from([kind.name().to_string(), counted(1), counted(2)])
@@ -270,7 +283,8 @@ fn names(kind: AnomalyKind) -> BTreeSet<String> {
 fn anomaly(kind: AnomalyKind, store: &StoreMetadata) -> String {
     let mut text = paragraph(&format!("anomaly {kind}: "), kind.meaning());
     text.push_str(&format!("\n{}\n", kind.explain()));
-    let shows = |profile: &&Profile| profile.may_show.iter().any(|it| it.anomaly == kind.name());
+    let shows =
+        |profile: &&Profile| profile.may_show.iter().any(|entry| entry.anomaly == kind.name());
     let profiles = store.profiles.iter().filter(shows).map(|profile| profile.name.as_str());
     let bugs = store.bugs.iter().filter(|bug| bug.anomaly == kind.name());
     for (first, names) in [
@@ -285,14 +299,14 @@ fn anomaly(kind: AnomalyKind, store: &StoreMetadata) -> String {
     text
 }
 
-/// A text over as many lines as it needs, behind its first words.
+/// Wraps `text` after the label `first`.
 fn paragraph(first: &str, text: &str) -> String {
     text::wrapped(first, text).into_iter().map(|line| line + "\n").collect()
 }
 
 fn unknown(name: &str, topics: &[Topic<'_>]) -> Failure {
     let near = topics.iter().map(|topic| (strsim::jaro_winkler(&topic.name, name), topic));
-    let near = near.filter(|(likeness, _)| *likeness > 0.9).max_by(|a, b| a.0.total_cmp(&b.0));
+    let near = near.filter(|(similarity, _)| *similarity > 0.9).max_by(|a, b| a.0.total_cmp(&b.0));
     let help = match near {
         Some((_, known)) => format!("a similar name exists: {}", known.name),
         None => {
@@ -307,7 +321,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_workload_is_explained_by_what_it_asks_and_who_judges_it() {
+    fn a_workload_is_explained_with_its_operations_and_checkers() {
         insta::assert_snapshot!(workload("set", "adds of unique elements"), @"
         workload set: adds of unique elements
 
@@ -326,16 +340,17 @@ mod tests {
     }
 
     #[test]
-    fn every_other_spelling_leads_to_a_word_that_is_explained() {
+    fn every_alternative_spelling_has_a_topic() {
         for (_, known) in terms::SPELLINGS {
             let is_kind = AnomalyKind::ALL.into_iter().any(|kind| kind.name() == known);
-            let mut words = terms::all().map(|it| it.0).chain(glossary().map(|it| it.0));
+            let mut words =
+                terms::all().map(|entry| entry.0).chain(glossary().map(|entry| entry.0));
             assert!(is_kind || words.any(|word| word == known), "{known}");
         }
     }
 
     #[test]
-    fn an_anomaly_is_found_by_the_words_of_reports() {
+    fn an_anomaly_is_found_by_its_name_in_reports() {
         assert!(names(AnomalyKind::ReadYourWrites).contains(&terms::plain("own write not seen")));
         assert!(names(AnomalyKind::GSingle).contains(&terms::plain("Read skews (G-single)")));
         assert!(names(AnomalyKind::G2).contains("g2"));
@@ -350,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_almost_right_is_corrected() {
+    fn a_misspelled_name_gets_a_suggestion() {
         let topics = [topic("lost-write", String::new), topic("kill", String::new)];
         assert!(unknown("lost-wirte", &topics).text.contains("a similar name exists: lost-write"));
         assert!(unknown("zzz", &topics).text.contains("splitbrain list"));

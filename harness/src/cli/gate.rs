@@ -1,5 +1,4 @@
-//! `splitbrain gate`: may this be released? The results of a suite, and whether it got worse than
-//! earlier runs.
+//! `splitbrain gate`: fails if a suite failed or got worse than in earlier runs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,24 +8,36 @@ use splitbrain_reports::measure::regression::{self, Comparison};
 use splitbrain_reports::record::{RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, Gated};
 
-use super::{Ended, Failure, GateArgs, print, report, style};
-use crate::results::directory::SuiteDirectory;
+use super::style::{self, StyleArgs};
+use super::{CommandResult, Failure, number, print};
+use crate::results::summary;
 
-pub(super) fn main(args: &GateArgs) -> Ended {
-    let read = |path: &Path| -> Result<SuiteRecord, Failure> {
-        let directory = SuiteDirectory::open(path).ok_or_else(|| report::not_a_run(path))?;
-        report::read(&directory)
-    };
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// Directory of a suite, such as runs/latest
+    run: PathBuf,
+    /// Directories of earlier runs of the same suite. Give several, or one from `run --repeat 5`, so
+    /// that the random variation between runs is known
+    #[arg(long, value_name = "RUN", required = true, num_args = 1..=100)]
+    baseline: Vec<PathBuf>,
+    /// Smallest increase of a time, or of the share of unserved operations, that counts as a regression
+    #[arg(long, value_name = "PERCENT", default_value_t = 20, value_parser = number(0..=10_000))]
+    least: u32,
+    #[command(flatten)]
+    style: StyleArgs,
+}
+
+pub(super) fn main(args: &Args) -> CommandResult {
+    let read = |path: &Path| summary::open(path).map(|(_, summary)| summary);
     let now = read(&args.run)?;
-    let baseline = others(&args.run, &args.baseline);
+    let baseline = distinct_baseline(&args.run, &args.baseline);
     if baseline.is_empty() {
         return Err(Failure::usage(format!(
             "the baseline has only the run itself, {}\n  = help: add earlier runs of the same suite",
             args.run.display()
         )));
     }
-    let baseline: Vec<SuiteRecord> =
-        baseline.into_iter().map(read).collect::<Result<_, Failure>>()?;
+    let baseline: Vec<SuiteRecord> = baseline.into_iter().map(read).collect::<Result<_, _>>()?;
     let comparison = regression::compare(&now, &baseline, f64::from(args.least) / 100.0);
     let (code, reason) = decide(&now, &comparison);
     let gated = Gated {
@@ -36,19 +47,19 @@ pub(super) fn main(args: &GateArgs) -> Ended {
         exit_code: code as u8,
         exit_reason: reason,
     };
-    print(&text::gated(&gated, &style::stdout(args.drawing)));
+    print(&text::gated(&gated, &style::stdout(args.style)));
     Ok(code)
 }
 
-/// Each run of the baseline once, without the run that is compared: a pattern such as `runs/*` also
-/// matches that, and `latest`, which is a link.
-fn others<'a>(run: &Path, baseline: &'a [PathBuf]) -> Vec<&'a Path> {
+/// Removes duplicates and the compared run from the baseline. A pattern such as `runs/*` matches
+/// that run twice, once through `latest`.
+fn distinct_baseline<'a>(run: &Path, baseline: &'a [PathBuf]) -> Vec<&'a Path> {
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
     let mut seen = BTreeSet::from([real(run)]);
     baseline.iter().map(PathBuf::as_path).filter(|path| seen.insert(real(path))).collect()
 }
 
-/// The suite's own result first: what it proved is not masked by a comparison.
+/// Returns the exit code and its reason. A comparison never masks a failure of the suite itself.
 fn decide(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, &'static str) {
     let own = ExitCode::of(now.result);
     let worse = comparison.worse().count() > 0;
@@ -70,34 +81,11 @@ fn decide(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, &'static str
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use splitbrain_reports::measure::regression::{Compared, Standing};
-    use splitbrain_reports::record::{HostRecord, SCHEMA_VERSION};
-    use splitbrain_workloads::history::Micros;
 
     use super::*;
-
-    pub(in crate::cli) fn suite(result: RunResult) -> SuiteRecord {
-        SuiteRecord {
-            schema_version: SCHEMA_VERSION,
-            suite: "s".to_string(),
-            suite_sha256: None,
-            seed: "0x1".to_string(),
-            started: String::new(),
-            took: Micros(1),
-            version: String::new(),
-            command: String::new(),
-            directory: String::new(),
-            host: HostRecord { processors: 2, kernel: String::new() },
-            runs: Vec::new(),
-            planned: None,
-            part: None,
-            repeat: None,
-            result,
-            exit_code: ExitCode::of(result) as u8,
-            exit_reason: String::new(),
-        }
-    }
+    use crate::results::summary::empty as suite;
 
     fn comparison(standing: Standing) -> Comparison {
         let compared = Compared {
@@ -113,7 +101,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_baseline_has_each_run_once_and_not_the_one_that_is_compared() {
+    fn the_baseline_excludes_duplicates_and_the_compared_run() {
         let runs = tempfile::tempdir().unwrap();
         let path = |name: &str| runs.path().join(name);
         for name in ["1", "2", "3"] {
@@ -121,12 +109,12 @@ pub(super) mod tests {
         }
         std::os::unix::fs::symlink("3", path("latest")).unwrap();
         let all = ["1", "2", "2", "3", "latest"].map(path);
-        assert_eq!(others(&path("latest"), &all), [path("1"), path("2")]);
-        assert_eq!(others(&path("1"), &all), [path("2"), path("3")]);
+        assert_eq!(distinct_baseline(&path("latest"), &all), [path("1"), path("2")]);
+        assert_eq!(distinct_baseline(&path("1"), &all), [path("2"), path("3")]);
     }
 
     #[test]
-    fn a_gate_is_green_only_when_everything_was_met_compared_and_not_worse() {
+    fn passes_only_if_the_suite_passed_was_compared_and_is_no_worse() {
         let code = |result, comparison: &Comparison| decide(&suite(result), comparison).0;
         let held = comparison(Standing::Held);
         assert_eq!(code(RunResult::Pass, &held), ExitCode::Pass);

@@ -1,5 +1,4 @@
-//! `splitbrain list`: what there is, a line or two for each, read from where it is defined. What a
-//! name means in full is told by `explain`.
+//! `splitbrain list`: prints the names that suites and reports use, each with a short description.
 
 use clap::ValueEnum as _;
 use splitbrain_reports::judge::ExitCode;
@@ -9,16 +8,38 @@ use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::workload::WORKLOADS;
 
-use super::{Ended, Failure, ListArgs, Listed, print};
+use super::{CommandResult, Failure, print};
 use crate::faults::KINDS;
 use crate::store::catalog;
 use crate::suite;
 
-pub(super) fn main(args: &ListArgs) -> Ended {
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// Category to list; by default all
+    category: Option<Category>,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Category {
+    Suites,
+    Faults,
+    Workloads,
+    Targets,
+    Profiles,
+    Switches,
+    Bugs,
+    Anomalies,
+    Levels,
+    Gates,
+    ExitCodes,
+}
+
+pub(super) fn main(args: &Args) -> CommandResult {
     let mut sections = Vec::new();
-    let asked = args.what.as_ref().map_or(Listed::value_variants(), std::slice::from_ref);
-    for what in asked {
-        let (title, rows) = rows(*what)?;
+    let categories =
+        args.category.as_ref().map_or(Category::value_variants(), std::slice::from_ref);
+    for category in categories {
+        let (title, rows) = rows(*category)?;
         let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         let lines = rows
             .iter()
@@ -32,10 +53,10 @@ pub(super) fn main(args: &ListArgs) -> Ended {
 
 type Rows = Vec<(String, String)>;
 
-fn rows(what: Listed) -> Result<(&'static str, Rows), Failure> {
+fn rows(category: Category) -> Result<(&'static str, Rows), Failure> {
     let row = |name: &str, meaning: &str| (name.to_string(), meaning.to_string());
-    Ok(match what {
-        Listed::Suites => {
+    Ok(match category {
+        Category::Suites => {
             let rows = suite::shipped().map(|(file, text)| {
                 let introduction = introduction(text);
                 let first = introduction.split(". ").next().unwrap_or_default();
@@ -43,35 +64,40 @@ fn rows(what: Listed) -> Result<(&'static str, Rows), Failure> {
             });
             ("suites: `splitbrain run NAME`", rows.collect())
         }
-        Listed::Faults => ("faults", KINDS.iter().map(|k| row(k.name, k.summary)).collect()),
-        Listed::Workloads => ("workloads", WORKLOADS.iter().map(|(n, m)| row(n, m)).collect()),
-        Listed::Targets => ("targets", targets()?),
-        Listed::Profiles => ("profiles of the target store", profiles()?),
-        Listed::Switches => {
+        Category::Faults => ("faults", KINDS.iter().map(|k| row(k.name, k.summary)).collect()),
+        Category::Workloads => ("workloads", WORKLOADS.iter().map(|(n, m)| row(n, m)).collect()),
+        Category::Targets => ("targets", targets()?),
+        Category::Profiles => ("profiles of the target store", profiles()?),
+        Category::Switches => {
             let switches = catalog::describe()?.switches.into_iter();
-            ("switches of the target store", switches.map(|it| (it.name, it.meaning)).collect())
+            (
+                "switches of the target store",
+                switches.map(|entry| (entry.name, entry.meaning)).collect(),
+            )
         }
-        Listed::Bugs => {
+        Category::Bugs => {
             let bugs = catalog::describe()?.bugs.into_iter();
-            let row = |it: catalog::Bug| (it.name, format!("{} ({})", it.meaning, it.anomaly));
+            let row = |entry: catalog::Bug| {
+                (entry.name, format!("{} ({})", entry.meaning, entry.anomaly))
+            };
             (
                 "bugs: seeded bugs of the target store, and the anomaly that each causes",
                 bugs.map(row).collect(),
             )
         }
-        Listed::Anomalies => (
+        Category::Anomalies => (
             "anomalies",
             AnomalyKind::ALL.iter().map(|kind| row(kind.name(), kind.meaning())).collect(),
         ),
-        Listed::Levels => (
+        Category::Levels => (
             "levels of consistency: one stands before those that it implies",
             Level::all().map(|(name, meaning)| row(&name, meaning)).collect(),
         ),
-        Listed::Gates => (
+        Category::Gates => (
             "gates",
             Metric::ALL.iter().map(|metric| row(metric.name(), metric.meaning())).collect(),
         ),
-        Listed::ExitCodes => (
+        Category::ExitCodes => (
             "exit codes",
             ExitCode::ALL
                 .iter()
@@ -81,13 +107,13 @@ fn rows(what: Listed) -> Result<(&'static str, Rows), Failure> {
     })
 }
 
-/// The comment at the top of a suite.
+/// Returns the comment at the top of a suite.
 pub(super) fn introduction(suite: &str) -> String {
     let lines = suite.lines().map_while(|line| line.strip_prefix("# "));
     lines.collect::<Vec<_>>().join(" ")
 }
 
-/// The targets, each with its settings, whose names are indented.
+/// Returns a row for each target, followed by an indented row for each of its settings.
 pub(super) fn targets() -> Result<Rows, Failure> {
     let mut rows = Vec::new();
     for kind in catalog::kinds()? {
@@ -113,10 +139,11 @@ pub(super) fn targets() -> Result<Rows, Failure> {
     Ok(rows)
 }
 
-/// The named settings, each with what is predicted of it.
+/// Returns a row for each profile of the built-in store, with the anomalies that it allows.
 fn profiles() -> Result<Rows, Failure> {
     let row = |profile: catalog::Profile| {
-        let mut shows: Vec<String> = profile.may_show.into_iter().map(|it| it.anomaly).collect();
+        let mut shows: Vec<String> =
+            profile.may_show.into_iter().map(|entry| entry.anomaly).collect();
         shows.sort();
         shows.dedup();
         let shows = match &shows[..] {

@@ -11,11 +11,11 @@ static PANICKED: AtomicBool = AtomicBool::new(false);
 pub(super) fn install_hook() {
     std::panic::set_hook(Box::new(|panic| {
         PANICKED.store(true, Ordering::Relaxed);
-        super::say(&report(panic));
+        super::eprint(&report(panic));
     }));
 }
 
-/// Whether any thread has panicked since [`install_hook`].
+/// Returns whether any thread has panicked since [`install_hook`].
 pub(super) fn happened() -> bool {
     PANICKED.load(Ordering::Relaxed)
 }

@@ -1,55 +1,46 @@
-//! `splitbrain plan`: what would be done, without doing it.
+//! `splitbrain plan`: prints the plans of a suite without running them.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_workloads::seed::Seed;
 
-use super::{Ended, Failure, PlanArgs, print, sources};
+use super::{CommandResult, Failure, print, sources};
 use crate::store;
 use crate::store::spec::TargetKind;
-use crate::suite::Suite;
 use crate::suite::plan::{self, PlannedRun};
 
-pub(super) fn main(args: &PlanArgs) -> Ended {
-    let (suite, seed) = sources::one(args.suite.as_deref(), args.seed)?;
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// Suite file; by default the built-in release suite
+    suite: Option<PathBuf>,
+    /// Seed of the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
+    #[arg(long, value_name = "SEED")]
+    seed: Option<Seed>,
+    /// Show only the runs whose name matches; `*` matches any text
+    #[arg(long, value_name = "GLOB")]
+    only: Option<String>,
+}
+
+pub(super) fn main(args: &Args) -> CommandResult {
+    let (suite, seed) = sources::load_one(args.suite.as_deref(), args.seed)?;
     let kinds = store::kinds()?;
-    let runs = expand(&suite, &kinds, seed, args.only.as_deref())?;
-    let others: BTreeSet<String> = runs.iter().filter_map(|run| beside(run, &kinds)).collect();
-    let others = others.into_iter().map(|line| format!("\n{line}\n")).collect::<String>();
-    let plans = plan::render(&suite.suite, &runs);
-    print(&text::fitted(&format!("seed {seed}\n{plans}{others}")));
+    let runs = plan::expand(&suite, &kinds, seed, args.only.as_deref()).map_err(Failure::usage)?;
+    let legends: BTreeSet<String> = runs.iter().filter_map(|run| legend(run, &kinds)).collect();
+    let legends: String = legends.into_iter().map(|line| format!("\n{line}\n")).collect();
+    print(&text::fitted(&format!("seed {seed}\n{}{legends}", plan::render(&suite.suite, &runs))));
     Ok(ExitCode::Pass)
 }
 
-/// Which numbers of nodes mean other processes of the target, if any do.
-fn beside(run: &PlannedRun, kinds: &[TargetKind]) -> Option<String> {
+/// Explains the node ids that stand for sidecars and services, if the target has any.
+fn legend(run: &PlannedRun, kinds: &[TargetKind]) -> Option<String> {
     let spec = &run.target;
     let kind = kinds.iter().find(|kind| kind.name == spec.kind)?;
-    let others = kind.description.beside(spec.nodes + spec.spares());
-    let names: Vec<String> = others.iter().map(|(node, it)| format!("{node} is {it}")).collect();
-    let line = text::wrapped(&format!("{}: ", kind.name), &names.join(", "));
-    (!names.is_empty()).then(|| line.join("\n"))
-}
-
-/// The seed of a suite's plans: the command line's, the suite's own, or a fresh one.
-pub(super) fn seed(asked: Option<Seed>, suite: &Suite) -> Seed {
-    asked.or(suite.seed).unwrap_or_else(fresh)
-}
-
-/// A seed nobody has asked for: the time, folded to what can be typed again.
-pub(super) fn fresh() -> Seed {
-    let now = chrono::Local::now();
-    Seed(u64::from(now.timestamp_subsec_nanos()) ^ (now.timestamp() as u64 & 0xffff_ffff))
-}
-
-/// The concrete runs of a suite.
-pub(super) fn expand(
-    suite: &Suite,
-    kinds: &[TargetKind],
-    seed: Seed,
-    only: Option<&str>,
-) -> Result<Vec<PlannedRun>, Failure> {
-    plan::expand(suite, kinds, seed, only).map_err(Failure::usage)
+    let sidecars = kind.description.beside(spec.nodes + spec.spares());
+    let names: Vec<String> =
+        sidecars.iter().map(|(node, name)| format!("{node} is {name}")).collect();
+    let lines = text::wrapped(&format!("{}: ", kind.name), &names.join(", "));
+    (!names.is_empty()).then(|| lines.join("\n"))
 }

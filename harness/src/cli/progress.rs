@@ -1,5 +1,4 @@
-//! What `run` and other commands say on stderr while runs go on: a bar where somebody watches, and lines
-//! where something breaks or heals in the log of a CI job.
+//! Shows the progress of runs on stderr: a bar in a terminal, or one line per fault in a CI log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,59 +14,57 @@ use splitbrain_reports::text::{self, Style};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
-use super::{say, style};
+use super::{eprint, style};
 use crate::run::batch::Progress;
 use crate::suite::plan::PlannedRun;
 
-/// Whether stderr is a terminal that can move its cursor.
-pub(super) fn can_have_bar() -> bool {
+/// Returns whether stderr is a terminal that can move its cursor.
+pub(super) fn is_interactive() -> bool {
     std::io::stderr().is_terminal() && std::env::var("TERM").is_ok_and(|term| term != "dumb")
 }
 
-/// Where progress goes: a terminal that can move its cursor gets a bar, unless it is to show a log.
-pub(super) fn on_stderr(style: &Style) -> Arc<dyn Progress> {
+/// Returns a progress bar if stderr is interactive and shows no log, else a printer of lines.
+pub(super) fn on_stderr(style: Style) -> Arc<dyn Progress> {
     let is_logged = tracing::enabled!(tracing::Level::INFO);
-    match can_have_bar() && !is_logged {
-        true => Arc::new(Bar { style: *style, bar: ProgressBar::hidden(), now: Mutex::default() }),
-        false => {
-            Arc::new(Lines { style: *style, faults: Mutex::default(), beside: Mutex::default() })
-        }
+    match is_interactive() && !is_logged {
+        true => Arc::new(Bar { style, bar: ProgressBar::hidden(), current: Mutex::default() }),
+        false => Arc::new(Lines { style, faults: Mutex::default(), beside: Mutex::default() }),
     }
 }
 
-/// What a run takes beside its load: to start, to settle and to be judged.
-const AROUND: Duration = Duration::from_millis(1700);
+/// The typical time of a run outside of its load: start, settling and judging.
+const OVERHEAD: Duration = Duration::from_millis(1700);
 
-/// One line that says how far a suite is, and what goes on in it.
+/// A progress bar for the whole batch, with the state of the current run.
 struct Bar {
     style: Style,
     bar: ProgressBar,
-    now: Mutex<Now>,
+    current: Mutex<CurrentRun>,
 }
 
-/// What is known of the run at hand.
+/// The state of the current run.
 #[derive(Default)]
-struct Now {
-    /// Which of how many it is, and its name.
+struct CurrentRun {
+    /// The number and name of the run.
     run: String,
     is_test: bool,
-    /// Its clock.
+    /// The time in the run.
     at: Micros,
-    /// How long the runs before it were to take, and it.
+    /// The expected duration of all earlier runs.
     before: Duration,
     length: Duration,
-    /// What runs beside its nodes.
+    /// The names of the sidecars.
     beside: BTreeMap<NodeId, String>,
     leaders: BTreeSet<NodeId>,
-    /// Kind and victims of its faults, and whether each is in force.
+    /// The kind and victims of each fault, and whether it is active.
     faults: BTreeMap<FaultId, (String, bool)>,
-    /// Where the rate of operations was taken last, and what it was.
-    counted: (Micros, u64),
+    /// The time and the operation count when `rate` was last computed.
+    last_count: (Micros, u64),
     rate: u64,
 }
 
 impl Progress for Bar {
-    fn begins(&self, runs: &[PlannedRun]) {
+    fn batch_begins(&self, runs: &[PlannedRun]) {
         let all: Duration = runs.iter().map(length).sum();
         let style = ProgressStyle::with_template("{bar:16} {eta:>3} left  {wide_msg}");
         self.bar.set_style(style.expect("the template is right").progress_chars(
@@ -81,61 +78,61 @@ impl Progress for Bar {
     }
 
     fn run_begins(&self, number: usize, of: usize, run: &PlannedRun, target: &TargetRecord) {
-        let mut now = self.now.lock().expect("no holder of this lock panics");
-        *now = Now {
+        let mut current = self.current.lock().expect("no holder of this lock panics");
+        *current = CurrentRun {
             run: format!("{number} of {of}  {}", run.name),
-            before: now.before + now.length,
+            before: current.before + current.length,
             length: length(run),
             is_test: run.purpose == Purpose::Test,
             faults: run
                 .faults
                 .iter()
-                .map(|it| (it.id, (it.fault.kind().to_string(), false)))
+                .map(|planned| (planned.id, (planned.fault.kind().to_string(), false)))
                 .collect(),
             beside: target.beside.clone(),
-            ..Now::default()
+            ..CurrentRun::default()
         };
     }
 
     fn event(&self, at: Micros, event: Option<&Event>, operations_ok: u64) {
-        let mut now = self.now.lock().expect("no holder of this lock panics");
+        let mut current = self.current.lock().expect("no holder of this lock panics");
         match event {
             Some(Event::Role { node, role: Role::Leader, .. }) => {
-                now.leaders.insert(*node);
+                current.leaders.insert(*node);
             }
             Some(Event::Role { node, .. }) => {
-                now.leaders.remove(node);
+                current.leaders.remove(node);
             }
-            Some(Event::Fault { fault, step }) => now.fault(*fault, step),
-            // A canary is to be violated.
-            Some(Event::ViolationFound { kind, what, .. }) if now.is_test => {
+            Some(Event::Fault { fault, step }) => current.fault(*fault, step),
+            // A violation in a canary is expected.
+            Some(Event::ViolationFound { kind, what, .. }) if current.is_test => {
                 self.bar.println(text::progress::violation(at, *kind, what, &self.style));
             }
             _ => {}
         }
-        now.at = at;
-        now.count(at, operations_ok);
-        let done = now.before + Duration::from_micros(at.0).min(now.length);
+        current.at = at;
+        current.count(at, operations_ok);
+        let done = current.before + Duration::from_micros(at.0).min(current.length);
         self.bar.set_position(done.as_millis() as u64);
-        self.bar.set_message(now.to_string());
+        self.bar.set_message(current.to_string());
     }
 
     fn run_ends(&self, run: &RunRecord, _took: Micros) {
-        // The report names those that passed.
+        // Runs that passed appear only in the report.
         if run.result != RunResult::Pass {
             self.bar.println(text::progress::run_ended_badly(run, &self.style));
         }
     }
 }
 
-/// The line must not stand between the shell and the report.
+/// Erases the bar before the report is printed.
 impl Drop for Bar {
     fn drop(&mut self) {
         self.bar.finish_and_clear();
     }
 }
 
-impl Now {
+impl CurrentRun {
     fn fault(&mut self, id: FaultId, step: &FaultStep) {
         let Some((fault, in_force)) = self.faults.get_mut(&id) else { return };
         match step {
@@ -149,19 +146,19 @@ impl Now {
         }
     }
 
-    /// Operations in the last second or so.
+    /// Updates the rate of operations about once a second.
     fn count(&mut self, at: Micros, operations: u64) {
-        let (since, before) = self.counted;
+        let (since, before) = self.last_count;
         let time = at.0.saturating_sub(since.0);
         if time >= 1_000_000 {
             self.rate = operations.saturating_sub(before) * 1_000_000 / time;
-            self.counted = (at, operations);
+            self.last_count = (at, operations);
         }
     }
 }
 
-/// `3 of 11  leader-cut-off   4 s   451/s   n2 leads   partition n3`.
-impl fmt::Display for Now {
+/// Formats as `3 of 11  leader-cut-off  4 s  451/s  n2 leads  partition n3`.
+impl fmt::Display for CurrentRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}  {:>3} s  {:>5}/s", self.run, self.at.0 / 1_000_000, self.rate)?;
         let leaders: Vec<String> = self.leaders.iter().map(ToString::to_string).collect();
@@ -176,16 +173,16 @@ impl fmt::Display for Now {
     }
 }
 
-/// How long a run is going to take.
+/// Returns the expected duration of a run.
 fn length(run: &PlannedRun) -> Duration {
-    run.duration.duration() + AROUND
+    run.duration.duration() + OVERHEAD
 }
-/// One line on stderr where something begins or ends.
+/// Prints one line when a run or a fault begins or ends.
 struct Lines {
     style: Style,
-    /// Kind and victims of the faults of this run; steps after the first do not repeat them.
+    /// The kind and victims of each fault. Only a fault's first event names the victims.
     faults: Mutex<BTreeMap<FaultId, (String, Vec<String>)>>,
-    /// What runs beside its nodes.
+    /// The names of the sidecars.
     beside: Mutex<BTreeMap<NodeId, String>>,
 }
 
@@ -198,7 +195,9 @@ impl Progress for Lines {
         let workload = run.workload.describe();
         let (name, style) = (&run.name, &self.style);
         let (part, of) = (&run.purpose, of);
-        say_fitted(|| text::progress::run_begins(number, of, name, part, target, &workload, style));
+        print_fitted(|| {
+            text::progress::run_begins(number, of, name, part, target, &workload, style)
+        });
     }
 
     fn event(&self, at: Micros, event: Option<&Event>, operations_ok: u64) {
@@ -206,34 +205,36 @@ impl Progress for Lines {
         match event {
             Event::Fault { fault, step } => {
                 let mut faults = self.faults.lock().expect("no holder of this lock panics");
-                let Some((kind, hit)) = faults.get_mut(fault) else { return };
+                let Some((kind, victim_names)) = faults.get_mut(fault) else { return };
                 if let FaultStep::Requested { victims, .. } = step {
                     let beside = self.beside.lock().expect("no holder of this lock panics");
-                    *hit = victims.iter().map(|node| called(&beside, *node)).collect();
+                    *victim_names = victims.iter().map(|node| called(&beside, *node)).collect();
                 }
-                // Between the request and its confirmation lies a moment; one line is enough.
+                // The confirmation follows at once, and gets the line.
                 if matches!(step, FaultStep::Requested { .. } | FaultStep::HealRequested) {
                     return;
                 }
                 let (style, id) = (&self.style, *fault);
-                say_fitted(|| text::progress::fault(at, id, kind, hit, step, operations_ok, style));
+                print_fitted(|| {
+                    text::progress::fault(at, id, kind, victim_names, step, operations_ok, style)
+                });
             }
             Event::ViolationFound { kind, what, .. } => {
-                say_fitted(|| text::progress::violation(at, *kind, what, &self.style));
+                print_fitted(|| text::progress::violation(at, *kind, what, &self.style));
             }
             Event::Frozen { nodes } => {
-                say_fitted(|| text::progress::frozen(at, nodes, &self.style));
+                print_fitted(|| text::progress::frozen(at, nodes, &self.style));
             }
             _ => {}
         }
     }
 
     fn run_ends(&self, run: &RunRecord, took: Micros) {
-        say_fitted(|| text::progress::run_ends(run, took, &self.style));
+        print_fitted(|| text::progress::run_ends(run, took, &self.style));
     }
 }
 
-/// Prints a line that is laid out for the screen. The threads of a run do not inherit its width.
-fn say_fitted(line: impl FnOnce() -> String) {
-    say(&text::of_width(style::columns(), line));
+/// Prints a line for the terminal's width, which the threads of a run do not inherit.
+fn print_fitted(line: impl FnOnce() -> String) {
+    eprint(&text::of_width(style::columns(), line));
 }

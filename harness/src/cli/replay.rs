@@ -1,102 +1,117 @@
-//! `splitbrain replay`: the plan of a recorded run once more, and how the two compare.
+//! `splitbrain replay`: repeats a recorded run.
+//!
+//! A single replay is compared with the recorded run. Of several, only the failure rate is printed.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::measure::schedule;
-use splitbrain_reports::record::RunRecord;
-use splitbrain_reports::text::{Replay, ReplayedFault, Style, replay as section};
+use splitbrain_reports::measure::rate::Share;
+use splitbrain_reports::record::{RunRecord, Symptom};
+use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
+use splitbrain_workloads::history::Micros;
 
-use super::{Ended, Failure, ReplayArgs, clusters, print, run, style};
-use crate::results::directory::SuiteDirectory;
-use crate::run::batch::{Series, Targets};
-use crate::run::evaluate::read_events;
-use crate::search::replay::{self, Again, Recorded, Unopened};
+use super::output::Output;
+use super::{CommandResult, JobsArg, number, print, style, with_pool};
+use crate::run::batch::{Progress, Targets};
+use crate::search::replay::{RecordedRun, ReplayPlan, first_anomaly};
 use crate::store;
-use crate::suite::plan::Start;
 
-pub(super) fn main(args: &ReplayArgs) -> Ended {
-    clusters::with(
-        1,
-        || prepare(args),
-        async |(recorded, again, targets), lanes, stop| {
-            let suite = format!("{}-replay", again.plan.name);
-            let (directory, origin) = args.output.folder(&suite, again.plan.seed, None)?;
-            let (runs, keep_data) = (vec![again.plan.clone()], args.keep_data);
-            let series = Series { suite, origin, runs, directory, keep_data };
-            let work = series.run(&targets, lanes, stop.asked(), args.output.progress());
-            let Some(summary) = stop.unless_insisted(work).await else {
-                return Ok(ExitCode::Undecided);
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// Directory of a run, such as runs/latest/leader-killed, or of a suite together with --only
+    run: PathBuf,
+    /// Name of the run, if RUN is the directory of a suite
+    #[arg(long, value_name = "NAME")]
+    only: Option<String>,
+    /// Number of replays. One is compared with the recorded run and reported in full; for more, the
+    /// failure rate is printed
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 1, value_parser = number(1..=1000))]
+    runs: u32,
+    #[command(flatten)]
+    parallel: JobsArg,
+    /// Inject the faults into the same nodes as in the recorded run. By default they follow roles,
+    /// so `leader` is the node that leads this time
+    #[arg(long)]
+    by_name: bool,
+    /// Give each replay a new seed: the same faults, but other operations at other times
+    #[arg(long)]
+    fresh: bool,
+    #[command(flatten)]
+    output: Output,
+    /// Also keep the nodes' data of replays that pass
+    #[arg(long)]
+    keep_data: bool,
+}
+
+pub(super) fn main(args: &Args) -> CommandResult {
+    let (output, jobs) = (&args.output, args.parallel.jobs.min(args.runs));
+    with_pool(jobs, &|pool| {
+        let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &store::kinds()?)?;
+        let (replay, symptom) = (ReplayPlan::new(&recorded, args.by_name)?, recorded.symptom());
+        let runs = replay.runs(args.runs, args.fresh, &symptom);
+        let (name, seed) = (format!("{}-replay", replay.plan.name), replay.plan.seed);
+        let mut batch = output.batch(pool, Targets::open(&runs, jobs)?, name, seed, None)?;
+        batch.keep_data = args.keep_data;
+        let progress = match args.runs {
+            1 => output.progress(),
+            total => {
+                let (symptom, output) = (symptom.clone(), output.clone());
+                Arc::new(Tally { symptom, total, output, counts: Mutex::default() })
+            }
+        };
+        let summary = batch.run(&runs, progress)?;
+        let (directory, of) = (&batch.directory, &recorded.directory.path().display().to_string());
+        let (by_name, notes) = (args.by_name, &replay.notes[..]);
+        if args.runs > 1 {
+            let first =
+                |run: &RunRecord| first_anomaly(run, &directory.run(&run.directory), &symptom);
+            let rate = FailureRate {
+                of,
+                by_name,
+                symptom: &symptom,
+                planned: args.runs.into(),
+                jobs: jobs.into(),
+                fresh: args.fresh,
+                suite: &summary,
+                first_anomalies: summary.runs.iter().filter_map(first).collect(),
+                notes,
             };
-            let mut summary = summary?;
-            run::say_stopped(&series, &mut summary, stop)?;
-            let compared = |now: &RunRecord, style: &Style| {
-                let faults = compared(&recorded, &again, &series.directory, now);
-                let of = recorded.directory.path().display().to_string();
-                let replay = Replay {
-                    of: &of,
-                    by_name: args.by_name,
-                    then: recorded.record.as_ref(),
-                    now,
-                    faults,
-                    notes: &again.notes,
-                };
-                section(&replay, style)
-            };
-            // The comparison stands above the report, so that the last line is the exit code's.
+            output.publish(&directory.report(), &|style| text::failure_rate(&rate, style))?;
+        } else {
+            // The comparison comes first, so that the last line is the one with the exit code.
             if let Some(now) = summary.runs.first() {
-                args.output.leave(&series.directory.replay(), |style| compared(now, style))?;
+                let faults = replay.compare(&recorded, &directory.run(&now.directory));
+                let comparison =
+                    Replay { of, by_name, then: recorded.record.as_ref(), now, faults, notes };
+                output.publish(&directory.replay(), &|style| text::replay(&comparison, style))?;
                 print("\n");
             }
-            args.output.leave_summary(&series.directory, &summary, false)?;
-            Ok(ExitCode::of(summary.result))
-        },
-    )
-}
-
-/// The recorded run, what is to be done again, and on what.
-fn prepare(args: &ReplayArgs) -> Result<(Recorded, Again, Targets), Failure> {
-    let recorded = replay::open(&args.run, args.only.as_deref(), &store::kinds()?)?;
-    let again = match args.by_name {
-        true => replay::by_name(&recorded.plan, &recorded.faults),
-        false => replay::by_role(&recorded.plan, &recorded.faults),
-    };
-    if args.by_name && again.plan.faults.is_empty() && !recorded.plan.faults.is_empty() {
-        return Err(Failure::usage(format!(
-            "{} does not record which nodes the faults hit\n  = help: replay it without --by-name, \
-             so that the faults follow the plan",
-            recorded.directory.path().display()
-        )));
-    }
-    let targets = Targets::open(std::slice::from_ref(&again.plan), 1)?;
-    Ok((recorded, again, targets))
-}
-
-/// What became of each fault then and now.
-fn compared(
-    recorded: &Recorded,
-    again: &Again,
-    directory: &SuiteDirectory,
-    now: &RunRecord,
-) -> Vec<ReplayedFault> {
-    let events = read_events(&directory.run(&now.directory).events()).unwrap_or_default();
-    let lived = schedule::lived(&events);
-    let faults = again.plan.faults.iter().zip(&again.were);
-    let fault = faults.map(|(fault, was)| ReplayedFault {
-        id: fault.id,
-        kind: fault.fault.kind().to_string(),
-        on_condition: matches!(fault.start, Start::When { .. }),
-        then: recorded.faults.get(was).cloned().unwrap_or_default(),
-        now: lived.get(&fault.id).cloned().unwrap_or_default(),
-    });
-    fault.collect()
-}
-
-impl From<Unopened> for Failure {
-    fn from(error: Unopened) -> Failure {
-        match error {
-            Unopened::Plan(error) => {
-                Failure::new(ExitCode::Usage, error.render(style::stderr_color()))
-            }
-            error => Failure::usage(error),
+            output.publish_suite(directory, &summary, false)?;
         }
+        Ok(ExitCode::of(summary.result))
+    })
+}
+
+/// Prints one line for each finished replay, with the failure rate so far.
+struct Tally {
+    symptom: Symptom,
+    total: u32,
+    output: Output,
+    /// The number of finished replays, and the failures among the decided ones.
+    counts: Mutex<(u64, Share)>,
+}
+
+impl Progress for Tally {
+    fn run_ends(&self, run: &RunRecord, took: Micros) {
+        let (number, so_far) = &mut *self.counts.lock().expect("no holder of this lock panics");
+        *number += 1;
+        let failed = self.symptom.shows(run);
+        if let Some(failed) = failed {
+            so_far.add(failed);
+        }
+        let planned = self.total.into();
+        let line = Repetition { number: *number, planned, run, failed, so_far: *so_far, took };
+        self.output.note(&text::repetition(&line, &style::file(self.output.style)));
     }
 }

@@ -1,4 +1,4 @@
-//! Where suites come from: files, or those that come with the program.
+//! Loads the suites that the arguments name: files, stdin or built-in suites.
 
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -9,30 +9,56 @@ use splitbrain_workloads::seed::Seed;
 
 use crate::results::hash::hexadecimal;
 use crate::store;
+use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self, Suite};
 
-use super::{Failure, plan, style};
+use super::{Failure, style};
 
 /// A suite and the SHA-256 of its file.
 type Hashed = (Suite, String);
 
-/// Reads and checks suites; without a path, the built-in release gate. All errors of all files
-/// are told at once.
-pub(super) fn suites(paths: &[PathBuf]) -> Result<Vec<Hashed>, Failure> {
-    let (suites, failure) = sorted(paths)?;
+/// Loads and validates suites, by default the built-in release suite. Reports the errors of all
+/// files together.
+pub(super) fn load(paths: &[PathBuf]) -> Result<Vec<Hashed>, Failure> {
+    let (suites, failure) = load_valid(paths)?;
     failure.map_or(Ok(suites), Err)
 }
 
-/// The one suite that is meant, and the seed of its plans.
-pub(super) fn one(path: Option<&Path>, seed: Option<Seed>) -> Result<(Suite, Seed), Failure> {
+/// Loads one suite and chooses its seed: `seed`, else the suite's own, else a random one.
+pub(super) fn load_one(path: Option<&Path>, seed: Option<Seed>) -> Result<(Suite, Seed), Failure> {
     let paths: Vec<PathBuf> = path.map(Path::to_path_buf).into_iter().collect();
-    let (suite, _) = suites(&paths)?.swap_remove(0);
-    let seed = plan::seed(seed, &suite);
+    let (suite, _) = load(&paths)?.swap_remove(0);
+    let seed = seed.or(suite.seed).unwrap_or_else(random_seed);
     Ok((suite, seed))
 }
 
-/// The suites that make sense, and the errors of the others.
-pub(super) fn sorted(paths: &[PathBuf]) -> Result<(Vec<Hashed>, Option<Failure>), Failure> {
+/// Returns a seed from the current time, short enough to be typed again.
+pub(super) fn random_seed() -> Seed {
+    let now = chrono::Local::now();
+    Seed(u64::from(now.timestamp_subsec_nanos()) ^ (now.timestamp() as u64 & 0xffff_ffff))
+}
+
+/// Plans the run with exactly the name `only`, or the first run.
+pub(super) fn plan_one(
+    suite: &Suite,
+    seed: Seed,
+    only: Option<&str>,
+) -> Result<PlannedRun, Failure> {
+    let runs = plan::expand(suite, &store::kinds()?, seed, None).map_err(Failure::usage)?;
+    let run = runs.iter().find(|run| only.is_none_or(|only| run.name == only));
+    run.cloned().ok_or_else(|| {
+        let names: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
+        Failure::usage(format!(
+            "--only: the suite {} has no run \"{}\"\n  = help: expected one of {}",
+            suite.suite,
+            only.unwrap_or_default(),
+            names.join(", ")
+        ))
+    })
+}
+
+/// Returns the valid suites, and the errors of the others.
+pub(super) fn load_valid(paths: &[PathBuf]) -> Result<(Vec<Hashed>, Option<Failure>), Failure> {
     let kinds = store::kinds()?;
     let mut texts = Vec::new();
     let mut errors = Vec::new();
@@ -62,7 +88,6 @@ pub(super) fn sorted(paths: &[PathBuf]) -> Result<(Vec<Hashed>, Option<Failure>)
     Ok((suites, (!errors.is_empty()).then(failure)))
 }
 
-/// Whether a path stands for what is piped in.
 fn is_stdin(path: &Path) -> bool {
     path == Path::new("-")
 }
@@ -71,7 +96,7 @@ fn read(path: &Path) -> Result<String, String> {
     let limit = suite::limits::FILE_MAX as u64;
     if is_stdin(path) {
         let mut text = String::new();
-        // One byte more than the limit shows the reader of suites that it is exceeded.
+        // One extra byte lets the parser see that the limit is exceeded.
         let read = io::stdin().lock().take(limit + 1).read_to_string(&mut text);
         return read.map(|_| text).map_err(|error| {
             format!("error: cannot read a suite from stdin: {error}\n  = help: pipe YAML in UTF-8")

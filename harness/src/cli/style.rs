@@ -1,4 +1,4 @@
-//! How text is drawn: decided once from flags, environment and terminal, never in between.
+//! Chooses character set, colors and width from the options, the environment and the terminal.
 
 use std::env;
 use std::io::IsTerminal;
@@ -7,44 +7,60 @@ use clap::ColorChoice;
 use rustix::termios::tcgetwinsize;
 use splitbrain_reports::text::{Charset, Style};
 
-use super::{Characters, Drawing};
+/// The options for the appearance of reports.
+#[derive(Clone, Copy, clap::Args)]
+pub(super) struct StyleArgs {
+    /// Character set of the report; `auto` uses Unicode if the locale and the terminal support it
+    #[arg(long, value_enum, default_value_t = CharsetChoice::Auto, help_heading = "Output")]
+    charset: CharsetChoice,
+    /// When to use colors; `auto` uses them only on a terminal
+    #[arg(long, value_enum, default_value_t = ColorChoice::Auto, help_heading = "Output")]
+    color: ColorChoice,
+}
 
-/// The style of what goes to stdout.
-pub(super) fn stdout(drawing: Drawing) -> Style {
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum CharsetChoice {
+    Auto,
+    Unicode,
+    Ascii,
+}
+
+/// Returns the style for stdout.
+pub(super) fn stdout(args: StyleArgs) -> Style {
     Style {
-        charset: charset(drawing.charset),
-        color: color(drawing.color, std::io::stdout().is_terminal()),
+        charset: charset(args.charset),
+        color: color(args.color, std::io::stdout().is_terminal()),
     }
 }
 
-/// The style of a report file: it travels, so it never has escape codes.
-pub(super) fn file(drawing: Drawing) -> Style {
-    Style { color: false, ..stdout(drawing) }
+/// Returns the style for report files and progress lines, which have no colors.
+pub(super) fn file(args: StyleArgs) -> Style {
+    Style { color: false, ..stdout(args) }
 }
 
-/// Whether error messages, which go to stderr, are colored.
+/// Returns whether error messages on stderr are colored.
 pub(super) fn stderr_color() -> bool {
     color(ColorChoice::Auto, std::io::stderr().is_terminal())
 }
 
-/// The width of the screen: `COLUMNS`, or that of the terminal on stdout. `None` without either.
+/// Returns the width of the screen: `COLUMNS`, or that of the terminal on stdout.
 pub(super) fn columns() -> Option<usize> {
-    let asked = set("COLUMNS").and_then(|columns| columns.parse().ok());
+    let requested = variable("COLUMNS").and_then(|columns| columns.parse().ok());
     let terminal = || tcgetwinsize(std::io::stdout()).ok().map(|size| usize::from(size.ws_col));
-    asked.or_else(terminal).filter(|columns| *columns > 0)
+    requested.or_else(terminal).filter(|columns| *columns > 0)
 }
 
-fn charset(asked: Characters) -> Charset {
+fn charset(requested: CharsetChoice) -> Charset {
     // The first of these that is set and not empty decides, as in locale(7).
-    let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(set).unwrap_or_default();
+    let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(variable).unwrap_or_default();
     let utf8 = ["utf-8", "utf8"].iter().any(|name| locale.to_lowercase().contains(name));
-    let dumb = set("TERM").is_some_and(|term| term == "dumb");
-    match asked {
-        Characters::Unicode => Charset::Unicode,
-        Characters::Ascii => Charset::Ascii,
-        // No locale at all is what containers and CI have; their logs are UTF-8.
-        Characters::Auto if !dumb && (utf8 || locale.is_empty()) => Charset::Unicode,
-        Characters::Auto => Charset::Ascii,
+    let dumb = variable("TERM").is_some_and(|term| term == "dumb");
+    match requested {
+        CharsetChoice::Unicode => Charset::Unicode,
+        CharsetChoice::Ascii => Charset::Ascii,
+        // Containers and CI often have no locale, but their logs are UTF-8.
+        CharsetChoice::Auto if !dumb && (utf8 || locale.is_empty()) => Charset::Unicode,
+        CharsetChoice::Auto => Charset::Ascii,
     }
 }
 
@@ -53,12 +69,12 @@ fn color(when: ColorChoice, terminal: bool) -> bool {
         ColorChoice::Always => true,
         ColorChoice::Never => false,
         // no-color.org, and the convention of CLICOLOR_FORCE.
-        ColorChoice::Auto if set("NO_COLOR").is_some() => false,
-        ColorChoice::Auto if set("CLICOLOR_FORCE").is_some() => true,
-        ColorChoice::Auto => terminal && set("TERM").is_none_or(|term| term != "dumb"),
+        ColorChoice::Auto if variable("NO_COLOR").is_some() => false,
+        ColorChoice::Auto if variable("CLICOLOR_FORCE").is_some() => true,
+        ColorChoice::Auto => terminal && variable("TERM").is_none_or(|term| term != "dumb"),
     }
 }
 
-fn set(name: &str) -> Option<String> {
+fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }

@@ -1,20 +1,18 @@
-//! The words that reports print and that name nothing of a suite: results, the parts of a canary,
-//! gates that every run has, checkers, requirements of the evidence. `explain` tells them beside what
-//! `list` has.
+//! The terms that only reports use: results, purposes of runs, implicit gates, checkers and kinds
+//! of evidence.
 
 use splitbrain_reports::record::Metric;
 
 use crate::faults::KINDS;
 use crate::suite::manual;
 
-/// These words with their texts: the sections of the manual that are on no fault and no gate of a
-/// suite.
+/// Returns each term with its section of the manual.
 pub(super) fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
     let is_fault = |name| KINDS.iter().any(|kind| kind.name == name);
     manual::sections().filter(move |(name, _)| !is_fault(*name) && name.parse::<Metric>().is_err())
 }
 
-/// Other spellings, as stories and literature have them, and the names that `list` has.
+/// Alternative spellings from reports and the literature, each with its canonical name.
 pub(super) const SPELLINGS: [(&str, &str); 7] = [
     ("cas", "compare-and-set"),
     ("healed", "heal"),
@@ -25,7 +23,7 @@ pub(super) const SPELLINGS: [(&str, &str); 7] = [
     ("fault-free-run", "fault-free"),
 ];
 
-/// A name as it is looked up: `Read Skew (G-single)` is `read-skew`.
+/// Normalizes a name for lookup: `Read Skew (G-single)` becomes `read-skew`.
 pub(super) fn plain(name: &str) -> String {
     let name = name.split(" (").next().unwrap_or_default();
     let name = name.trim().to_lowercase().split([' ', '_']).collect::<Vec<_>>().join("-");
@@ -38,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_found_as_reports_and_stories_spell_it() {
+    fn names_are_normalized() {
         for (spelled, known) in [
             ("FAIL", "fail"),
             ("G-single", "g-single"),
@@ -51,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn every_term_is_said_in_one_line_and_explained_in_lines_that_fit() {
+    fn every_term_has_a_summary_and_an_explanation_that_fits() {
         for (name, text) in all() {
             assert_eq!(plain(name), name);
             let called = plain(text.split([':', ',']).next().unwrap());

@@ -1,31 +1,40 @@
-//! `splitbrain validate`: reads suites, says everything that is wrong with them, runs nothing.
+//! `splitbrain validate`: prints all errors of suite files without running them.
+
+use std::path::PathBuf;
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::units;
+use splitbrain_reports::{text, units};
 use splitbrain_workloads::seed::Seed;
 
-use super::{Ended, ValidateArgs, plan, print, sources};
+use super::{CommandResult, Failure, print, sources};
 use crate::run::machine;
 use crate::store;
+use crate::suite::plan;
 
-pub(super) fn main(args: &ValidateArgs) -> Ended {
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// Suite files, or `-` for stdin; by default the built-in release suite
+    suite: Vec<PathBuf>,
+}
+
+pub(super) fn main(args: &Args) -> CommandResult {
     let kinds = store::kinds()?;
-    let (suites, failure) = sources::sorted(&args.suite)?;
-    let mut text = String::new();
+    let (suites, failure) = sources::load_valid(&args.suite)?;
+    let mut lines = String::new();
     for (suite, _) in suites {
-        // Whatever the seed, a suite has as many runs.
-        let planned = plan::expand(&suite, &kinds, Seed(0), None)?;
+        // The number of runs does not depend on the seed.
+        let planned = plan::expand(&suite, &kinds, Seed(0), None).map_err(Failure::usage)?;
         let has_controls = planned.len() > suite.runs.len();
         let controls = if has_controls { ", controls and fault-free runs included" } else { "" };
         let runs = units::counted(planned.len() as u64, "run");
-        text.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
-        let forbidden = planned
+        lines.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
+        let obstacle = planned
             .iter()
             .find_map(|run| machine::forbids(run, &run.target.kind_in(&kinds)?.description));
-        if let Some(unusable) = forbidden {
-            text.push_str(&format!("but it cannot run on this machine: {unusable}\n"));
+        if let Some(obstacle) = obstacle {
+            lines.push_str(&format!("but it cannot run on this machine: {obstacle}\n"));
         }
     }
-    print(&splitbrain_reports::text::fitted(&text));
+    print(&text::fitted(&lines));
     failure.map_or(Ok(ExitCode::Pass), Err)
 }

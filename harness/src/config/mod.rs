@@ -10,6 +10,7 @@ pub(crate) mod syntax;
 pub(crate) mod tagged;
 pub(crate) mod tree;
 pub mod units;
+pub mod usage;
 pub(crate) mod yaml;
 
 pub use document::{Document, parse};

@@ -1,7 +1,6 @@
 //! The results directory and the files of a run.
 
 pub mod abandoned;
-pub mod checkpoint;
 pub mod compressed;
 pub mod directory;
 pub(crate) mod hash;
@@ -9,4 +8,6 @@ pub(crate) mod nofollow;
 pub(crate) mod secret;
 pub(crate) mod space;
 pub mod sparse;
+pub mod stored;
+pub mod summary;
 pub(crate) mod write_behind;

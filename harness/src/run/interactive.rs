@@ -1,58 +1,79 @@
-//! The cluster of `splitbrain cluster up`: it has the faults of a run, but no clients of ours.
+//! Runs a cluster with the faults of a plan but without clients, for `cluster up` and `init`.
 //!
 //! Other programs, such as curl or a benchmark, use it through the proxies. It writes events and
 //! node logs like a run, and an empty history. Nothing is checked.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_reports::record::{Event, Phase};
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Value};
 
+use super::batch::{Batch, Progress, listener};
+use super::pool::Aborted;
 use super::{Clock, Run, Surroundings, begin};
 use crate::store::GroupId;
 use crate::store::description::Description;
 use crate::store::{Endpoints, Topology};
 use crate::suite::plan::PlannedRun;
 
-/// The address of a node for clients, which is that of its proxy; or that of a process beside the nodes.
+/// The client address of a node, which is that of its proxy, or the address of a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Which node or process.
+    /// The name of the node or sidecar.
     pub name: String,
-    /// Its address.
+    /// The address to connect to.
     pub address: SocketAddr,
-    /// Whether it led when the cluster was ready.
-    pub leads: bool,
-    /// Command lines for a person, such as one that writes a key there.
-    pub to_try: Vec<String>,
+    /// Whether the node was the leader when the cluster became ready.
+    pub is_leader: bool,
+    /// Example commands for the user, such as one that writes a key.
+    pub examples: Vec<String>,
 }
 
-/// Starts the cluster of a run, says with `open` where it can be called as soon as it has a leader
-/// whom all follow, carries out the run's faults, and takes everything down when it is interrupted.
-///
-/// # Errors
-///
-/// When the cluster does not become ready, when a fault cannot be healed, and when files cannot be
-/// written.
-pub async fn stand(
+/// A callback that gets the endpoints when the cluster is ready.
+pub type OnReady<'a> = Box<dyn FnOnce(&[Endpoint]) + 'a>;
+
+impl Batch<'_> {
+    /// Starts the cluster of `plan`, injects its faults, and stops it at the first signal.
+    pub fn serve(
+        &self,
+        plan: &PlannedRun,
+        progress: Arc<dyn Progress>,
+        on_ready: OnReady<'_>,
+    ) -> Result<anyhow::Result<()>, Aborted> {
+        let (target, record) = self.targets.of(plan);
+        progress.run_begins(1, 1, plan, record);
+        let surroundings = Surroundings {
+            target: target.clone(),
+            processes: self.pool.worker().clone(),
+            directory: self.directory.run(&plan.name),
+            listener: listener(progress),
+            interrupt: self.pool.signals.interrupt.subscribe(),
+        };
+        self.pool.block_on(serve(plan, surroundings, on_ready))
+    }
+}
+
+/// Runs the cluster until it is interrupted. Fails if it does not become ready or a fault fails.
+pub(super) async fn serve(
     plan: &PlannedRun,
     surroundings: Surroundings,
-    open: impl FnOnce(&[Endpoint]),
+    on_ready: OnReady<'_>,
 ) -> anyhow::Result<()> {
     let (recording, started) = begin(plan, surroundings, Clock::start()).await?;
     let run = started?;
-    let result = run.until_interrupted(open).await;
+    let result = run.until_interrupted(on_ready).await;
     let stopped = run.cluster.stop().await;
     recording.finish().await?;
-    // Without nodes there is no data.
+    // This only saves space, and fails for a run without nodes.
     run.directory.shrink_data().ok();
     result.and(stopped)
 }
 
 impl Run<'_> {
-    async fn until_interrupted(&self, open: impl FnOnce(&[Endpoint])) -> anyhow::Result<()> {
+    async fn until_interrupted(&self, on_ready: OnReady<'_>) -> anyhow::Result<()> {
         let mut interrupt = self.interrupt.clone();
         tokio::select! {
             ready = self.ready() => ready?,
@@ -60,27 +81,28 @@ impl Run<'_> {
         }
         self.cluster.allow_unknown_clients();
         let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
-        let mut lanes = Vec::new();
+        let mut proxies = Vec::new();
         let mut endpoints = Vec::new();
         for node in NodeId::first(self.target.nodes()) {
             let lane = self.cluster.lane(node).await?;
-            let (address, leads) = (lane.addr(), leader == Some(node));
-            let to_try = self.to_try(node, address);
-            endpoints.push(Endpoint { name: node.to_string(), address, leads, to_try });
-            lanes.push(lane);
+            let (address, is_leader) = (lane.addr(), leader == Some(node));
+            let examples = self.examples(node, address);
+            endpoints.push(Endpoint { name: node.to_string(), address, is_leader, examples });
+            proxies.push(lane);
         }
         let (topology, description) = (self.cluster.topology(), self.target.description());
-        let listening = topology.beside.iter().filter(|(_, it)| description.listens(&it.name));
-        endpoints.extend(listening.map(|(process, it)| Endpoint {
-            name: it.to_string(),
+        let listening =
+            topology.beside.iter().filter(|(_, sidecar)| description.listens(&sidecar.name));
+        endpoints.extend(listening.map(|(process, sidecar)| Endpoint {
+            name: sidecar.to_string(),
             address: topology.nodes[process].client,
-            leads: false,
-            to_try: Vec::new(),
+            is_leader: false,
+            examples: Vec::new(),
         }));
         self.events.emit(Event::Phase(Phase::Load));
         let injection = self.inject();
-        open(&endpoints);
-        // Its sender lives as long as the command.
+        on_ready(&endpoints);
+        // The sender outlives this future.
         interrupt.wait_for(|stop| *stop).await.ok();
         self.events.emit(Event::Phase(Phase::Heal));
         let (faults, healed) = injection.finish().await;
@@ -88,22 +110,22 @@ impl Run<'_> {
         if let Some(failure) = faults.into_iter().find_map(|fault| fault.failure) {
             anyhow::bail!(failure);
         }
-        // Until here whoever called had a link.
-        drop(lanes);
+        // The proxies had to stay open until the faults were healed.
+        drop(proxies);
         Ok(())
     }
 
-    fn to_try(&self, node: NodeId, address: SocketAddr) -> Vec<String> {
-        // Through the proxy, like everybody.
+    fn examples(&self, node: NodeId, address: SocketAddr) -> Vec<String> {
+        // The examples must also go through the proxy.
         let nodes = BTreeMap::from([(node, Endpoints::at(address, address))]);
         let topology = self.cluster.topology();
-        let through =
+        let proxied =
             Topology { nodes, password: topology.password.clone(), ..Topology::default() };
         let line = |line: &Option<String>| {
-            let words = self.target.argv(line.as_ref()?, node, &through).ok()?;
-            let words: Vec<String> =
-                words.iter().map(|word| crate::results::secret::masked(word)).collect();
-            shlex::try_join(words.iter().map(String::as_str)).ok()
+            let argv = self.target.argv(line.as_ref()?, node, &proxied).ok()?;
+            let argv: Vec<String> =
+                argv.iter().map(|argument| crate::results::secret::masked(argument)).collect();
+            shlex::try_join(argv.iter().map(String::as_str)).ok()
         };
         let Description { console, driver, .. } = self.target.description();
         let driver = line(driver);
@@ -116,7 +138,7 @@ impl Run<'_> {
         let key = Key::new("k");
         let write = Op::Write { key: key.clone(), value: Value(7) };
         let read = Op::Read { key, consistency: Consistency::Linearizable };
-        let by_hand = [write, read].into_iter().filter_map(|op| client.as_curl(&op));
-        line(console).into_iter().chain(by_hand).chain(driver).collect()
+        let curl = [write, read].into_iter().filter_map(|op| client.as_curl(&op));
+        line(console).into_iter().chain(curl).chain(driver).collect()
     }
 }

@@ -1,102 +1,64 @@
-//! One planned run, carried out once in a folder of its own and judged.
-//!
-//! A suite carries out each of its runs once; whoever repeats a run, or searches for a smaller one,
-//! does it many times, several side by side. What several attempts must not share is the
-//! [`Processes`] they start: the ends of processes are told by node, and two clusters have the
-//! same nodes.
+//! A job executes one planned run in its own directory, judges it, and cleans up.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use anyhow::Context as _;
-use splitbrain_reports::record::{PartRecord, RunRecord, RunResult, TargetRecord};
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_reports::record::{RunRecord, RunResult, TargetRecord};
 use tokio::sync::watch;
 
 use super::evaluate::examine;
+use super::recording::Listener;
 use super::{Surroundings, conduct};
 use crate::results::compressed;
 use crate::results::directory::{RunDirectory, write};
-use crate::run::recording::Listener;
 use crate::store::Target;
 use crate::suite;
 use crate::suite::plan::PlannedRun;
-use crate::testbed::clock::micros;
 use crate::testbed::host::local::process::Processes;
 
-/// Where runs come from: what `plan.yaml` and the summary say of it.
-#[derive(Clone, Debug)]
-pub struct Origin {
-    /// SHA-256 of the suite's file, if there is one.
-    pub suite_sha256: Option<String>,
-    /// The seed of the plans.
-    pub seed: Seed,
-    /// The command line.
-    pub command: String,
-    /// When it began, RFC 3339.
-    pub started: String,
-    /// Which part of their suite they are, if it is shared between machines.
-    pub part: Option<PartRecord>,
-    /// The N of `run --repeat N`.
-    pub repeat: Option<u32>,
+/// A run that is ready for a worker of the pool.
+pub struct Job {
+    pub(super) plan: PlannedRun,
+    pub(super) target: Arc<Target>,
+    pub(super) target_record: TargetRecord,
+    pub(super) directory: RunDirectory,
+    /// The comment lines at the top of `plan.yaml`.
+    pub(super) header: Vec<String>,
+    pub(super) listener: Listener,
+    /// Whether to keep the nodes' data even if the run passes.
+    pub(super) keep_data: bool,
 }
 
-/// A run about to be carried out.
-pub struct Attempt {
-    /// What is to be done.
-    pub plan: PlannedRun,
-    /// On what.
-    pub target: Arc<Target>,
-    /// The same, for the record.
-    pub record: TargetRecord,
-    /// Where it leaves what it saw.
-    pub directory: RunDirectory,
-    /// Where it comes from.
-    pub origin: Origin,
-    /// Whether the nodes' data is kept even when the run met its expectation.
-    pub keep_data: bool,
-}
-
-impl Attempt {
-    /// Carries the run out and judges it. The second value is how long that took.
-    ///
-    /// # Errors
-    ///
-    /// When its folder cannot be written.
-    pub async fn carry_out(
+impl Job {
+    /// Executes and judges the run. Trouble with the cluster goes into the record; an error means
+    /// that the directory could not be written.
+    pub(super) async fn execute(
         self,
         processes: Arc<Processes>,
-        listener: Listener,
         interrupt: watch::Receiver<bool>,
-    ) -> anyhow::Result<(RunRecord, Micros)> {
-        let began = Instant::now();
-        let Attempt { plan, target, record, directory, origin, keep_data } = self;
-        directory
-            .create(0)
-            .with_context(|| format!("cannot make {}", directory.path().display()))?;
-        let text = suite::write(&plan.to_suite(&plan.name), &header(&record, &origin));
-        write(&directory.plan(), text)?;
+    ) -> anyhow::Result<RunRecord> {
+        let Job { plan, target, target_record, directory, header, listener, keep_data } = self;
+        let path = directory.path().display();
+        directory.create(0).with_context(|| format!("cannot create {path}"))?;
+        write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;
 
         let surroundings =
             Surroundings { target, processes, directory: directory.clone(), listener, interrupt };
         let traces = conduct(&plan, surroundings).await;
         let judged = directory.clone();
-        // The checkers compute; the runtime's threads are for those who wait.
+        // The checkers are CPU-bound and would stall the clients of other runs.
         let mut record =
-            tokio::task::spawn_blocking(move || examine(&plan, record, &judged, traces))
+            tokio::task::spawn_blocking(move || examine(&plan, target_record, &judged, traces))
                 .await
-                .with_context(|| {
-                    format!("the judgement of {} crashed", directory.path().display())
-                })?;
+                .with_context(|| format!("the judgement of {path} crashed"))?;
         if record.result == RunResult::Pass && !keep_data {
             directory.remove_data().context("cannot remove the nodes' data")?;
-            if let Some(stopped) = record.watch.as_mut().and_then(|it| it.stopped.as_mut()) {
-                // The record says what the folder holds.
-                stopped.frozen.clear();
+            if let Some(stop) = record.watch.as_mut().and_then(|watch| watch.stopped.as_mut()) {
+                // The frozen copies were removed with the data.
+                stop.frozen.clear();
             }
         } else {
-            // What cannot be made smaller is as good as evidence. Without nodes there is no data.
+            // This only saves space, and fails for a run without nodes.
             directory.shrink_data().ok();
         }
         // A run without nodes has no history.
@@ -107,17 +69,6 @@ impl Attempt {
                 compressed.context("cannot compress the history")?;
             }
         }
-        Ok((record, micros(began.elapsed())))
+        Ok(record)
     }
-}
-
-/// What stands above the plan of a run.
-fn header(target: &TargetRecord, origin: &Origin) -> [String; 4] {
-    let version = crate::VERSION;
-    [
-        format!("splitbrain {version}, seed {}, {}", origin.seed, origin.started),
-        format!("{} {}, binary {}", target.name, target.version, target.binary),
-        format!("made by: {}", origin.command),
-        "this file is a suite: splitbrain run plan.yaml does the same again".to_string(),
-    ]
 }

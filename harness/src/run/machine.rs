@@ -1,6 +1,4 @@
-//! What a run needs of this machine beside the programs of its target: a file system of ours under the data of
-//! its nodes, and a network for each node. `splitbrain run` asks before it starts anything, and
-//! `splitbrain validate` says it beforehand.
+//! Checks the kernel features that a run needs: FUSE for disk faults, and network namespaces.
 
 use std::sync::OnceLock;
 
@@ -9,9 +7,9 @@ use crate::store::description::{Description, Links};
 use crate::suite::plan::PlannedRun;
 use crate::testbed::host::local::namespace::{self, Namespace};
 
-/// What the machine does not allow a run on such a target; `None` if it allows everything.
+/// Returns the reason why this machine cannot execute `run`, if there is one.
 pub fn forbids(run: &PlannedRun, description: &Description) -> Option<SetupError> {
-    /// Tried once.
+    /// Creating a namespace is tried only once.
     static WHY: OnceLock<Option<String>> = OnceLock::new();
     if description.links == Links::Namespaces
         && let Some(why) = WHY.get_or_init(|| Some(Namespace::make().err()?.to_string()))

@@ -21,14 +21,16 @@ pub mod job;
 mod live_check;
 pub mod liveness;
 pub mod machine;
+pub mod pool;
 mod preflight;
+pub mod probe;
 pub mod recorder;
 pub mod recording;
 pub mod result;
 mod settle;
+pub mod signals;
 mod silent_nodes;
 mod starvation;
-pub mod trials;
 pub mod unproxied;
 
 use crate::results::space;

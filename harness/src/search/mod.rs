@@ -1,5 +1,31 @@
-//! Searches over plans: explore, shrink and replay.
+//! Commands that decide which plans to run from the results of earlier runs.
+//!
+//! [`explore`] searches for a plan that fails, [`shrink`] minimizes one, [`replay`] repeats a
+//! recorded run, and [`selftest`] measures how reliably the canaries are caught.
 
+mod checkpoint;
 pub mod explore;
 pub mod replay;
+pub mod selftest;
 pub mod shrink;
+
+use splitbrain_workloads::seed::Seed;
+
+use crate::config::usage::usage;
+use crate::store::spec::TargetKind;
+use crate::suite::plan::{self, PlannedRun};
+use crate::suite::{self};
+
+/// Serializes a plan as a suite with one run.
+fn to_yaml(plan: &PlannedRun) -> String {
+    suite::write(&plan.to_suite(&plan.name), &[])
+}
+
+/// Parses the output of [`to_yaml`]. `file` names the source in error messages.
+fn from_yaml(file: &str, yaml: &str, kinds: &[TargetKind]) -> anyhow::Result<PlannedRun> {
+    let suite = suite::parse(file, yaml, kinds)?;
+    // A serialized plan has its own seed and no random choices left.
+    let runs = plan::expand(&suite, kinds, Seed(0), None);
+    let runs = runs.map_err(|error| usage(format!("{file}: {error}")))?;
+    runs.into_iter().next().ok_or_else(|| usage(format!("{file}: a plan without a run")))
+}

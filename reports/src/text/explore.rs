@@ -1,4 +1,4 @@
-//! The text of `splitbrain explore`: a line for each run, and where the cluster has been.
+//! The text of `splitbrain explore`: a progress line for each run, and the final report.
 
 use std::collections::BTreeMap;
 
@@ -8,91 +8,90 @@ use super::{Style, next, page, table, theme, words};
 use crate::record::RunResult;
 use crate::units;
 
-/// One plan was run.
+/// One finished run of the search.
 #[derive(Clone, Copy, Debug)]
-pub struct Ventured<'a> {
-    /// Which one, from one.
+pub struct ExploreStep<'a> {
+    /// The number of the run, from one.
     pub number: u64,
-    /// Its faults, in a few words each.
+    /// A short description of its faults.
     pub faults: &'a str,
-    /// What came of it.
+    /// The result of the run.
     pub result: RunResult,
-    /// The reason.
+    /// The reason for the result.
     pub why: &'a str,
-    /// How many states it was the first to reach.
-    pub new: u64,
-    /// How many states were reached by now.
+    /// The number of states that no earlier run reached.
+    pub new_states: u64,
+    /// The number of states reached so far.
     pub states: u64,
-    /// How much of the budget is used up.
+    /// The time since the start of the search.
     pub elapsed: Micros,
 }
 
-/// `run  12  kill leader, partition isolate    PASS   +3 states, 41 in all  [ 81.0 s]`, and under it the
-/// reason if it did not pass.
-pub fn ventured(ventured: &Ventured<'_>, style: &Style) -> String {
+/// Renders a progress line, followed by the reason if the run did not pass.
+pub fn explore_step(step: &ExploreStep<'_>, style: &Style) -> String {
     let line = format!(
         "run {:>3}  {:48}  {:11}  +{:<3} of {:>4} states  [{:>7}]",
-        ventured.number,
-        table::shortened(ventured.faults, 48),
-        words::result(ventured.result),
-        ventured.new,
-        ventured.states,
-        units::duration(ventured.elapsed),
+        step.number,
+        table::shortened(step.faults, 48),
+        words::result(step.result),
+        step.new_states,
+        step.states,
+        units::duration(step.elapsed),
     );
     let mut lines = vec![line];
-    if ventured.result != RunResult::Pass {
-        lines.extend(table::wrapped("         ", ventured.why));
+    if step.result != RunResult::Pass {
+        lines.extend(table::wrapped("         ", step.why));
     }
     theme::finish(&lines, style).trim_end().to_string()
 }
 
-/// What a search through plans came to.
-#[derive(Clone, Copy, Debug)]
-pub struct Explored<'a> {
-    /// What was explored, as the command line named it.
-    pub target: &'a str,
-    /// The seed of all chance.
-    pub seed: &'a str,
-    /// Plans that were run and learned from.
+/// The result of a search.
+#[derive(Clone, Debug)]
+pub struct ExploreReport {
+    /// The name of the suite.
+    pub suite: String,
+    /// The seed of the search.
+    pub seed: String,
+    /// The number of completed runs.
     pub runs: u64,
-    /// Those of them that decided nothing.
+    /// The number of undecided runs among them.
     pub undecided: u64,
-    /// How long it all took.
+    /// The duration of the search, including earlier sessions.
     pub took: Micros,
-    /// How many states were reached.
+    /// The number of states reached.
     pub states: u64,
-    /// The run that was the last to reach a new one.
+    /// The last run that reached a new state.
     pub last_new: Option<u64>,
-    /// States by elections and roles, and how many there are of each.
-    pub by_roles: &'a BTreeMap<String, usize>,
-    /// The run that broke a promise: its number, why, and its folder.
-    pub found: Option<(u64, &'a str, &'a str)>,
-    /// Why the search could not go on.
-    pub trouble: Option<&'a str>,
-    /// The folder of the search.
-    pub folder: &'a str,
-    /// The exit code of the command, and that in words.
-    pub exit: (u8, &'a str),
+    /// The number of states for each combination of elections and roles.
+    pub by_roles: BTreeMap<String, usize>,
+    /// The number, reason and directory of the run that failed.
+    pub found: Option<(u64, String, String)>,
+    /// The error that stopped the search.
+    pub stopped_by: Option<String>,
+    /// The directory of the search.
+    pub directory: String,
+    /// The exit code and its reason.
+    pub exit: (u8, &'static str),
 }
 
-/// Groups of states that are printed; the diary has all.
+/// The maximum number of groups of states in the report.
 const GROUPS: usize = 16;
 
-/// The report of a search.
-pub fn explored(explored: &Explored<'_>, style: &Style) -> String {
-    let head = format!("{}, seed {}", explored.target, explored.seed);
+/// Renders the final report.
+pub fn explore(report: &ExploreReport, style: &Style) -> String {
+    let head = format!("{}, seed {}", report.suite, report.seed);
     let mut lines = table::wrapped("EXPLORE  ", &head);
     let effort = format!(
         "{} in {}, {} of them undecided",
-        units::counted(explored.runs, "run"),
-        units::duration(explored.took),
-        explored.undecided
+        units::counted(report.runs, "run"),
+        units::duration(report.took),
+        report.undecided
     );
     lines.extend(table::wrapped("  ", &effort));
-    let last = match explored.last_new {
+    let last = match report.last_new {
         Some(last) => format!(
             "{} reached, the last new one in run {last}",
-            units::counted(explored.states, "state")
+            units::counted(report.states, "state")
         ),
         None => "no state was reached".to_string(),
     };
@@ -101,7 +100,7 @@ pub fn explored(explored: &Explored<'_>, style: &Style) -> String {
         String::new(),
         "STATES  number of elections, and the roles of the nodes".to_string(),
     ]);
-    let mut groups: Vec<(&String, &usize)> = explored.by_roles.iter().collect();
+    let mut groups: Vec<(&String, &usize)> = report.by_roles.iter().collect();
     groups.sort_by_key(|(roles, count)| (std::cmp::Reverse(**count), (*roles).clone()));
     let rows: Vec<Vec<String>> = groups
         .iter()
@@ -116,7 +115,7 @@ pub fn explored(explored: &Explored<'_>, style: &Style) -> String {
         ));
     }
     lines.push(String::new());
-    match (explored.found, explored.trouble) {
+    match (&report.found, &report.stopped_by) {
         (Some((number, why, _)), _) => {
             lines.extend(table::wrapped("FOUND  ", &format!("run {number}: {why}")));
         }
@@ -124,16 +123,16 @@ pub fn explored(explored: &Explored<'_>, style: &Style) -> String {
         (None, None) => lines.push("FOUND  nothing".to_string()),
     }
     lines.extend([String::new(), "NEXT".to_string()]);
-    if let Some((_, _, path)) = explored.found {
+    if let Some((_, _, path)) = &report.found {
         let path = words::quoted(path);
         lines.extend(page::command("  see it        ", &format!("splitbrain check {path}")));
-        lines.extend(page::command("  how often     ", &format!("splitbrain repro {path} -n 50")));
+        lines.extend(page::command("  how often     ", &format!("splitbrain replay {path} -n 50")));
     }
     lines.extend(page::command(
         "  go on         ",
-        &format!("splitbrain explore --resume {}", words::quoted(explored.folder)),
+        &format!("splitbrain explore --resume {}", words::quoted(&report.directory)),
     ));
-    lines.extend(next::exit(explored.exit.0, explored.exit.1));
+    lines.extend(next::exit(report.exit.0, report.exit.1));
     theme::finish(&lines, style)
 }
 
@@ -148,34 +147,34 @@ mod tests {
             ("e1 - F L".to_string(), 12),
             ("e1 C F L".to_string(), 2),
         ]);
-        let printed = Explored {
-            target: "my-suite.yaml",
-            seed: "0x5eed",
+        let report = ExploreReport {
+            suite: "my-suite.yaml".into(),
+            seed: "0x5eed".into(),
             runs: 14,
             undecided: 1,
             took: Micros(184_000_000),
             states: 21,
             last_new: Some(13),
-            by_roles: &by_roles,
-            found: Some((14, "lost write", "runs/latest/attempts/0014/explored-0014")),
-            trouble: None,
-            folder: "runs/latest",
+            by_roles,
+            found: Some((14, "lost write".into(), "runs/latest/explored-0014".into())),
+            stopped_by: None,
+            directory: "runs/latest".into(),
             exit: (1, "a violation was proven"),
         };
-        let line = Ventured {
+        let line = ExploreStep {
             number: 14,
             faults: "kill leader, partition isolate, half-open follower, partition links",
             result: RunResult::Fail,
             why: "lost write",
-            new: 3,
+            new_states: 3,
             states: 21,
             elapsed: Micros(184_000_000),
         };
         let style = Style::default();
         insta::assert_snapshot!(format!(
             "{}\n\n{}",
-            ventured(&line, &style),
-            explored(&printed, &style)
+            explore_step(&line, &style),
+            explore(&report, &style)
         ));
     }
 }

@@ -31,7 +31,7 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
         if run.result != RunResult::Environment {
             lines.extend(page::command(
                 "  how often     ",
-                &format!("splitbrain repro {folder} -n 20"),
+                &format!("splitbrain replay {folder} -n 20"),
             ));
         }
         if run.verdict == Verdict::Fail {
@@ -54,7 +54,7 @@ const HASH_SHOWN: usize = 12;
 pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
     let SuiteRecord { command, seed, version, directory, took, .. } = suite;
     // Those that repeat a recorded run take its seed.
-    let repeats = ["repro", "replay", "shrink"].map(|name| format!("splitbrain {name} "));
+    let repeats = ["replay", "shrink"].map(|name| format!("splitbrain {name} "));
     let has_seed = command.contains("--seed") || repeats.iter().any(|it| command.starts_with(it));
     let seeded = if has_seed { String::new() } else { format!(" --seed {seed}") };
     let hash = suite.suite_sha256.as_ref().and_then(|hash| hash.get(..HASH_SHOWN));

@@ -137,7 +137,7 @@ mod tests {
         for repeats in 0..30 {
             for directory in ["runs/", "My Projects/", "it's/"] {
                 let path = words::quoted(&format!("{}run", directory.repeat(repeats)));
-                let whole = format!("splitbrain repro {path} -n 20");
+                let whole = format!("splitbrain replay {path} -n 20");
                 let lines = of_width(Some(60), || command("  again  ", &whole));
                 assert!(lines.iter().all(|line| length(line) <= 60), "{lines:#?}");
                 // A shell removes a backslash with its newline, but not between single quotes.

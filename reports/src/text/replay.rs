@@ -1,4 +1,4 @@
-//! The section REPLAY: how a run that was run again compares with the recorded one.
+//! The section REPLAY, which compares a replay with the recorded run.
 
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
@@ -11,40 +11,39 @@ use crate::units;
 /// A run and its replay.
 #[derive(Clone, Debug)]
 pub struct Replay<'a> {
-    /// The folder of the recorded run, as the command line named it.
+    /// The directory of the recorded run.
     pub of: &'a str,
-    /// Whether nodes and times were those of the recorded run, instead of its plan.
+    /// Whether the faults hit the recorded nodes, instead of following roles.
     pub by_name: bool,
-    /// What came of the recorded run, where its summary is still there.
+    /// The recorded run, if its summary still exists.
     pub then: Option<&'a RunRecord>,
-    /// What came of the replay.
+    /// The replay.
     pub now: &'a RunRecord,
-    /// Every fault of the replay: what it was called then, what became of it then and now.
+    /// The faults of the replay.
     pub faults: Vec<ReplayedFault>,
-    /// What was not done as it was, one line each.
+    /// One line for each difference from the recorded run.
     pub notes: &'a [String],
 }
 
-/// One fault, twice.
+/// A fault with its timing in both runs.
 #[derive(Clone, Debug)]
 pub struct ReplayedFault {
-    /// Its number in the replay.
+    /// The number of the fault in the replay.
     pub id: FaultId,
-    /// Its kind.
+    /// The kind of fault.
     pub kind: String,
-    /// Whether it began when its condition held, so that it has no time to keep.
+    /// Whether the fault waits for a condition, so that its start times are not comparable.
     pub on_condition: bool,
-    /// What became of it then.
+    /// The timing and victims in the recorded run.
     pub then: Lived,
-    /// What became of it now.
+    /// The timing and victims in the replay.
     pub now: Lived,
 }
 
-/// The section, which stands above the report of the replay.
+/// Renders the section, which is printed above the report of the replay.
 pub fn replay(replay: &Replay<'_>, style: &Style) -> String {
-    let how = if replay.by_name { "by name" } else { "by role" };
-    let mut lines = Vec::new();
-    lines.extend(table::wrapped("REPLAY  ", &format!("of {}, {how}", replay.of)));
+    let mut lines =
+        table::wrapped("REPLAY  ", &format!("of {}, {}", replay.of, mode(replay.by_name)));
     let mut row = |name: &str, text: String| {
         lines.extend(table::wrapped(&format!("  {name:8}  "), &text));
     };
@@ -61,6 +60,11 @@ pub fn replay(replay: &Replay<'_>, style: &Style) -> String {
     }
     lines.extend(replay.notes.iter().flat_map(|note| table::wrapped("  note: ", note)));
     theme::finish(&lines, style)
+}
+
+/// Names the way in which the victims were chosen.
+pub(super) fn mode(by_name: bool) -> &'static str {
+    if by_name { "by name" } else { "by role" }
 }
 
 fn binary(then: Option<&TargetRecord>, now: &TargetRecord) -> String {
@@ -86,7 +90,7 @@ fn found(then: Option<&RunRecord>, now: &RunRecord) -> String {
     format!("{} ({}) now, {then} then", words::finding(now), words::result(now.result))
 }
 
-/// Faults by the moment at which they began; those that did not are left out.
+/// Returns the faults that began, in the order in which they did.
 fn begun(
     faults: &[ReplayedFault],
     when: impl Fn(&ReplayedFault) -> &Lived,
@@ -109,38 +113,38 @@ fn order(faults: &[ReplayedFault]) -> String {
     }
 }
 
-fn off(fault: &ReplayedFault) -> Option<Micros> {
+fn offset(fault: &ReplayedFault) -> Option<Micros> {
     Some(Micros(fault.now.requested?.0.abs_diff(fault.then.requested?.0)))
 }
 
 fn times(faults: &[ReplayedFault]) -> String {
     let (on_condition, timed): (Vec<&ReplayedFault>, Vec<_>) =
         faults.iter().partition(|fault| fault.on_condition);
-    let mut offs: Vec<(Micros, FaultId)> =
-        timed.iter().filter_map(|fault| Some((off(fault)?, fault.id))).collect();
-    offs.sort();
+    let mut offsets: Vec<(Micros, FaultId)> =
+        timed.iter().filter_map(|fault| Some((offset(fault)?, fault.id))).collect();
+    offsets.sort();
     let waited = match on_condition.len() as u64 {
         0 => String::new(),
         count => format!("; {} waited for a condition instead", units::counted(count, "fault")),
     };
-    let Some((most, worst)) = offs.last() else {
+    let Some((most, worst)) = offsets.last() else {
         return format!("no fault with a time began both times{waited}");
     };
-    let on_time = offs.iter().filter(|(off, _)| *off <= ON_TIME).count() as u64;
+    let on_time = offsets.iter().filter(|(offset, _)| *offset <= ON_TIME).count() as u64;
     format!(
         "{} of {} began within {} of the recorded times; median difference {}, largest {} (fault \
          {}){waited}",
         units::count(on_time),
-        units::counted(offs.len() as u64, "fault"),
+        units::counted(offsets.len() as u64, "fault"),
         units::duration(ON_TIME),
-        units::duration(offs[offs.len() / 2].0),
+        units::duration(offsets[offsets.len() / 2].0),
         units::duration(*most),
         worst.0
     )
 }
 
 fn victims(faults: &[ReplayedFault]) -> String {
-    let both: Vec<&ReplayedFault> = faults.iter().filter(|fault| off(fault).is_some()).collect();
+    let both: Vec<&ReplayedFault> = faults.iter().filter(|fault| offset(fault).is_some()).collect();
     let same = both.iter().filter(|fault| fault.then.victims == fault.now.victims).count() as u64;
     format!("the same in {} of {}", units::count(same), units::counted(both.len() as u64, "fault"))
 }
@@ -156,7 +160,7 @@ fn fault(fault: &ReplayedFault) -> Vec<String> {
         fault.kind.clone(),
         moment(fault.then.requested),
         moment(fault.now.requested),
-        off(fault).map_or("-".to_string(), units::duration),
+        offset(fault).map_or("-".to_string(), units::duration),
         nodes(&fault.then.victims),
         nodes(&fault.now.victims),
     ]

@@ -1,4 +1,4 @@
-//! The text of `splitbrain selftest`: how often each store that is broken on purpose was caught.
+//! The text of `splitbrain selftest`: how often each canary was caught.
 
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -7,39 +7,39 @@ use super::{Style, next, table, theme};
 use crate::measure::rate::{self, Share};
 use crate::units;
 
-/// A store that is broken on purpose, run many times beside a whole one.
+/// The results of many runs of a canary and of its control.
 #[derive(Clone, Debug)]
-pub struct Broken {
-    /// The name of its run in the suite.
+pub struct CanaryResult {
+    /// The name of the canary.
     pub name: String,
-    /// What must be found.
+    /// The anomaly that the canary must show.
     pub expected: AnomalyKind,
-    /// In how many of the decided runs it was found.
+    /// The share of the decided runs that showed it.
     pub caught: Share,
-    /// How many runs decided nothing.
+    /// The number of undecided runs.
     pub undecided: u64,
-    /// When the first anomaly of each caught run began, from the start of the load.
-    pub after: Vec<Micros>,
-    /// In how many runs the whole store was accused.
-    pub accused: Share,
+    /// For each run that showed it, the time from the start of the load to the first anomaly.
+    pub first_anomalies: Vec<Micros>,
+    /// The share of the control's runs that failed.
+    pub false_alarms: Share,
 }
 
-/// What a selftest came to for one broken store.
+/// The statistical power of the harness for one canary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Power {
-    /// Caught often enough, and the whole store was never accused.
+    /// The canary was caught often enough, and its control never failed.
     Enough,
-    /// Not caught often enough, or the whole store was accused.
+    /// The canary was missed too often, or its control failed.
     TooLittle,
-    /// No run decided anything.
+    /// The canary or its control has no decided run.
     Unknown,
 }
 
-impl Broken {
-    /// Holds the rate against the least that is asked for, in percent.
-    pub fn power(&self, at_least: u64) -> Power {
-        let caught_enough = self.caught.hits * 100 >= at_least * self.caught.of;
-        match (self.accused.hits, self.caught.of, self.accused.of) {
+impl CanaryResult {
+    /// Compares the detection rate with the required one.
+    pub fn power(&self, min_percent: u64) -> Power {
+        let caught_enough = self.caught.hits * 100 >= min_percent * self.caught.of;
+        match (self.false_alarms.hits, self.caught.of, self.false_alarms.of) {
             (1.., _, _) => Power::TooLittle,
             (0, 1.., _) if !caught_enough => Power::TooLittle,
             (0, 0, _) | (0, _, 0) => Power::Unknown,
@@ -48,31 +48,31 @@ impl Broken {
     }
 }
 
-/// All of them.
+/// The results of all canaries.
 #[derive(Clone, Copy, Debug)]
 pub struct Selftest<'a> {
-    /// How many runs of each were asked for.
-    pub asked: u64,
-    /// How many were at work at a time.
-    pub at_a_time: u64,
-    /// The least share of runs that must catch a broken store, in percent.
-    pub at_least: u64,
-    /// What came of each.
-    pub stores: &'a [Broken],
-    /// The exit code, and why.
+    /// The number of runs requested for each canary.
+    pub runs: u64,
+    /// The number of clusters that ran in parallel.
+    pub jobs: u64,
+    /// The required detection rate.
+    pub min_percent: u64,
+    /// The result of each canary.
+    pub canaries: &'a [CanaryResult],
+    /// The exit code and its reason.
     pub exit: (u8, &'a str),
 }
 
-/// The table, and what is wrong in it.
+/// Renders the table of detection rates.
 pub fn selftest(selftest: &Selftest<'_>, style: &Style) -> String {
-    let Selftest { asked, at_a_time, at_least, stores, exit } = selftest;
-    let stores_counted = units::counted(stores.len() as u64, "weakened store");
-    let runs = units::counted(*asked, "run");
+    let Selftest { runs, jobs, min_percent, canaries, exit } = selftest;
+    let stores = units::counted(canaries.len() as u64, "weakened store");
+    let runs = units::counted(*runs, "run");
     let head = format!(
-        "{stores_counted}, {runs} of each, {at_a_time} at a time; at least {at_least} % must catch it"
+        "{stores}, {runs} of each, {jobs} at a time; at least {min_percent} % must catch it"
     );
     let mut lines = table::wrapped("SELFTEST  ", &head);
-    let rows: Vec<Vec<String>> = stores.iter().map(|broken| row(broken, *at_least)).collect();
+    let rows: Vec<Vec<String>> = canaries.iter().map(|canary| row(canary, *min_percent)).collect();
     let header = ["store", "expected", "caught", "95 % interval", "after", "accused", ""];
     lines.push(String::new());
     lines.extend(table::blank(&header, &rows, &[2, 3, 4, 5], 0));
@@ -85,23 +85,23 @@ pub fn selftest(selftest: &Selftest<'_>, style: &Style) -> String {
     theme::finish(&lines, style)
 }
 
-fn row(broken: &Broken, at_least: u64) -> Vec<String> {
-    let (low, high) = broken.caught.interval();
-    let after = rate::median(broken.after.clone());
-    let word = match (broken.power(at_least), broken.undecided) {
-        (Power::TooLittle, _) if broken.accused.hits > 0 => "WRONG".to_string(),
+fn row(canary: &CanaryResult, min_percent: u64) -> Vec<String> {
+    let (low, high) = canary.caught.interval();
+    let after = rate::median(canary.first_anomalies.clone());
+    let word = match (canary.power(min_percent), canary.undecided) {
+        (Power::TooLittle, _) if canary.false_alarms.hits > 0 => "WRONG".to_string(),
         (Power::TooLittle, _) => "MISSED".to_string(),
         (Power::Unknown, _) => "NOT DECIDED".to_string(),
         (Power::Enough, 0) => String::new(),
         (Power::Enough, undecided) => format!("{undecided} not decided"),
     };
     vec![
-        broken.name.clone(),
-        broken.expected.to_string(),
-        format!("{} of {}", broken.caught.hits, broken.caught.of),
+        canary.name.clone(),
+        canary.expected.to_string(),
+        format!("{} of {}", canary.caught.hits, canary.caught.of),
         format!("{:.0}-{:.0} %", low * 100.0, high * 100.0),
         after.map_or("-".to_string(), units::duration),
-        format!("{} of {}", broken.accused.hits, broken.accused.of),
+        format!("{} of {}", canary.false_alarms.hits, canary.false_alarms.of),
         word,
     ]
 }
@@ -110,35 +110,35 @@ fn row(broken: &Broken, at_least: u64) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn broken(name: &str, caught: (u64, u64), accused: (u64, u64), undecided: u64) -> Broken {
-        Broken {
+    fn canary(name: &str, caught: (u64, u64), accused: (u64, u64), undecided: u64) -> CanaryResult {
+        CanaryResult {
             name: name.to_string(),
             expected: AnomalyKind::LostWrite,
             caught: Share { hits: caught.0, of: caught.1 },
             undecided,
-            after: (1..=caught.0).map(|n| Micros(n * 700_000)).collect(),
-            accused: Share { hits: accused.0, of: accused.1 },
+            first_anomalies: (1..=caught.0).map(|n| Micros(n * 700_000)).collect(),
+            false_alarms: Share { hits: accused.0, of: accused.1 },
         }
     }
 
     #[test]
     fn the_rates_stand_in_a_table_with_what_is_wrong_behind_them() {
-        let stores = [
-            broken("acknowledge-before-replication", (20, 20), (0, 1), 0),
-            broken("elect-by-half", (19, 20), (0, 1), 0),
-            broken("accept-lower-epoch", (9, 20), (0, 1), 0),
-            broken("redis-sentinel", (20, 20), (1, 1), 0),
-            broken("mysql-async", (17, 17), (0, 1), 3),
-            broken("vote-twice", (0, 0), (0, 1), 20),
+        let canaries = [
+            canary("acknowledge-before-replication", (20, 20), (0, 1), 0),
+            canary("elect-by-half", (19, 20), (0, 1), 0),
+            canary("accept-lower-epoch", (9, 20), (0, 1), 0),
+            canary("redis-sentinel", (20, 20), (1, 1), 0),
+            canary("mysql-async", (17, 17), (0, 1), 3),
+            canary("vote-twice", (0, 0), (0, 1), 20),
         ];
         let exit = (1, "a violation was proven, a gate failed, or a canary was not caught");
-        let printed = Selftest { asked: 20, at_a_time: 2, at_least: 90, stores: &stores, exit };
-        insta::assert_snapshot!(selftest(&printed, &Style::default()));
+        let report = Selftest { runs: 20, jobs: 2, min_percent: 90, canaries: &canaries, exit };
+        insta::assert_snapshot!(selftest(&report, &Style::default()));
     }
 
     #[test]
-    fn a_store_that_is_caught_seldom_or_a_whole_one_that_is_accused_is_too_little() {
-        let power = |caught, accused| broken("x", caught, accused, 0).power(90);
+    fn a_low_detection_rate_or_a_failed_control_is_too_little_power() {
+        let power = |caught, accused| canary("x", caught, accused, 0).power(90);
         assert_eq!(power((18, 20), (0, 1)), Power::Enough);
         assert_eq!(power((17, 20), (0, 1)), Power::TooLittle);
         assert_eq!(power((20, 20), (1, 1)), Power::TooLittle);

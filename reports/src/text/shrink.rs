@@ -1,4 +1,4 @@
-//! The text of `splitbrain shrink`: a line for each plan that was tried, and what is left.
+//! The text of `splitbrain shrink`: a progress line for each plan, and the final report.
 
 use splitbrain_workloads::history::Micros;
 
@@ -7,99 +7,98 @@ use crate::measure::rate::Share;
 use crate::record::Symptom;
 use crate::units;
 
-/// One plan was tried.
+/// One tested candidate.
 #[derive(Clone, Copy, Debug)]
-pub struct Tried<'a> {
-    /// Which one, from one.
+pub struct ShrinkStep<'a> {
+    /// The number of the step, from one.
     pub number: u64,
-    /// What is smaller in it.
-    pub what: &'a str,
-    /// Whether it is believed to fail; `None` when that was not decided.
+    /// A short description of the reduction.
+    pub change: &'a str,
+    /// Whether the candidate fails; `None` if the test did not decide.
     pub fails: Option<bool>,
-    /// Its runs that decided, and those of them that failed.
-    pub share: Share,
-    /// How much of the budget is used up.
+    /// The failures among its decided runs.
+    pub failures: Share,
+    /// The time since the start of the search.
     pub elapsed: Micros,
-    /// The smallest plan that is known to fail now, in a few words.
+    /// A short description of the smallest failing plan so far.
     pub best: &'a str,
 }
 
-/// `step  4  fault 7                fails      1 of 1   [ 61.2 s]  left: 1 fault, 3 s, 10 clients`.
-pub fn tried(tried: &Tried<'_>, style: &Style) -> String {
-    let verdict = match tried.fails {
+/// Renders a progress line: `step  4  fault 7  fails  1 of 1  [ 61.2 s]  left: 1 fault, 3s, ...`.
+pub fn shrink_step(step: &ShrinkStep<'_>, style: &Style) -> String {
+    let verdict = match step.fails {
         Some(true) => "fails",
         Some(false) => "holds",
         None => "not decided",
     };
     let line = format!(
         "step {:>2}  {:28}  {verdict:11}  {} of {}  [{:>7}]  left: {}",
-        tried.number,
-        table::shortened(tried.what, 28),
-        tried.share.hits,
-        tried.share.of,
-        units::duration(tried.elapsed),
-        tried.best
+        step.number,
+        table::shortened(step.change, 28),
+        step.failures.hits,
+        step.failures.of,
+        units::duration(step.elapsed),
+        step.best
     );
     theme::finish(&[line], style).trim_end().to_string()
 }
 
-/// What a search for a smaller plan came to.
-#[derive(Clone, Copy, Debug)]
-pub struct Shrunk<'a> {
-    /// The folder of the recorded run, as the command line named it.
-    pub of: &'a str,
-    /// What its failure is recognized by.
-    pub symptom: &'a Symptom,
-    /// How the search ended, such as "nothing smaller fails".
-    pub ended: &'a str,
-    /// Plans that were tried.
+/// The result of a search.
+#[derive(Clone, Debug)]
+pub struct ShrinkReport {
+    /// The directory of the recorded run.
+    pub recorded: String,
+    /// The failure that the smaller plans had to reproduce.
+    pub symptom: Symptom,
+    /// The reason why the search ended.
+    pub ended: &'static str,
+    /// The number of candidates tested.
     pub steps: u64,
-    /// Runs that took.
+    /// The number of runs.
     pub runs: u64,
-    /// How long it all took.
+    /// The duration of the search.
     pub took: Micros,
-    /// What there was and what is left: name, before, after.
-    pub parts: &'a [(&'a str, String, String)],
-    /// The faults left, one line each.
-    pub faults: &'a [String],
-    /// How often the recorded plan failed.
+    /// The name of each dimension of the plan, with its value before and after.
+    pub dimensions: Vec<(&'static str, String, String)>,
+    /// The remaining faults, one line each.
+    pub faults: Vec<String>,
+    /// The failure rate of the recorded plan.
     pub before: Share,
-    /// How often the smallest one does.
+    /// The failure rate of the smallest plan.
     pub after: Share,
-    /// The suite that holds it, as the command line would name it.
-    pub file: &'a str,
-    /// The folder of a run of it that failed.
-    pub failed: Option<&'a str>,
-    /// The exit code of the command.
-    pub exit_code: u8,
-    /// The exit code in words.
-    pub exit_reason: &'a str,
+    /// The path of the suite with the smallest plan.
+    pub file: String,
+    /// The directory of a failed run of the smallest plan.
+    pub example: Option<String>,
+    /// The exit code and its reason.
+    pub exit: (u8, String),
 }
 
-/// The report of a search.
-pub fn shrunk(shrunk: &Shrunk<'_>, style: &Style) -> String {
-    let mut lines = table::wrapped("SHRINK  ", &format!("{} in {}", shrunk.symptom, shrunk.of));
+/// Renders the final report.
+pub fn shrink(report: &ShrinkReport, style: &Style) -> String {
+    let mut lines =
+        table::wrapped("SHRINK  ", &format!("{} in {}", report.symptom, report.recorded));
     let effort = format!(
         "{} after {}, {} and {}",
-        shrunk.ended,
-        units::counted(shrunk.steps, "step"),
-        units::counted(shrunk.runs, "run"),
-        units::duration(shrunk.took)
+        report.ended,
+        units::counted(report.steps, "step"),
+        units::counted(report.runs, "run"),
+        units::duration(report.took)
     );
     lines.extend(table::wrapped("  ", &effort));
     lines.push(String::new());
-    let rows: Vec<Vec<String>> = shrunk
-        .parts
+    let rows: Vec<Vec<String>> = report
+        .dimensions
         .iter()
         .map(|(name, before, after)| {
             let less = if before == after { "as before".to_string() } else { after.clone() };
             vec![name.to_string(), before.clone(), less]
         })
-        .chain([vec!["failed".to_string(), shrunk.before.to_string(), shrunk.after.to_string()]])
+        .chain([vec!["failed".to_string(), report.before.to_string(), report.after.to_string()]])
         .collect();
     lines.extend(table::blank(&["", "recorded", "left"], &rows, &[], 1));
     lines.push(String::new());
-    match shrunk.faults {
+    match &report.faults[..] {
         [] => lines.push("FAULTS LEFT  none: it fails without any fault".to_string()),
         faults => {
             lines.push("FAULTS LEFT".to_string());
@@ -109,15 +108,17 @@ pub fn shrunk(shrunk: &Shrunk<'_>, style: &Style) -> String {
     lines.extend([String::new(), "NEXT".to_string()]);
     lines.extend(page::command(
         "  run it        ",
-        &format!("splitbrain run {}", words::quoted(shrunk.file)),
+        &format!("splitbrain run {}", words::quoted(&report.file)),
     ));
-    if let Some(failed) = shrunk.failed {
+    if let Some(failed) = &report.example {
         let failed = words::quoted(failed);
         lines.extend(page::command("  see it fail   ", &format!("splitbrain check {failed}")));
-        lines
-            .extend(page::command("  how often     ", &format!("splitbrain repro {failed} -n 50")));
+        lines.extend(page::command(
+            "  how often     ",
+            &format!("splitbrain replay {failed} -n 50"),
+        ));
     }
-    lines.extend(next::exit(shrunk.exit_code, shrunk.exit_reason));
+    lines.extend(next::exit(report.exit.0, &report.exit.1));
     theme::finish(&lines, style)
 }
 
@@ -136,34 +137,33 @@ mod tests {
             part("clients", "10", "3"),
             part("workload", "set, 100 000 elements", "set, 100 000 elements"),
         ];
-        let printed = Shrunk {
-            of: "runs/latest/noisy",
-            symptom: &Symptom::Anomaly(AnomalyKind::LostWrite),
+        let report = ShrinkReport {
+            recorded: "runs/latest/noisy".into(),
+            symptom: Symptom::Anomaly(AnomalyKind::LostWrite),
             ended: "nothing smaller fails as often",
             steps: 14,
             runs: 23,
             took: Micros(184_000_000),
-            parts: &parts,
-            faults: &["at 1s  partition leader alone, for 2s".to_string()],
+            dimensions: parts.to_vec(),
+            faults: vec!["at 1s  partition leader alone, for 2s".to_string()],
             before: Share { hits: 3, of: 3 },
             after: Share { hits: 9, of: 10 },
-            file: "runs/20261121-095148-noisy-shrink/shrunk.yaml",
-            failed: Some("runs/20261121-095148-noisy-shrink/attempts/result-3"),
-            exit_code: 0,
-            exit_reason: "a smaller plan fails, too",
+            file: "runs/20261121-095148-noisy-shrink/shrunk.yaml".into(),
+            example: Some("runs/20261121-095148-noisy-shrink/attempts/result-3".into()),
+            exit: (0, "a smaller plan fails, too".into()),
         };
-        insta::assert_snapshot!(shrunk(&printed, &Style::default()));
-        let step = |fails, what| Tried {
+        insta::assert_snapshot!(shrink(&report, &Style::default()));
+        let step = |fails, change| ShrinkStep {
             number: 4,
-            what,
+            change,
             fails,
-            share: Share { hits: 0, of: 2 },
+            failures: Share { hits: 0, of: 2 },
             elapsed: Micros(61_200_000),
             best: "4 faults, 9s, 10 clients",
         };
         let lines = [
-            tried(&step(Some(false), "faults 1 2 3 4 5 6 7 8 9 10 11 12"), &Style::default()),
-            tried(&step(None, "load 2.5s"), &Style::default()),
+            shrink_step(&step(Some(false), "faults 1 2 3 4 5 6 7 8 9 10 11 12"), &Style::default()),
+            shrink_step(&step(None, "load 2.5s"), &Style::default()),
         ];
         insta::assert_snapshot!(lines.join("\n"));
     }

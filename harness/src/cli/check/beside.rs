@@ -12,7 +12,8 @@ use splitbrain_workloads::import::ParsedHistory;
 use splitbrain_workloads::import::jepsen_edn::{self, ExportSummary};
 use splitbrain_workloads::judge::witness::{NoWitness, Witness};
 
-use crate::cli::{CheckArgs, Failure};
+use super::Args;
+use crate::cli::Failure;
 
 /// The one format that histories are written in for others.
 const JEPSEN_EDN: &str = "jepsen-edn";
@@ -27,7 +28,7 @@ pub(super) struct Written {
 }
 
 /// Writes what the arguments ask for.
-pub(super) fn write(recording: &ParsedHistory, args: &CheckArgs) -> Result<Written, Failure> {
+pub(super) fn write(recording: &ParsedHistory, args: &Args) -> Result<Written, Failure> {
     let mut written = Written::default();
     if let Some(path) = &args.witness {
         witness(recording, path, &mut written)?;

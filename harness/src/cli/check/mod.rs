@@ -10,7 +10,7 @@ mod source;
 mod waiting;
 
 use std::mem::ManuallyDrop;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::builder::PossibleValuesParser;
@@ -21,6 +21,7 @@ use splitbrain_reports::text::{self, Checked, Modelled};
 use splitbrain_workloads::checker::consistency::LevelSummary;
 use splitbrain_workloads::checker::recheck::brute_force;
 use splitbrain_workloads::history::History;
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::import::{Format, ParsedFile, ReadOptions, Remark};
 use splitbrain_workloads::import::{ModelName, ParsedHistory};
 use splitbrain_workloads::judge::{self, Assessment, Conclusion, JudgedFile, Options, judge};
@@ -30,10 +31,50 @@ use beside::Written;
 pub(super) use meanings::Meanings;
 use source::Source;
 
-use super::{CheckArgs, Ended, Failure, print, report, say, style};
+use super::style::StyleArgs;
+use super::{CommandResult, Failure, eprint, print, style};
 use crate::config::units::Time;
 use crate::results::directory::SuiteDirectory;
 use crate::run::evaluate::second_opinion;
+
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// A history file, or the directory of a run, of a suite or of a Jepsen test; if several are given,
+    /// each gets one line
+    #[arg(value_name = "HISTORY|RUN", required = true)]
+    paths: Vec<PathBuf>,
+    /// Format of the history; `auto` recognizes it by its first lines
+    #[arg(long, default_value = "auto", value_parser = formats(), help_heading = "History")]
+    format: String,
+    /// Kind of object that the history is about; `auto` recognizes it by the operations
+    #[arg(long, default_value = "auto", value_parser = models(), help_heading = "History")]
+    model: String,
+    /// Initial value, such as 0, nil, x=0,y=1 or held, or the total of a bank; by default that of the
+    /// tool that wrote the history
+    #[arg(long, value_name = "VALUE", help_heading = "History")]
+    initial: Option<String>,
+    /// Check this level of consistency instead of the strongest, such as snapshot-isolation;
+    /// `splitbrain list levels` prints all of them
+    #[arg(long, value_name = "LEVEL", help_heading = "History")]
+    consistency: Option<Level>,
+    /// Time limit for each history that has to be searched; what is known by then is the result
+    #[arg(long, value_name = "TIME", default_value = "1m")]
+    budget: Time,
+    #[command(flatten)]
+    meanings: Meanings,
+    /// If the history passes, write the proof to FILE: an order of the operations that explains
+    /// every answer
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    witness: Option<PathBuf>,
+    /// Write the history to FILE for another tool; FORMAT must be jepsen-edn
+    #[arg(long, value_names = ["FORMAT", "FILE"], num_args = 2, help_heading = "Output")]
+    export: Option<Vec<String>>,
+    /// Print on stderr how long reading and checking took
+    #[arg(long, help_heading = "Output")]
+    timing: bool,
+    #[command(flatten)]
+    style: StyleArgs,
+}
 
 /// What no format and no model is called: to find out.
 const AUTO: &str = "auto";
@@ -50,7 +91,7 @@ pub(super) fn models() -> PossibleValuesParser {
     PossibleValuesParser::new([AUTO].into_iter().chain(ours).chain(theirs))
 }
 
-pub(super) fn main(args: &CheckArgs) -> Ended {
+pub(super) fn main(args: &Args) -> CommandResult {
     let [path] = args.paths.as_slice() else {
         of_one_alone(args)?;
         return several(args);
@@ -70,7 +111,7 @@ pub(super) fn main(args: &CheckArgs) -> Ended {
 }
 
 /// What is about one history is no switch for several.
-fn of_one_alone(args: &CheckArgs) -> Result<(), Failure> {
+fn of_one_alone(args: &Args) -> Result<(), Failure> {
     let switches = [("--witness", args.witness.is_some()), ("--export", args.export.is_some())];
     match switches.into_iter().find(|(_, is_given)| *is_given) {
         None => Ok(()),
@@ -80,7 +121,7 @@ fn of_one_alone(args: &CheckArgs) -> Result<(), Failure> {
     }
 }
 
-fn one(source: &Source, args: &CheckArgs) -> Ended {
+fn one(source: &Source, args: &Args) -> CommandResult {
     let mut took = Took::new(args);
     // The program is about to end, which frees millions of operations at once.
     let judged = ManuallyDrop::new(judged(source, args, &mut took)?);
@@ -112,7 +153,7 @@ fn one(source: &Source, args: &CheckArgs) -> Ended {
                 exit_code: code as u8,
                 exit_reason: reason(code),
             };
-            print(&text::modelled(&report, &style::stdout(args.drawing)));
+            print(&text::modelled(&report, &style::stdout(args.style)));
             Ok(code)
         }
     }
@@ -134,7 +175,7 @@ fn labelled(remark: &Remark) -> Option<(&'static str, String)> {
 }
 
 /// Reads and judges a file as the arguments say.
-fn judged(source: &Source, args: &CheckArgs, took: &mut Took) -> Result<JudgedFile, Failure> {
+fn judged(source: &Source, args: &Args, took: &mut Took) -> Result<JudgedFile, Failure> {
     let reading = reading(args);
     let opened = took.reading(|| source.read(&reading))?;
     let mut again = |reading: &ReadOptions| source.read_again(reading);
@@ -142,7 +183,7 @@ fn judged(source: &Source, args: &CheckArgs, took: &mut Took) -> Result<JudgedFi
     judged.map_err(|error| source.refused(&error))
 }
 
-fn reading(args: &CheckArgs) -> ReadOptions {
+fn reading(args: &Args) -> ReadOptions {
     ReadOptions {
         format: Format::ALL.into_iter().find(|format| format.name() == args.format),
         model: args.model.parse().ok(),
@@ -159,13 +200,13 @@ fn reading(args: &CheckArgs) -> ReadOptions {
 /// Prints what the checkers of a workload say.
 fn told(
     path: &Path,
-    args: &CheckArgs,
+    args: &Args,
     history: &History,
     judgements: &[Judgement],
     levels: Option<&LevelSummary>,
     foreign: Option<&str>,
     written: &Written,
-) -> Ended {
+) -> CommandResult {
     let code = code(overall(judgements));
     let shown = shown(judgements, None);
     let recheck = shown.filter(is_small).map(|shown| second_opinion(history, shown, None));
@@ -198,7 +239,7 @@ fn told(
             exit_code: code as u8,
             exit_reason: &exit_reason,
         },
-        &style::stdout(args.drawing),
+        &style::stdout(args.style),
     );
     print(&text);
     Ok(code)
@@ -212,7 +253,7 @@ fn is_small(shown: &Shown<'_>) -> bool {
 }
 
 /// One line for each history, and the worst code of all.
-fn several(args: &CheckArgs) -> Ended {
+fn several(args: &Args) -> CommandResult {
     let mut took = Took::new(args);
     let (mut text, mut operations, mut codes) = (String::new(), 0, Vec::new());
     for path in &args.paths {
@@ -272,8 +313,8 @@ fn decisive(judgements: &[Judgement]) -> Option<String> {
 
 /// Judges every history of a suite again and compares with what was recorded. The code is the worst
 /// that the folder of a run alone would end with.
-fn suite_folder(suite: &SuiteDirectory, args: &CheckArgs) -> Ended {
-    let summary = report::read(suite)?;
+fn suite_folder(suite: &SuiteDirectory, args: &Args) -> CommandResult {
+    let summary = suite.read_summary()?;
     let mut text = String::new();
     let mut codes = Vec::new();
     for run in &summary.runs {
@@ -339,7 +380,7 @@ struct Took {
 }
 
 impl Took {
-    fn new(args: &CheckArgs) -> Took {
+    fn new(args: &Args) -> Took {
         let (read, judged) = (Duration::ZERO, Duration::ZERO);
         Took { budget: Some(args.budget), read, judged }
     }
@@ -361,12 +402,12 @@ impl Took {
         opened
     }
 
-    fn tell(&self, args: &CheckArgs, operations: usize) {
+    fn tell(&self, args: &Args, operations: usize) {
         if !args.timing {
             return;
         }
         let Took { read, judged, .. } = self;
-        say(&format!("read {operations} operations in {read:.2?}, checked in {judged:.2?}"));
+        eprint(&format!("read {operations} operations in {read:.2?}, checked in {judged:.2?}"));
     }
 }
 

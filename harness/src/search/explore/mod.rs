@@ -1,129 +1,230 @@
-//! Plans drawn at random, with a liking for those that led the cluster where it had not been.
+//! Explores random fault plans until one violates a promise.
 //!
-//! ```text
-//!   draw a plan, or change one that reached something new  ->  run it  ->  states it passed through
-//!        ^                                                                       |
-//!        +--------------- those never seen before make it worth changing <-------+
-//! ```
-//!
-//! What a fuzzer does with the branches of a program (Zalewski's AFL is the best known), done with
-//! the states of a cluster: roles, epochs, elections, positions in the log and what was cut from
-//! it, as [`states`](crate::testbed::status::states) puts them in words. The search is pure: it runs nothing,
-//! and the same answers lead it to the same plans. Carrying plans out is the work of the command.
+//! The [`Fuzzer`] proposes plans and is pure. This module executes them, feeds back the cluster
+//! states that they reached, and logs each result so that the search can be resumed.
 
 mod candidates;
-pub mod checkpoint;
+mod fuzzer;
 mod mutate;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::path::Path;
+use std::time::Duration;
 
-use rand::RngExt;
+use anyhow::Context as _;
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::record::{Effect, Event, Expectation, Purpose, RunRecord, RunResult};
+use splitbrain_reports::text::{ExploreReport, ExploreStep};
+use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::verdict::Verdict;
 
-pub use candidates::palette;
-
-use crate::faults::AnyFault;
+use super::checkpoint::{Checkpoint, Entry};
+use super::{from_yaml, to_yaml};
+use crate::config::units::Time;
+use crate::config::usage::usage;
+use crate::results::directory::RunDirectory;
+use crate::run::batch::Batch;
+use crate::run::evaluate::read_events;
+use crate::store::spec::TargetKind;
+use crate::suite::gates::Gates;
 use crate::suite::plan::{PlannedFault, PlannedRun};
+use crate::suite::stop::Stop;
+use crate::testbed::clock::micros;
+use fuzzer::Fuzzer;
 
-/// Of ten plans so many are changes of one that reached something new; the others are drawn afresh,
-/// or the search would never leave the neighborhood of its first finds.
-const CHANGED_OF_TEN: u32 = 7;
+/// The name of the checkpoint log.
+const LOG: &str = "explore.jsonl";
 
-/// A search through plans.
-#[derive(Clone, Debug)]
-pub struct Search {
-    /// Target, workload and load of every plan, without faults.
-    base: PlannedRun,
-    palette: Vec<AnyFault>,
-    seed: Seed,
-    /// The states that were reached, each with the number of the run that was first there.
-    reached: BTreeMap<String, u64>,
-    /// The plans that reached something new.
-    kept: Vec<Kept>,
-    runs: u64,
+/// The number of consecutive environment errors after which the search gives up.
+const ENVIRONMENT_ERRORS_MAX: u32 = 3;
+
+/// An exploration that is ready to start or to resume.
+pub struct Explorer {
+    fuzzer: Fuzzer,
+    is_resumed: bool,
+    /// The highest run number so far.
+    last_number: u64,
+    undecided: u64,
 }
 
-/// A plan that reached something new.
-#[derive(Clone, Debug)]
-struct Kept {
-    faults: Vec<PlannedFault>,
-    /// How many states were new.
-    new: usize,
-}
-
-impl Search {
-    /// A search of plans like this one, with faults of the palette in place of its own.
-    ///
-    /// # Panics
-    ///
-    /// Without a fault in the palette.
-    pub fn new(base: PlannedRun, palette: Vec<AnyFault>, seed: Seed) -> Search {
-        assert!(!palette.is_empty(), "a search needs faults to draw");
-        let base = PlannedRun { faults: Vec::new(), ..base };
-        Search { base, palette, seed, reached: BTreeMap::new(), kept: Vec::new(), runs: 0 }
-    }
-
-    /// The plan of the run with this number, counted from one, from what has been learned so far.
-    pub fn propose(&self, number: u64) -> PlannedRun {
-        let name = format!("explored-{number:04}");
-        let seed = self.seed.child(&name);
-        let mut rng = seed.stream("explore");
-        let new: usize = self.kept.iter().map(|kept| kept.new).sum();
-        let faults = if new > 0 && rng.random_range(0..10) < CHANGED_OF_TEN {
-            // The more a plan has shown, the likelier it is to show more.
-            let mut drawn = rng.random_range(0..new);
-            let kept = self.kept.iter().find(|kept| {
-                let is_it = drawn < kept.new;
-                drawn = drawn.saturating_sub(kept.new);
-                is_it
-            });
-            let faults = kept.map(|kept| kept.faults.clone()).unwrap_or_default();
-            mutate::changed(&self.base, &self.palette, faults, &mut rng)
-        } else {
-            mutate::fresh(&self.base, &self.palette, &mut rng)
+impl Explorer {
+    /// Prepares a search with the target, workload and load of `plan`. With `resume` it continues
+    /// the search in that directory, and uses that search's seed.
+    pub fn new(
+        plan: PlannedRun,
+        duration: Time,
+        seed: Seed,
+        resume: Option<&Path>,
+        kinds: &[TargetKind],
+    ) -> anyhow::Result<Explorer> {
+        let base = PlannedRun {
+            purpose: Purpose::Test,
+            duration,
+            faults: Vec::new(),
+            // Random faults break gates even on a correct store.
+            gates: Gates::default(),
+            liveness: None,
+            backup: None,
+            require: Vec::new(),
+            stop: Stop::OnViolation,
+            expect: Expectation::Pass,
+            control: None,
+            ..plan
         };
-        PlannedRun { name, seed, faults: mutate::in_order(&self.base, faults), ..self.base.clone() }
+        let (seed, entries) = match resume {
+            Some(directory) => Checkpoint(directory.join(LOG)).load(&base)?,
+            None => (seed, Vec::new()),
+        };
+        let kind = base.target.kind_in(kinds).context("a planned run has a known target")?;
+        let candidates = candidates::supported(kind, base.target.nodes);
+        if candidates.is_empty() {
+            return Err(usage("this target supports no fault that could be explored"));
+        }
+        let mut fuzzer = Fuzzer::new(base, candidates, seed);
+        let (mut last_number, mut undecided) = (0, 0);
+        for entry in entries {
+            let Entry::Run { number, plan, new, result } = entry else { continue };
+            fuzzer.learn(&from_yaml(LOG, &plan, kinds)?, &new);
+            last_number = last_number.max(number);
+            undecided += u64::from(result == RunResult::Undecided);
+        }
+        Ok(Explorer { fuzzer, is_resumed: resume.is_some(), last_number, undecided })
     }
 
-    /// Learns which states a plan has led to; those that were new, in order.
-    pub fn learn(&mut self, plan: &PlannedRun, states: &[String]) -> Vec<String> {
-        self.runs += 1;
-        let mut new = Vec::new();
-        for state in states {
-            if !self.reached.contains_key(state) {
-                self.reached.insert(state.clone(), self.runs);
-                new.push(state.clone());
+    /// Returns the plan without faults from which all plans derive, and the seed of the search.
+    pub fn base(&self) -> (&PlannedRun, Seed) {
+        (&self.fuzzer.base, self.fuzzer.seed)
+    }
+
+    /// Runs plans until one fails, `max_runs` have run, or `budget` is used up.
+    ///
+    /// Returns the report, with `suite` as its title, and the directory of a run that failed.
+    pub fn run(
+        mut self,
+        batch: &Batch<'_>,
+        suite: String,
+        (max_runs, budget): (u32, Duration),
+        progress: &dyn Fn(&ExploreStep<'_>),
+    ) -> anyhow::Result<(ExploreReport, ExitCode, Option<RunDirectory>)> {
+        let directory = &batch.directory;
+        let log = Checkpoint(directory.path().join(LOG));
+        // The runs that count for the result, and the time of the searches before this one.
+        let (mut decided, mut earlier_time) = (Vec::new(), Micros(0));
+        if !self.is_resumed {
+            // `report` needs a summary even if this process is killed.
+            batch.save(Vec::new(), 1)?;
+            log.start(&self.fuzzer.base, self.fuzzer.seed)?;
+        } else if directory.summary().exists() {
+            let earlier = directory.read_summary()?;
+            (decided, earlier_time) = (earlier.runs, earlier.took);
+        }
+
+        let fuzzer = RefCell::new(self.fuzzer);
+        let first = self.last_number + 1;
+        let mut numbers = first..first + u64::from(max_runs);
+        let mut source = || {
+            let number = numbers.next().filter(|_| batch.began.elapsed() < budget)?;
+            Some(batch.job(fuzzer.borrow().propose(number), directory))
+        };
+        let (mut failed, mut stopped_by, mut environment_errors) = (None, None, 0);
+        let mut queue = batch.pool.queue();
+        while let Some(job) = queue.next_complete(&mut source)? {
+            let (number, record) = (first + job.index as u64, excuse_idle_faults(job.record?));
+            let (result, why) = (record.result, record.why.clone());
+            let new = fuzzer.borrow_mut().learn(&job.plan, &states(&job.directory)?);
+            let new_states = new.len() as u64;
+            log.append(&Entry::Run { number, plan: to_yaml(&job.plan), new, result })?;
+            progress(&ExploreStep {
+                number,
+                faults: &job.plan.faults.iter().map(describe).collect::<Vec<_>>().join(", "),
+                result,
+                why: &why,
+                new_states,
+                states: fuzzer.borrow().states() as u64,
+                elapsed: micros(batch.began.elapsed()),
+            });
+            environment_errors =
+                if result == RunResult::Environment { environment_errors + 1 } else { 0 };
+            match result {
+                RunResult::Pass => decided.push(record),
+                RunResult::Undecided => self.undecided += 1,
+                RunResult::Environment if environment_errors < ENVIRONMENT_ERRORS_MAX => {}
+                RunResult::Fail => {
+                    decided.push(record);
+                    failed = Some(job.directory);
+                    break;
+                }
+                RunResult::Environment | RunResult::HarnessBug => {
+                    decided.push(record);
+                    stopped_by = Some(why);
+                    break;
+                }
             }
+            job.directory.remove()?;
         }
-        if !new.is_empty() {
-            self.kept.push(Kept { faults: plan.faults.clone(), new: new.len() });
-        }
-        new
-    }
+        queue.cancel()?;
 
-    /// How many states were reached.
-    pub fn states(&self) -> usize {
-        self.reached.len()
+        // One missing run makes an interrupted search undecided.
+        let planned = decided.len() + usize::from(batch.pool.signals.is_interrupted());
+        let mut summary = batch.summarize(decided, planned);
+        summary.took.0 += earlier_time.0;
+        batch.write(&summary)?;
+        let code = batch.pool.signals.exit_code(ExitCode::of(summary.result));
+        let reason =
+            if code == ExitCode::Pass { "no plan broke a promise" } else { code.meaning() };
+        // The last failure may be one from before the search was resumed.
+        let found = summary.runs.iter().rfind(|run| run.result == RunResult::Fail).map(|run| {
+            let number = run.name.rsplit('-').next().and_then(|number| number.parse().ok());
+            let path = directory.run(&run.directory).path().display().to_string();
+            (number.unwrap_or_default(), run.why.clone(), path)
+        });
+        let fuzzer = fuzzer.into_inner();
+        let report = ExploreReport {
+            suite,
+            seed: summary.seed,
+            runs: fuzzer.runs(),
+            undecided: self.undecided,
+            took: summary.took,
+            states: fuzzer.states() as u64,
+            last_new: fuzzer.last_new(),
+            by_roles: fuzzer.states_by_roles(),
+            found,
+            stopped_by,
+            directory: summary.directory,
+            exit: (code as u8, reason),
+        };
+        Ok((report, code, failed))
     }
+}
 
-    /// How many plans were learned from.
-    pub fn runs(&self) -> u64 {
-        self.runs
+/// Counts a run as passed if it is undecided only because some of its faults had no effect. That is
+/// normal for random faults; one effective fault is enough.
+fn excuse_idle_faults(record: RunRecord) -> RunRecord {
+    let found_nothing = record.result == RunResult::Undecided && record.verdict == Verdict::Pass;
+    let has_effect = record.faults.iter().any(|fault| matches!(fault.effect, Effect::Seen(_)));
+    let mut missed = record.evidence.iter().filter(|evidence| evidence.is_missed());
+    match found_nothing && has_effect && missed.all(|missed| missed.name == "faults-took-effect") {
+        true => RunRecord { result: RunResult::Pass, ..record },
+        false => record,
     }
+}
 
-    /// The run that was the last to reach something new.
-    pub fn last_new(&self) -> Option<u64> {
-        self.reached.values().max().copied()
-    }
+/// Reads the cluster states that a run passed through.
+fn states(directory: &RunDirectory) -> anyhow::Result<Vec<String>> {
+    let events = read_events(&directory.events())?;
+    let states = events.into_iter().filter_map(|record| match record.event {
+        Event::State(state) => Some(state),
+        _ => None,
+    });
+    Ok(states.collect())
+}
 
-    /// The states by what they say of elections and roles, with how many there are of each.
-    pub fn summary(&self) -> BTreeMap<String, usize> {
-        let mut summary = BTreeMap::new();
-        for state in self.reached.keys() {
-            *summary.entry(crate::testbed::status::states::roles_of(state)).or_default() += 1;
-        }
-        summary
+fn describe(PlannedFault { fault, .. }: &PlannedFault) -> String {
+    match fault.form() {
+        None => format!("{} {}", fault.kind(), fault.describe()),
+        Some(form) => format!("{} {form}", fault.kind()),
     }
 }

@@ -1,10 +1,9 @@
-//! A recorded run by name: its plan with the nodes that were really hit, at the times at which they
-//! really were.
+//! Replay by name: each fault hits the recorded nodes, at the recorded time and for the recorded
+//! duration.
 //!
-//! Roles and conditions make a plan fit whatever the cluster does; to see once more what happened
-//! then, each becomes the node that played the role and the time at which the condition held. The
-//! parameters are rewritten in the form in which a suite writes them, so that a fault added later
-//! takes part without a line here. What cannot be rewritten keeps its role, and that is said.
+//! Roles become node names and conditions become times. The rewriting works on the serialized
+//! parameters, so it needs no code for each kind of fault. A fault that cannot name its victims
+//! keeps its role, and gets a note.
 
 use std::collections::BTreeMap;
 
@@ -13,19 +12,19 @@ use splitbrain_reports::measure::schedule::Lived;
 use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
 
-use super::again::{Again, time};
+use super::{ReplayPlan, round_to_millis};
 use crate::config::units::Time;
 use crate::faults::AnyFault;
 use crate::suite::fault::FaultSpec;
 use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
 
-/// The words for whom a fault is aimed at that mean one node or another as the cluster stands.
+/// The selectors whose meaning depends on the state of the cluster or on the seed.
 const ROLES: [&str; 3] = ["leader", "follower", "random"];
 
-/// Rewrites a plan by what became of its faults.
-pub fn by_name(plan: &PlannedRun, lived: &BTreeMap<FaultId, Lived>) -> Again {
-    Again::of(plan, lived, |fault, lived, began, notes| {
-        let named = named(&fault.fault, &lived.victims).unwrap_or_else(|| {
+/// Rewrites a plan with the recorded victims and times.
+pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, Lived>) -> ReplayPlan {
+    ReplayPlan::from_timings(plan, timings, |fault, timing, began, notes| {
+        let named = named(&fault.fault, &timing.victims).unwrap_or_else(|| {
             notes.push(format!(
                 "fault {} ({}, {}) still follows the plan: it cannot name single nodes",
                 fault.id.0,
@@ -44,13 +43,15 @@ pub fn by_name(plan: &PlannedRun, lived: &BTreeMap<FaultId, Lived>) -> Again {
             id: fault.id,
             fault: named,
             start: Start::At(began),
-            end: lived.lasted().map_or_else(
+            end: timing.lasted().map_or_else(
                 || fault.end.clone(),
-                |lasted| End::After(time(lasted).max(Time::from_millis(1)).min(plan.duration)),
+                |lasted| {
+                    End::After(round_to_millis(lasted).max(Time::from_millis(1)).min(plan.duration))
+                },
             ),
-            // Its observed time in force says it all.
+            // The recorded times replace this deadline.
             before: None,
-            // What it was to leave untouched, it left untouched.
+            // The recorded run already respected this limit.
             keep: None,
             follow: None,
             otherwise: None,
@@ -59,10 +60,10 @@ pub fn by_name(plan: &PlannedRun, lived: &BTreeMap<FaultId, Lived>) -> Again {
     })
 }
 
-/// The fault aimed at these nodes; `None` when it means others by a form without names.
+/// Returns the fault aimed at `victims`, or `None` if its form cannot name them.
 fn named(fault: &AnyFault, victims: &[NodeId]) -> Option<AnyFault> {
     let mut parameters = fault.parameters().ok()?;
-    // The side that a leader is on is a list of nodes like any other half.
+    // The leader's side becomes an explicit half.
     if let Some(keys) = parameters.as_object_mut()
         && keys.remove("leader-side").is_some()
     {
@@ -75,7 +76,7 @@ fn named(fault: &AnyFault, victims: &[NodeId]) -> Option<AnyFault> {
     FaultSpec::with(fault.kind(), &parameters).ok()
 }
 
-/// Writes the victim's name where a role stands; false when there is no one name to write.
+/// Replaces each role by the victim's name. Returns false unless there is exactly one victim.
 fn name_roles(value: &mut Value, victims: &[NodeId]) -> bool {
     match value {
         Value::String(word) if ROLES.contains(&word.as_str()) => match victims {
@@ -94,7 +95,7 @@ fn name_roles(value: &mut Value, victims: &[NodeId]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::search::replay::again::tests::{lived, planned, written};
+    use crate::search::replay::tests::{faults_as_yaml, planned, timing};
 
     #[test]
     fn every_role_becomes_the_node_that_played_it_and_every_condition_a_time() {
@@ -105,17 +106,17 @@ mod tests {
              - partition: { one-way: { node: leader, direction: inbound }, at: 9s, for: 1s }\n  \
              - pause: { node: all, at: 12s, for: 500ms }\n",
         );
-        let lived = BTreeMap::from([
-            (FaultId(1), lived(1_000_400, 1_001_000, &[2])),
-            (FaultId(2), lived(3_010_600, 312_000, &[3])),
-            (FaultId(3), lived(6_000_000, 1_000_000, &[1])),
-            (FaultId(4), lived(9_000_000, 1_000_000, &[3])),
-            (FaultId(5), lived(12_000_000, 500_000, &[1, 2, 3])),
+        let timings = BTreeMap::from([
+            (FaultId(1), timing(1_000_400, 1_001_000, &[2])),
+            (FaultId(2), timing(3_010_600, 312_000, &[3])),
+            (FaultId(3), timing(6_000_000, 1_000_000, &[1])),
+            (FaultId(4), timing(9_000_000, 1_000_000, &[3])),
+            (FaultId(5), timing(12_000_000, 500_000, &[1, 2, 3])),
         ]);
-        let Again { plan, were, notes } = by_name(&plan, &lived);
+        let ReplayPlan { plan, recorded_ids, notes } = rewrite(&plan, &timings);
         assert_eq!(notes, Vec::<String>::new());
-        assert_eq!(were, (1..=5).map(FaultId).collect::<Vec<_>>());
-        insta::assert_snapshot!(written(&plan));
+        assert_eq!(recorded_ids, (1..=5).map(FaultId).collect::<Vec<_>>());
+        insta::assert_snapshot!(faults_as_yaml(&plan));
     }
 
     #[test]
@@ -126,13 +127,13 @@ mod tests {
              - kill: { node: n3, at: 3s, for: 1s }\n",
         );
         // The first waited for a leader until the third was over.
-        let lived = BTreeMap::from([
-            (FaultId(1), lived(4_500_000, 1_000_000, &[2])),
+        let timings = BTreeMap::from([
+            (FaultId(1), timing(4_500_000, 1_000_000, &[2])),
             (FaultId(2), Lived::default()),
-            (FaultId(3), lived(3_000_000, 1_000_000, &[3])),
+            (FaultId(3), timing(3_000_000, 1_000_000, &[3])),
         ]);
-        let Again { plan, were, notes } = by_name(&plan, &lived);
-        assert_eq!(were, [FaultId(3), FaultId(1)]);
+        let ReplayPlan { plan, recorded_ids, notes } = rewrite(&plan, &timings);
+        assert_eq!(recorded_ids, [FaultId(3), FaultId(1)]);
         assert_eq!(plan.faults[1].id, FaultId(2));
         assert_eq!(notes, ["fault 2 was not injected in the recorded run and is left out"]);
     }

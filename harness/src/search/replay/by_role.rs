@@ -1,10 +1,8 @@
-//! A recorded run by role: its plan at the times at which its faults really began, on whoever plays
-//! the role now.
+//! Replay by role: each fault begins at its recorded time, and hits the node that has the role now.
 //!
-//! A fault that waited for a leader then begins now when it began then, instead of waiting anew:
-//! otherwise two runs of one plan drift apart by their elections. If nobody plays the role at that
-//! moment, whoever was hit then is hit, so that no fault is late or lost for want of a leader.
-//! Conditions stay conditions, since they are what the plan says of their faults' times.
+//! A fault does not wait for a leader again, because elections would make the two runs drift apart.
+//! If no node has the role at that moment, it hits the recorded victim. A fault with a `when`
+//! condition still waits for that condition.
 
 use std::collections::BTreeMap;
 
@@ -12,31 +10,30 @@ use splitbrain_reports::measure::schedule::Lived;
 use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
 
-use super::again::Again;
+use super::ReplayPlan;
 use crate::faults::Selector;
 use crate::suite::plan::{PlannedFault, PlannedRun, Start};
 
-/// Rewrites a plan by what became of its faults. A plan of which nothing is recorded stays as it
-/// is: a folder without events can be run again, too.
-pub fn by_role(plan: &PlannedRun, lived: &BTreeMap<FaultId, Lived>) -> Again {
-    if lived.is_empty() {
-        let were = plan.faults.iter().map(|fault| fault.id).collect();
-        return Again { plan: plan.clone(), were, notes: Vec::new() };
+/// Rewrites a plan with the recorded times. Without recorded events the plan stays unchanged.
+pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, Lived>) -> ReplayPlan {
+    if timings.is_empty() {
+        let recorded_ids = plan.faults.iter().map(|fault| fault.id).collect();
+        return ReplayPlan { plan: plan.clone(), recorded_ids, notes: Vec::new() };
     }
-    Again::of(plan, lived, |fault, lived, began, _| {
-        let mut again = fault.clone();
-        if let Start::At(at) = &mut again.start {
+    ReplayPlan::from_timings(plan, timings, |fault, timing, began, _| {
+        let mut replayed = fault.clone();
+        if let Start::At(at) = &mut replayed.start {
             *at = began;
-            again.otherwise = stand_in(fault, &lived.victims);
-            // It began before that moment, and what is to be healed by then begins as early now.
-            again.before = None;
+            replayed.otherwise = fallback(fault, &timing.victims);
+            // The recorded start already met this deadline.
+            replayed.before = None;
         }
-        again
+        replayed
     })
 }
 
-/// Who is hit when nobody plays the role of a fault.
-fn stand_in(fault: &PlannedFault, victims: &[NodeId]) -> Option<NodeId> {
+/// Returns the node to hit if no node has the fault's role.
+fn fallback(fault: &PlannedFault, victims: &[NodeId]) -> Option<NodeId> {
     match (fault.fault.selector(), victims) {
         (Some(Selector::Leader | Selector::Follower), [victim]) => Some(*victim),
         _ => None,
@@ -46,7 +43,7 @@ fn stand_in(fault: &PlannedFault, victims: &[NodeId]) -> Option<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::search::replay::again::tests::{lived, planned, written};
+    use crate::search::replay::tests::{faults_as_yaml, planned, timing};
 
     #[test]
     fn every_fault_keeps_its_role_and_takes_the_time_and_the_order_of_what_happened() {
@@ -56,22 +53,22 @@ mod tests {
              - pause: { node: leader, at: 3s, for: 1s }\n  \
              - kill: { node: n3, at: 9s, when: { acknowledged: 9 }, at_most: 2s, for: 1s }\n",
         );
-        let lived = BTreeMap::from([
-            (FaultId(1), lived(1_400_400, 1_000_000, &[2])),
-            (FaultId(2), lived(3_000_900, 1_000_000, &[3])),
-            (FaultId(3), lived(3_000_700, 1_000_000, &[1])),
-            (FaultId(4), lived(9_300_000, 1_000_000, &[3])),
+        let timings = BTreeMap::from([
+            (FaultId(1), timing(1_400_400, 1_000_000, &[2])),
+            (FaultId(2), timing(3_000_900, 1_000_000, &[3])),
+            (FaultId(3), timing(3_000_700, 1_000_000, &[1])),
+            (FaultId(4), timing(9_300_000, 1_000_000, &[3])),
         ]);
-        let Again { plan, were, notes } = by_role(&plan, &lived);
+        let ReplayPlan { plan, recorded_ids, notes } = rewrite(&plan, &timings);
         assert_eq!(notes, Vec::<String>::new());
-        assert_eq!(were, [1, 3, 2, 4].map(FaultId));
+        assert_eq!(recorded_ids, [1, 3, 2, 4].map(FaultId));
         assert!(plan.in_order);
-        insta::assert_snapshot!(written(&plan));
+        insta::assert_snapshot!(faults_as_yaml(&plan));
     }
 
     #[test]
-    fn a_plan_of_which_nothing_is_recorded_stays_as_it_is() {
+    fn a_plan_without_recorded_events_is_unchanged() {
         let plan = planned("  - kill: { node: leader, at: 1s, for: 1s }\n");
-        assert_eq!(by_role(&plan, &BTreeMap::new()).plan, plan);
+        assert_eq!(rewrite(&plan, &BTreeMap::new()).plan, plan);
     }
 }

@@ -1,188 +1,168 @@
-//! A run of before, opened to be run again: its plan, what became of its faults, what came of it.
+//! Derives the plan of a replay from a recorded run, and compares the two runs.
 //!
-//! The folder of the run is enough, so a run of another machine or of a harness that was killed
-//! can be opened, too. Reads files and starts nothing; `replay`, `repro` and `shrink` begin here.
+//! A replay repeats what happened, not what was planned. It leaves out faults that were skipped, and
+//! starts the others at their recorded times and in their recorded order. Victims are chosen either
+//! [`by_role`] or [`by_name`].
 
-mod again;
 mod by_name;
 mod by_role;
+mod recorded;
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::BufReader;
-use std::path::{Path, PathBuf};
 
+use splitbrain_reports::measure::rate::{self};
 use splitbrain_reports::measure::schedule::{self, Lived};
-use splitbrain_reports::record::json;
-use splitbrain_reports::record::{FaultId, RunRecord, RunResult, SuiteRecord};
-use splitbrain_workloads::seed::Seed;
+use splitbrain_reports::record::{FaultId, RunRecord, Symptom};
+use splitbrain_reports::text::ReplayedFault;
+use splitbrain_workloads::history::Micros;
 
-pub use again::Again;
-pub use by_name::by_name;
-pub use by_role::by_role;
+pub use recorded::RecordedRun;
 
-use crate::config::DocumentError;
-use crate::results::directory::{RunDirectory, SuiteDirectory};
-use crate::store::spec::TargetKind;
-use crate::suite;
-use crate::suite::plan::{self, PlannedRun};
+use crate::config::units::Time;
+use crate::config::usage::usage;
+use crate::results::directory::RunDirectory;
+use crate::run::batch::selection::numbered_names;
+use crate::run::evaluate::{read_events, read_history};
+use crate::suite::plan::{PlannedFault, PlannedRun, Start};
+use crate::suite::stop::Stop;
 
-/// A recorded run.
-#[derive(Clone, Debug)]
-pub struct Recorded {
-    /// Its folder.
-    pub directory: RunDirectory,
-    /// What was to be done.
+/// A plan that repeats a recorded run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplayPlan {
+    /// The plan, with its faults renumbered.
     pub plan: PlannedRun,
-    /// What became of each fault that left an event.
-    pub faults: BTreeMap<FaultId, Lived>,
-    /// What came of it; `None` when the summary beside its folder is gone or does not know it.
-    pub record: Option<RunRecord>,
+    /// For each fault of the plan, its number in the recorded run.
+    recorded_ids: Vec<FaultId>,
+    /// One line for each difference from the recorded run.
+    pub notes: Vec<String>,
 }
 
-/// Why a recorded run cannot be opened.
-#[derive(Debug, thiserror::Error)]
-pub enum Unopened {
-    /// Its folder is none, or a file of it cannot be read.
-    #[error("{0}")]
-    Folder(String),
-    /// Its plan is no suite of this version, or makes no sense any more.
-    #[error(transparent)]
-    Plan(#[from] DocumentError),
-}
-
-/// What to do instead of naming something else.
-const HELP: &str = "give the directory of a run, such as runs/latest/leader-killed, or the directory \
-                    of a suite with --only";
-
-fn unreadable<E: ToString>(path: &Path) -> impl Fn(E) -> Unopened {
-    move |problem| Unopened::Folder(format!("{}: {}", path.display(), problem.to_string()))
-}
-
-/// Opens the folder of a run, or of a suite with the name of one of its runs. A suite of one run
-/// needs no name.
-///
-/// # Errors
-///
-/// [`Unopened`].
-pub fn open(path: &Path, only: Option<&str>, kinds: &[TargetKind]) -> Result<Recorded, Unopened> {
-    let no_run = |why| Unopened::Folder(format!("{} {why}\n  = help: {HELP}", path.display()));
-    if !path.exists() {
-        return Err(no_run("does not exist"));
+impl ReplayPlan {
+    /// Plans a replay. `by_name` needs a recorded run that has its events.
+    pub fn new(recorded: &RecordedRun, by_name: bool) -> anyhow::Result<ReplayPlan> {
+        if !by_name {
+            return Ok(by_role::rewrite(&recorded.plan, &recorded.faults));
+        }
+        let replay = by_name::rewrite(&recorded.plan, &recorded.faults);
+        if replay.plan.faults.is_empty() && !recorded.plan.faults.is_empty() {
+            return Err(usage(format!(
+                "{} does not record which nodes the faults hit\n  = help: replay it without \
+                 --by-name, so that the faults follow the plan",
+                recorded.directory.path().display()
+            )));
+        }
+        Ok(replay)
     }
-    let path = &lasting(path);
-    let directory = match SuiteDirectory::open(path) {
-        Some(suite) => suite.run(&chosen(&suite, only)?.directory),
-        // The folder of a run whose harness was killed has no summary above it.
-        None => SuiteDirectory::at(path.parent().unwrap_or(path)).run(&folder_name(path)),
-    };
-    let plan_path = directory.plan();
-    if !plan_path.is_file() {
-        return Err(no_run("is not the directory of a run: it has no plan.yaml"));
-    }
-    let text = fs::read_to_string(&plan_path).map_err(unreadable(&plan_path))?;
-    let suite = suite::parse(&plan_path.display().to_string(), &text, kinds)?;
-    // Whatever the seed: a written plan holds its own, and what chance decided.
-    let runs = plan::expand(&suite, kinds, Seed(0), None).map_err(unreadable(&plan_path))?;
-    let plan = runs.into_iter().next().ok_or("a plan without a run");
-    let plan = plan.map_err(unreadable(&plan_path))?;
-    Ok(Recorded {
-        faults: faults(&directory)?,
-        record: record(&directory, &plan.name),
-        directory,
-        plan,
-    })
-}
 
-fn chosen(suite: &SuiteDirectory, only: Option<&str>) -> Result<RunRecord, Unopened> {
-    let summary = summary(suite)?;
-    let found = match (only, &summary.runs[..]) {
-        (Some(name), runs) => runs.iter().find(|run| run.name == name),
-        (None, [run]) => Some(run),
-        (None, _) => None,
-    };
-    found.cloned().ok_or_else(|| {
-        let names = |runs: Vec<&RunRecord>| {
-            runs.iter().map(|run| run.name.as_str()).collect::<Vec<_>>().join(", ")
-        };
-        let wanting = summary.runs.iter().filter(|run| run.result != RunResult::Pass).collect();
-        let asked = match only {
-            Some(name) => format!("it has no run `{name}`"),
-            None => "--only is missing".to_string(),
-        };
-        let help = match names(wanting) {
-            failed if !failed.is_empty() => {
-                format!("choose one that failed with --only: {failed}")
+    /// Keeps the faults that were injected, in their recorded order. `rewrite` gets each with its
+    /// timing and its start time, and may add notes.
+    fn from_timings(
+        plan: &PlannedRun,
+        timings: &BTreeMap<FaultId, Lived>,
+        rewrite: impl Fn(&PlannedFault, &Lived, Time, &mut Vec<String>) -> PlannedFault,
+    ) -> ReplayPlan {
+        let (mut faults, mut notes) = (Vec::new(), Vec::new());
+        for fault in &plan.faults {
+            match timings.get(&fault.id).and_then(|timing| Some((timing, timing.requested?))) {
+                Some((timing, began)) => {
+                    faults
+                        .push((began, rewrite(fault, timing, round_to_millis(began), &mut notes)));
+                }
+                None => notes.push(format!(
+                    "fault {} was not injected in the recorded run and is left out",
+                    fault.id.0
+                )),
             }
-            _ => format!("choose one with --only: {}", names(summary.runs.iter().collect())),
+        }
+        // Sort by the exact time, so that two faults within one millisecond keep their order.
+        faults.sort_by_key(|(began, _)| *began);
+        let mut faults: Vec<PlannedFault> = faults.into_iter().map(|(_, fault)| fault).collect();
+        let recorded_ids = faults.iter().map(|fault| fault.id).collect();
+        for (number, fault) in (1..).zip(&mut faults) {
+            fault.id = FaultId(number);
+        }
+        ReplayPlan {
+            plan: PlannedRun { faults, in_order: true, ..plan.clone() },
+            recorded_ids,
+            notes,
+        }
+    }
+
+    /// Returns the runs for `times` replays. With `fresh` each gets a new seed, which changes the
+    /// operations and the choice among followers, but not the times of the faults.
+    pub fn runs(&self, times: u32, fresh: bool, symptom: &Symptom) -> Vec<PlannedRun> {
+        let mut plan = self.plan.clone();
+        let mut names = vec![plan.name.clone()];
+        if times > 1 {
+            names = numbered_names(&plan.name, times).collect();
+            // Only the failure rate is measured, so a run can stop at the proof.
+            if let Symptom::Anomaly(kind) = symptom {
+                plan.stop = Stop::once_proven(*kind);
+            }
+        }
+        let run = |name: String| {
+            let seed = if fresh { plan.seed.child(&name) } else { plan.seed };
+            PlannedRun { name, seed, ..plan.clone() }
         };
-        let path = suite.path().display();
-        Unopened::Folder(format!(
-            "{path} is a suite with several runs, and {asked}\n  = help: {help}"
-        ))
-    })
-}
-
-fn summary(suite: &SuiteDirectory) -> Result<SuiteRecord, Unopened> {
-    let path = suite.summary();
-    let file = File::open(&path).map_err(unreadable(&path))?;
-    json::read_suite(BufReader::new(file)).map_err(unreadable(&path))
-}
-
-fn faults(directory: &RunDirectory) -> Result<BTreeMap<FaultId, Lived>, Unopened> {
-    let path = directory.events();
-    if !path.exists() {
-        // A plan without a run: it can be replayed by role.
-        return Ok(BTreeMap::new());
+        names.into_iter().map(run).collect()
     }
-    let file = File::open(&path).map_err(unreadable(&path))?;
-    let events = json::read_events(BufReader::new(file)).map_err(unreadable(&path))?;
-    Ok(schedule::lived(&events.records))
-}
 
-/// The run's record in the summary beside its folder. A folder that was copied alone has none,
-/// and can be run again all the same.
-fn record(directory: &RunDirectory, name: &str) -> Option<RunRecord> {
-    let suite = SuiteDirectory::open(directory.path().parent()?)?;
-    let runs = summary(&suite).ok()?.runs;
-    runs.into_iter().find(|run| run.name == name)
-}
-
-/// The path with `latest` followed, in its last or last but one part: whoever opens a run is about
-/// to make a newer folder, and `latest` will be that one.
-fn lasting(path: &Path) -> PathBuf {
-    let followed = |path: &Path| {
-        let target = fs::read_link(path).ok()?;
-        Some(path.parent().unwrap_or(Path::new("")).join(target))
-    };
-    if let Some(path) = followed(path) {
-        return path;
-    }
-    let last_but_one = path.parent().and_then(followed);
-    match (last_but_one, path.file_name()) {
-        (Some(parent), Some(name)) => parent.join(name),
-        _ => path.to_path_buf(),
+    /// Pairs the timing of each fault in the recorded run with that in the finished `replay`.
+    pub fn compare(&self, recorded: &RecordedRun, replay: &RunDirectory) -> Vec<ReplayedFault> {
+        let timings = schedule::lived(&read_events(&replay.events()).unwrap_or_default());
+        let faults = self.plan.faults.iter().zip(&self.recorded_ids);
+        let pairs = faults.map(|(fault, recorded_id)| ReplayedFault {
+            id: fault.id,
+            kind: fault.fault.kind().to_string(),
+            on_condition: matches!(fault.start, Start::When { .. }),
+            then: recorded.faults.get(recorded_id).cloned().unwrap_or_default(),
+            now: timings.get(&fault.id).cloned().unwrap_or_default(),
+        });
+        pairs.collect()
     }
 }
 
-fn folder_name(path: &Path) -> String {
-    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+/// Returns the time from the start of the load to the first operation that shows `symptom`.
+pub fn first_anomaly(
+    run: &RunRecord,
+    directory: &RunDirectory,
+    symptom: &Symptom,
+) -> Option<Micros> {
+    symptom.shows(run).filter(|shows| *shows)?;
+    rate::first_anomaly(run, &read_history(&directory.history()).ok()?, symptom)
+}
+
+/// Plans have a resolution of one millisecond.
+fn round_to_millis(time: Micros) -> Time {
+    Time::from_millis(u32::try_from((time.0 + 500) / 1000).unwrap_or(u32::MAX))
 }
 
 #[cfg(test)]
-mod tests {
-    use std::os::unix::fs::symlink;
+pub(super) mod tests {
+    use splitbrain_workloads::operation::NodeId;
 
     use super::*;
+    use crate::search::{from_yaml, to_yaml};
+    use crate::suite::tests::kinds;
 
-    #[test]
-    fn latest_is_followed_so_that_a_newer_folder_changes_nothing() {
-        let out = tempfile::tempdir().unwrap();
-        let (run, latest) = (out.path().join("old/a-run"), out.path().join("latest"));
-        fs::create_dir_all(&run).unwrap();
-        symlink("old", &latest).unwrap();
-        assert_eq!(lasting(&latest), out.path().join("old"));
-        assert_eq!(lasting(&latest.join("a-run")), run);
-        assert_eq!(lasting(&run), run);
+    /// Plans a run on the built-in store with these faults, given as a YAML list.
+    pub(crate) fn planned(faults: &str) -> PlannedRun {
+        let yaml = format!(
+            "suite: s\ntarget: store\nruns:\n- name: a\n  workload: set\n  faults:\n{faults}"
+        );
+        from_yaml("s.yaml", &yaml, &kinds()).unwrap()
+    }
+
+    pub(crate) fn timing(requested: u64, lasted: u64, victims: &[u16]) -> Lived {
+        Lived {
+            requested: Some(Micros(requested)),
+            in_force: Some(Micros(requested + 700)),
+            heal_requested: Some(Micros(requested + 700 + lasted)),
+            victims: victims.iter().copied().map(NodeId).collect(),
+        }
+    }
+
+    pub(crate) fn faults_as_yaml(plan: &PlannedRun) -> String {
+        to_yaml(plan).split_once("faults:\n").unwrap().1.to_string()
     }
 }

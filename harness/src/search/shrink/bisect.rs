@@ -1,46 +1,46 @@
-//! The smallest number with which something still fails, roughly.
+//! Finds approximately the smallest value with which a plan still fails.
 //!
-//! The smallest possible is tried first, for often it does; then halves of what lies between. That
-//! less is never worse is taken for granted, which holds well enough for clients and keys, and the
-//! search stops within a quarter: exactness costs runs and tells nobody anything.
+//! It tries the minimum first, because that often fails, and then bisects. It assumes that every
+//! larger value fails too. It stops within a quarter of the answer, because each step costs real
+//! runs.
 
-/// A search for a smallest number.
+/// The state of a bisection.
 #[derive(Clone, Debug)]
 pub(super) struct Bisect {
     floor: u64,
-    /// The smallest known to fail.
+    /// The smallest value known to fail.
     fails: u64,
-    /// The largest known not to; `None` before the floor was tried.
-    holds: Option<u64>,
-    open: Option<u64>,
+    /// The largest value known to pass; `None` until the floor has passed.
+    passes: Option<u64>,
+    pending: Option<u64>,
 }
 
 impl Bisect {
-    /// A search between the smallest number possible and one known to fail.
+    /// Starts a bisection between the minimum and a value that is known to fail.
     pub(super) fn new(floor: u64, fails: u64) -> Bisect {
-        Bisect { floor, fails, holds: None, open: None }
+        Bisect { floor, fails, passes: None, pending: None }
     }
 
-    /// The next number to try; `None` at the end.
+    /// Returns the next value to try, or `None` at the end.
     pub(super) fn propose(&mut self) -> Option<u64> {
-        if self.open.is_none() {
-            self.open = match self.holds {
+        if self.pending.is_none() {
+            self.pending = match self.passes {
                 None => (self.floor < self.fails).then_some(self.floor),
-                Some(holds) => {
-                    let enough = (self.fails / 4).max(1);
-                    let between = self.fails.saturating_sub(holds);
-                    (between > enough).then(|| holds + between / 2)
+                Some(passes) => {
+                    let tolerance = (self.fails / 4).max(1);
+                    let gap = self.fails.saturating_sub(passes);
+                    (gap > tolerance).then(|| passes + gap / 2)
                 }
             };
         }
-        self.open
+        self.pending
     }
 
-    /// Says whether the proposed number fails.
+    /// Records whether the proposed value fails.
     pub(super) fn answer(&mut self, fails: bool) {
-        match (self.open.take(), fails) {
+        match (self.pending.take(), fails) {
             (Some(number), true) => self.fails = number,
-            (Some(number), false) => self.holds = Some(number),
+            (Some(number), false) => self.passes = Some(number),
             (None, _) => {}
         }
     }
@@ -52,24 +52,24 @@ mod tests {
 
     fn search(floor: u64, from: u64, needed: u64) -> (u64, usize) {
         let mut bisect = Bisect::new(floor, from);
-        let mut asked = 0;
+        let mut trials = 0;
         while let Some(number) = bisect.propose() {
             assert!((floor..from).contains(&number));
-            asked += 1;
+            trials += 1;
             bisect.answer(number >= needed);
         }
-        (bisect.fails, asked)
+        (bisect.fails, trials)
     }
 
     #[test]
-    fn it_ends_within_a_quarter_of_what_is_needed_after_few_questions() {
+    fn ends_within_a_quarter_of_the_threshold_after_few_trials() {
         assert_eq!(search(1, 10, 1), (1, 1), "the floor is tried first");
         assert_eq!(search(1, 1, 1), (1, 0), "nothing to try");
         assert_eq!(search(5, 3, 3), (3, 0), "already below the floor");
         for needed in 2..=500 {
-            let (found, asked) = search(1, 500, needed);
+            let (found, trials) = search(1, 500, needed);
             assert!(found >= needed && found * 3 <= needed * 4 + 4, "{needed}: {found}");
-            assert!(asked <= 10, "{needed}: {asked}");
+            assert!(trials <= 10, "{needed}: {trials}");
         }
     }
 }

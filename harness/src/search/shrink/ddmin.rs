@@ -1,78 +1,78 @@
-//! Delta debugging: the smallest part of a list that still shows a failure.
+//! Delta debugging: finds a minimal subset of a list that still causes a failure.
 //!
-//! The algorithm ddmin of Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
-//! Input", IEEE Transactions on Software Engineering 28 (2002), turned inside out: it proposes a
-//! part and is told whether that part fails, so that whoever asks can take as long as it likes.
-//! What it ends with is 1-minimal if the answers were right: no single element can be left out.
+//! This is ddmin from Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input",
+//! IEEE Transactions on Software Engineering 28 (2002), written as a state machine that the caller
+//! drives. If all answers are right, the result is 1-minimal: no single element can be removed.
 
 use std::collections::BTreeSet;
 
-/// A search for a smallest failing part.
+/// The state of delta debugging.
 #[derive(Clone, Debug)]
-pub struct Ddmin<T> {
-    /// The smallest part known to fail.
-    kept: Vec<T>,
-    /// Into how many parts it is divided.
-    parts: usize,
-    /// Which part is next: first each alone, then all but each.
+pub(super) struct Ddmin<T> {
+    /// The smallest subset known to fail.
+    smallest: Vec<T>,
+    /// The number of chunks into which `smallest` is split.
+    granularity: usize,
+    /// The index of the next test: first each chunk alone, then the complement of each.
     next: usize,
-    /// Everything asked so far; a part is asked for once.
-    asked: BTreeSet<Vec<T>>,
-    /// The part that waits for its answer, and how many parts to divide it into if it fails.
-    open: Option<(Vec<T>, usize)>,
+    /// All subsets proposed so far. None is proposed twice.
+    tested: BTreeSet<Vec<T>>,
+    /// The subset that awaits its answer, and the granularity to continue with if it fails.
+    pending: Option<(Vec<T>, usize)>,
 }
 
 impl<T: Clone + Ord> Ddmin<T> {
-    /// A search in a list that is known to fail.
-    pub fn new(all: Vec<T>) -> Ddmin<T> {
-        Ddmin { kept: all, parts: 2, next: 0, asked: BTreeSet::new(), open: None }
+    /// Starts from a list that is known to fail.
+    pub(super) fn new(all: Vec<T>) -> Ddmin<T> {
+        Ddmin { smallest: all, granularity: 2, next: 0, tested: BTreeSet::new(), pending: None }
     }
 
-    /// The next part to try; `None` when nothing smaller is left to try. The same until it is
-    /// answered.
-    pub fn propose(&mut self) -> Option<Vec<T>> {
-        while self.open.is_none() {
-            let (part, parts) = self.following()?;
-            if self.asked.insert(part.clone()) {
-                self.open = Some((part, parts));
+    /// Returns the next subset to try, or `None` at the end. Repeats it until it is answered.
+    pub(super) fn propose(&mut self) -> Option<Vec<T>> {
+        while self.pending.is_none() {
+            let (subset, granularity) = self.next_subset()?;
+            if self.tested.insert(subset.clone()) {
+                self.pending = Some((subset, granularity));
             }
         }
-        self.open.as_ref().map(|(part, _)| part.clone())
+        self.pending.as_ref().map(|(subset, _)| subset.clone())
     }
 
-    /// Says whether the proposed part fails.
-    pub fn answer(&mut self, fails: bool) {
-        let Some((part, parts)) = self.open.take() else { return };
+    /// Records whether the proposed subset fails.
+    pub(super) fn answer(&mut self, fails: bool) {
+        let Some((subset, granularity)) = self.pending.take() else { return };
         if fails {
-            (self.kept, self.parts, self.next) = (part, parts, 0);
+            (self.smallest, self.granularity, self.next) = (subset, granularity, 0);
         }
     }
 
-    fn following(&mut self) -> Option<(Vec<T>, usize)> {
-        let length = self.kept.len();
+    fn next_subset(&mut self) -> Option<(Vec<T>, usize)> {
+        let length = self.smallest.len();
         if length <= 1 {
-            // ddmin never asks whether nothing at all fails, for an empty input cannot. A run
-            // without faults can.
-            return (length == 1 && !self.asked.contains(&Vec::new())).then(|| (Vec::new(), 2));
+            // The original ddmin assumes that the empty input passes, but a run without faults can
+            // fail.
+            return (length == 1 && !self.tested.contains(&Vec::new())).then(|| (Vec::new(), 2));
         }
         loop {
-            let parts = self.parts.min(length);
+            let granularity = self.granularity.min(length);
             let number = self.next;
             self.next += 1;
-            let bounds = |part: usize| part * length / parts..(part + 1) * length / parts;
-            if number < parts {
-                return Some((self.kept[bounds(number)].to_vec(), 2));
+            let bounds =
+                |subset: usize| subset * length / granularity..(subset + 1) * length / granularity;
+            if number < granularity {
+                return Some((self.smallest[bounds(number)].to_vec(), 2));
             }
-            // Of two halves each is the rest of the other.
-            if number < 2 * parts && parts > 2 {
-                let without = bounds(number - parts);
-                let rest = [&self.kept[..without.start], &self.kept[without.end..]].concat();
-                return Some((rest, (parts - 1).max(2)));
+            // With two chunks, the complements are the chunks themselves.
+            if number < 2 * granularity && granularity > 2 {
+                let without = bounds(number - granularity);
+                let rest =
+                    [&self.smallest[..without.start], &self.smallest[without.end..]].concat();
+                return Some((rest, (granularity - 1).max(2)));
             }
-            if parts == length {
+            if granularity == length {
                 return None;
             }
-            (self.parts, self.next) = ((parts * 2).min(length), 0);
+            (self.granularity, self.next) = ((granularity * 2).min(length), 0);
         }
     }
 }
@@ -81,57 +81,57 @@ impl<T: Clone + Ord> Ddmin<T> {
 mod tests {
     use super::*;
 
-    /// Searches with an oracle; returns what is left and how often was asked.
+    /// Minimizes `0..all` with an oracle. Returns the result and the number of tests.
     fn search(all: u32, fails: impl Fn(&[u32]) -> bool) -> (Vec<u32>, usize) {
         let mut ddmin = Ddmin::new((0..all).collect());
-        let mut asked = 0;
-        while let Some(part) = ddmin.propose() {
-            asked += 1;
-            ddmin.answer(fails(&part));
+        let mut tested = 0;
+        while let Some(subset) = ddmin.propose() {
+            tested += 1;
+            ddmin.answer(fails(&subset));
         }
-        (ddmin.kept, asked)
+        (ddmin.smallest, tested)
     }
 
     #[test]
-    fn one_culprit_is_found_in_about_twice_the_logarithm() {
+    fn one_culprit_is_found_in_logarithmically_many_tests() {
         for culprit in 0..32 {
-            let (kept, asked) = search(32, |part| part.contains(&culprit));
-            assert_eq!(kept, [culprit]);
-            assert!(asked <= 11, "{culprit}: {asked}");
+            let (smallest, tested) = search(32, |subset| subset.contains(&culprit));
+            assert_eq!(smallest, [culprit]);
+            assert!(tested <= 11, "{culprit}: {tested}");
         }
     }
 
     #[test]
     fn several_culprits_far_apart_are_all_kept_and_nothing_else() {
         let needed = [3, 17, 28];
-        let (kept, asked) = search(30, |part| needed.iter().all(|one| part.contains(one)));
-        assert_eq!(kept, needed);
-        assert!(asked < 90, "{asked}");
+        let (smallest, tested) = search(30, |subset| needed.iter().all(|one| subset.contains(one)));
+        assert_eq!(smallest, needed);
+        assert!(tested < 90, "{tested}");
     }
 
     #[test]
     fn when_everything_is_needed_everything_is_kept() {
-        let (kept, asked) = search(8, |part| part.len() == 8);
-        assert_eq!(kept.len(), 8);
-        assert!(asked <= 8 * 8 + 3 * 8, "the published bound: {asked}");
+        let (smallest, tested) = search(8, |subset| subset.len() == 8);
+        assert_eq!(smallest.len(), 8);
+        assert!(tested <= 8 * 8 + 3 * 8, "the published bound: {tested}");
     }
 
     #[test]
-    fn what_fails_without_any_ends_with_none() {
+    fn a_failure_that_needs_no_element_shrinks_to_the_empty_list() {
         assert_eq!(search(9, |_| true).0, Vec::<u32>::new());
-        assert_eq!(search(1, |part| part.len() == 1).0, [0]);
+        assert_eq!(search(1, |subset| subset.len() == 1).0, [0]);
         assert_eq!(search(0, |_| true), (Vec::new(), 0));
     }
 
     #[test]
-    fn no_part_is_asked_for_twice_and_an_open_question_is_repeated() {
+    fn no_subset_is_proposed_twice_and_a_pending_one_is_repeated() {
         let mut ddmin = Ddmin::new((0..12).collect());
-        let mut asked = BTreeSet::new();
-        while let Some(part) = ddmin.propose() {
-            assert_eq!(ddmin.propose().as_ref(), Some(&part));
-            assert!(asked.insert(part.clone()), "{part:?} twice");
-            ddmin.answer(part.contains(&2) && part.contains(&9));
+        let mut tested = BTreeSet::new();
+        while let Some(subset) = ddmin.propose() {
+            assert_eq!(ddmin.propose().as_ref(), Some(&subset));
+            assert!(tested.insert(subset.clone()), "{subset:?} twice");
+            ddmin.answer(subset.contains(&2) && subset.contains(&9));
         }
-        assert_eq!(ddmin.kept, [2, 9]);
+        assert_eq!(ddmin.smallest, [2, 9]);
     }
 }

@@ -1,16 +1,32 @@
-//! Which faults to suspect first: those around the operation that the proof names.
+//! Guesses from their timing which faults caused an anomaly. The minimizer tries these first.
 //!
-//! A hint says where to look and decides nothing, so that it may use what the judge may not: when
-//! which fault was in force.
+//! A hint is only a guess, which real runs then confirm or refute.
 
-use splitbrain_reports::record::{FaultId, FaultRecord};
+use splitbrain_reports::record::{FaultId, FaultRecord, Symptom};
 use splitbrain_workloads::history::Micros;
 
-/// Parts of the faults to try first, given when a violated operation began and ended: those that
-/// were in force then; where none was, the last one before, whose heal may have left two leaders,
-/// and the next one, for a crash loses what was acknowledged just before. Then these and
-/// everything before.
-pub fn hints(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<Vec<FaultId>> {
+use crate::run::evaluate::read_history;
+use crate::search::replay::RecordedRun;
+
+/// Returns the hints for the earliest anomaly of the symptom's kind. A broken gate gives no hints.
+pub(super) fn of_run(recorded: &RecordedRun, symptom: &Symptom) -> Option<Vec<Vec<FaultId>>> {
+    let (Some(record), Symptom::Anomaly(kind)) = (&recorded.record, symptom) else { return None };
+    let history = read_history(&recorded.directory.history()).ok()?;
+    let culprits = record.judgements.iter().filter_map(|judgement| judgement.culprits.get(kind));
+    let culprit = culprits
+        .filter_map(|culprits| history.operations.get(culprits.first()?.0 as usize))
+        .min_by_key(|operation| operation.invoked.at)?;
+    let ended = culprit.completed.as_ref().map_or(culprit.invoked.at, |stamp| stamp.at);
+    Some(hints(&record.faults, culprit.invoked.at, ended))
+}
+
+/// Returns subsets of the faults to try first, for an anomalous operation that ran from `from` to
+/// `to`.
+///
+/// The first has the faults that were active then. If none was, it has the previous fault, whose
+/// heal may have left two leaders, and the next one, because a crash can lose recent writes. The
+/// second adds all earlier faults.
+fn hints(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<Vec<FaultId>> {
     let begun = |fault: &&FaultRecord| fault.requested.is_some();
     let mut begun: Vec<&FaultRecord> = faults.iter().filter(begun).collect();
     begun.sort_by_key(|fault| fault.requested);
@@ -52,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn the_faults_around_the_violated_operation_are_suspected_first() {
+    fn the_faults_around_the_anomaly_are_suspected_first() {
         let faults = [fault(1, 10, 20), fault(2, 30, 40), fault(3, 35, 60), fault(4, 70, 80)];
         let hints = |from, to| {
             let hints = hints(&faults, Micros(from), Micros(to)).into_iter();

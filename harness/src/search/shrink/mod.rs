@@ -1,219 +1,393 @@
-//! The smallest plan that still fails: a search that proposes plans and is told whether they fail.
+//! Shrinks a failing plan to the smallest one that still fails in the same way.
 //!
-//! ```text
-//!   faults: as far as the proof reaches, then delta debugging
-//!     -> times closer together -> duration -> clients -> keys -> rate
-//! ```
-//!
-//! The search is pure: it runs nothing, so it is tested against oracles, flaky ones too, and two
-//! searches that get the same answers propose the same plans. That is how an interrupted one goes
-//! on: its answers are given again. Carrying plans out and deciding whether they fail, which for
-//! real processes is a matter of chance, is the work of the command and of [`Trial`].
+//! The [`Minimizer`] proposes smaller plans and is pure. This module runs each of them until a
+//! sequential test decides whether it fails. The smallest plan so far is always in `shrunk.yaml`,
+//! and the checkpoint log lets an interrupted search continue.
 
 mod bisect;
-pub mod checkpoint;
 mod ddmin;
-pub mod hints;
-pub mod smaller;
+mod hints;
+mod minimizer;
+mod reduce;
+mod sequential_test;
 #[cfg(test)]
 mod tests;
-mod trial;
 
-use std::collections::VecDeque;
+use std::path::Path;
+use std::time::Duration;
 
-use splitbrain_reports::record::FaultId;
+use anyhow::ensure;
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::measure::rate::Share;
+use splitbrain_reports::record::Symptom;
+use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
 
-use crate::config::units::Time;
+use super::checkpoint::{Checkpoint, Entry, OTHER_RUN};
+use super::replay::RecordedRun;
+use super::to_yaml;
+use crate::config::usage::usage;
+use crate::results::directory::{self, RunDirectory};
+use crate::run::batch::Batch;
+use crate::store::spec::TargetKind;
+use crate::suite;
+use crate::suite::gates::Gates;
 use crate::suite::plan::PlannedRun;
+use crate::suite::stop::Stop;
+use crate::testbed::clock::micros;
+use minimizer::{Candidate, Minimizer};
+use sequential_test::SequentialTest;
 
-use bisect::Bisect;
-pub use ddmin::Ddmin;
-pub use trial::Trial;
+/// The name of the checkpoint log.
+const LOG: &str = "shrink.jsonl";
 
-/// A plan to try.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Candidate {
-    /// The plan as it is to be run.
+/// The number of failures of the original plan that suffice to estimate its failure rate.
+const ORIGINAL_FAILURES: u64 = 3;
+
+/// The maximum number of runs of the original plan. A rarer failure would take hours to shrink.
+const ORIGINAL_RUNS: u64 = 10;
+
+/// The number of runs that measure the failure rate of the result.
+const RESULT_RUNS: u64 = 10;
+
+/// The share of the budget for the search. The rest is for measuring the result.
+const SEARCH_SHARE: f64 = 0.8;
+
+/// The number of consecutive undecided runs after which a plan is given up.
+const UNDECIDED_MAX: u32 = 3;
+
+/// A recorded failure to shrink.
+pub struct RecordedFailure {
+    recorded: RecordedRun,
+    /// The anomaly or gate that a smaller plan must reproduce.
+    pub symptom: Symptom,
+    /// The recorded plan, without the checks that do not concern the symptom.
     pub plan: PlannedRun,
-    /// What is smaller in it, in a few words, such as "faults 3 7".
-    pub what: String,
+    /// The log of an earlier search, if that is resumed.
+    earlier: Option<Vec<Entry>>,
 }
 
-/// A search for the smallest plan that fails.
-#[derive(Clone, Debug)]
-pub struct Search {
-    /// The smallest plan known to fail. Its faults keep the numbers that they had at first.
-    best: PlannedRun,
-    pass: Pass,
-    /// Parts of the faults to try first.
-    hints: VecDeque<Vec<FaultId>>,
-    /// Whether the load may end soon after the last fault.
-    cut_tails: bool,
-    open: Option<(PlannedRun, String)>,
+/// A step of the search, to be shown to the user.
+pub enum Progress<'a> {
+    /// The failure rate of the original plan was measured.
+    Original(Share),
+    /// A smaller plan was tried.
+    Step(ShrinkStep<'a>),
+    /// The result never failed again, so the search falls back to the previous plan.
+    Fallback(Share),
 }
 
-/// What the search makes smaller at present, in this order.
-#[derive(Clone, Debug)]
-enum Pass {
-    Tail,
-    Hints,
-    CloserBefore,
-    Faults(Ddmin<FaultId>),
-    CloserAfter,
-    Duration(Bisect),
-    Clients(Bisect),
-    Keys(Bisect),
-    Rate(Bisect),
-    Over,
+/// The result of a search.
+pub enum Outcome {
+    /// The original plan did not fail in this many runs.
+    NotReproduced(u64),
+    /// The search ended or was interrupted.
+    Finished(Box<ShrinkReport>, ExitCode),
 }
 
-impl Search {
-    /// A search from a plan that is known to fail. `hints` are parts of its faults that somebody
-    /// has reason to suspect; each is tried before anything else, wrong ones cost one trial.
-    pub fn new(plan: PlannedRun, hints: Vec<Vec<FaultId>>) -> Search {
-        let hints = hints.into_iter().filter(|hint| hint.len() < plan.faults.len()).collect();
-        Search { best: plan, pass: Pass::Tail, hints, cut_tails: true, open: None }
-    }
+/// The reason why the search stopped proposing plans.
+#[derive(Clone, Copy, PartialEq)]
+enum End {
+    Minimal,
+    Interrupted,
+    OutOfTime,
+}
 
-    /// The smallest plan known to fail, as it is to be run.
-    pub fn best(&self) -> PlannedRun {
-        smaller::numbered(&self.best)
-    }
-
-    /// The next plan to try; `None` when nothing smaller is left to try. The same until it is
-    /// answered.
-    pub fn propose(&mut self) -> Option<Candidate> {
-        while self.open.is_none() && !matches!(self.pass, Pass::Over) {
-            self.open = self.smaller();
-            if self.open.is_none() {
-                self.pass = self.following();
-            }
+impl End {
+    fn describe(self) -> &'static str {
+        match self {
+            End::Minimal => "no smaller plan fails as often",
+            End::Interrupted => "interrupted",
+            End::OutOfTime => "the time limit of --budget was reached",
         }
-        let (plan, what) = self.open.as_ref()?;
-        Some(Candidate { plan: smaller::numbered(plan), what: what.clone() })
-    }
-
-    /// Says whether the proposed plan fails.
-    pub fn answer(&mut self, fails: bool) {
-        let Some((plan, _)) = self.open.take() else { return };
-        match &mut self.pass {
-            Pass::Tail => {
-                self.cut_tails = fails;
-                self.pass = Pass::Hints;
-            }
-            // The next hint may be a part of this one, but then delta debugging finds it.
-            Pass::Hints if fails => self.hints.clear(),
-            Pass::CloserBefore => self.pass = self.delta_debugging(&plan, fails),
-            Pass::CloserAfter => {
-                self.pass = Pass::Duration(duration_of(&self.or_best(&plan, fails)))
-            }
-            Pass::Faults(ddmin) => ddmin.answer(fails),
-            Pass::Duration(bisect)
-            | Pass::Clients(bisect)
-            | Pass::Keys(bisect)
-            | Pass::Rate(bisect) => bisect.answer(fails),
-            Pass::Hints | Pass::Over => {}
-        }
-        if fails {
-            self.best = plan;
-        }
-    }
-
-    /// Something smaller within the present pass.
-    fn smaller(&mut self) -> Option<(PlannedRun, String)> {
-        let best = &self.best;
-        match &mut self.pass {
-            Pass::Tail => {
-                let plan = smaller::without_tail(best);
-                worth_it(best.duration, plan.duration)
-                    .then(|| (plan.clone(), format!("load ends at {}", plan.duration)))
-            }
-            Pass::Hints => {
-                let hint = self.hints.pop_front()?;
-                let plan = self.with_faults(&hint);
-                let plan = if self.cut_tails { smaller::closer(&plan) } else { plan };
-                Some((plan, named(&hint)))
-            }
-            Pass::CloserBefore | Pass::CloserAfter => {
-                let plan = smaller::closer(best);
-                (self.cut_tails && worth_it(best.duration, plan.duration))
-                    .then(|| (plan.clone(), format!("faults closer, load {}", plan.duration)))
-            }
-            Pass::Faults(ddmin) => {
-                let faults = ddmin.propose()?;
-                Some((self.with_faults(&faults), named(&faults)))
-            }
-            Pass::Duration(bisect) => {
-                let millis = bisect.propose()?;
-                let duration = Time::from_millis(u32::try_from(millis).unwrap_or(u32::MAX));
-                Some((smaller::lasting(best, duration), format!("load {duration}")))
-            }
-            Pass::Clients(bisect) => {
-                let clients = u16::try_from(bisect.propose()?).ok()?;
-                Some((smaller::with_clients(best, clients), format!("{clients} clients")))
-            }
-            Pass::Keys(bisect) => {
-                let keys = bisect.propose()?;
-                Some((smaller::with_keys(best, keys)?, format!("{keys} keys")))
-            }
-            Pass::Rate(bisect) => {
-                let rate = u32::try_from(bisect.propose()?).ok()?;
-                Some((smaller::with_rate(best, rate), format!("{rate} operations/s")))
-            }
-            Pass::Over => None,
-        }
-    }
-
-    /// The pass after the present one, which has nothing more to try.
-    fn following(&self) -> Pass {
-        let best = &self.best;
-        match &self.pass {
-            Pass::Tail => Pass::Hints,
-            Pass::Hints => Pass::CloserBefore,
-            Pass::CloserBefore => self.delta_debugging(best, true),
-            Pass::Faults(_) => Pass::CloserAfter,
-            Pass::CloserAfter => Pass::Duration(duration_of(best)),
-            Pass::Duration(_) => Pass::Clients(Bisect::new(1, best.clients.into())),
-            Pass::Clients(_) => Pass::Keys(Bisect::new(1, smaller::keys(best).unwrap_or(1))),
-            // As fast as they can is no number to halve.
-            Pass::Keys(_) => {
-                let rate = best.rate.per_second().unwrap_or(1);
-                Pass::Rate(Bisect::new(1, rate.into()))
-            }
-            Pass::Rate(_) | Pass::Over => Pass::Over,
-        }
-    }
-
-    fn delta_debugging(&self, plan: &PlannedRun, fails: bool) -> Pass {
-        let plan = self.or_best(plan, fails);
-        Pass::Faults(Ddmin::new(plan.faults.iter().map(|fault| fault.id).collect()))
-    }
-
-    fn or_best(&self, plan: &PlannedRun, fails: bool) -> PlannedRun {
-        if fails { plan.clone() } else { self.best.clone() }
-    }
-
-    fn with_faults(&self, faults: &[FaultId]) -> PlannedRun {
-        let plan = smaller::keep(&self.best, faults);
-        if self.cut_tails { smaller::without_tail(&plan) } else { plan }
     }
 }
 
-fn duration_of(plan: &PlannedRun) -> Bisect {
-    Bisect::new(smaller::shortest(plan).as_millis().into(), plan.duration.as_millis().into())
-}
-
-/// Whether a shorter load saves enough to be worth a trial: a tenth.
-fn worth_it(before: Time, after: Time) -> bool {
-    u64::from(after.as_millis()) * 10 <= u64::from(before.as_millis()) * 9
-}
-
-fn named(faults: &[FaultId]) -> String {
-    match faults {
-        [] => "no faults".to_string(),
-        faults => {
-            let names: Vec<String> = faults.iter().map(|fault| fault.0.to_string()).collect();
-            format!("fault{} {}", if names.len() == 1 { "" } else { "s" }, names.join(" "))
+impl RecordedFailure {
+    /// Prepares to shrink a run, or to continue the search in `resume`. Refuses a run that passed.
+    pub fn new(recorded: RecordedRun, resume: Option<&Path>) -> anyhow::Result<RecordedFailure> {
+        let symptom = recorded.symptom();
+        // A plan with fewer faults cannot meet the coverage requirements.
+        let mut plan = PlannedRun { require: Vec::new(), ..recorded.plan.clone() };
+        match symptom {
+            Symptom::Anomaly(kind) => {
+                (plan.gates, plan.liveness) = (Gates::default(), None);
+                plan.stop = Stop::once_proven(kind);
+            }
+            Symptom::Gate(_) => {}
+            Symptom::Anything => {
+                let path = recorded.directory.path().display();
+                return Err(usage(format!(
+                    "{path} did not fail, or the summary of its suite is missing: expected an anomaly \
+                     or a failed gate\n  = help: repeat the run until it fails: splitbrain replay \
+                     {path} -n 10"
+                )));
+            }
         }
+        let load = |directory: &Path| {
+            let log = Checkpoint(directory.join(LOG));
+            let (seed, entries) = log.load(&plan)?;
+            if seed == plan.seed { Ok(entries) } else { Err(log.refuse(&OTHER_RUN)) }
+        };
+        let earlier = resume.map(load).transpose()?;
+        Ok(RecordedFailure { recorded, symptom, plan, earlier })
     }
+
+    /// Searches for a smaller plan. No run starts after `budget`.
+    pub fn shrink(
+        &self,
+        batch: &Batch<'_>,
+        kinds: &[TargetKind],
+        budget: Duration,
+        progress: &dyn Fn(Progress<'_>),
+    ) -> anyhow::Result<Outcome> {
+        let log = Checkpoint(batch.directory.path().join(LOG));
+        if self.earlier.is_none() {
+            log.start(&self.plan, self.plan.seed)?;
+        }
+        let (steps, runs, example) = (0, 0, None);
+        Shrinker { failure: self, batch, kinds, budget, progress, log, steps, runs, example }.run()
+    }
+}
+
+/// A running search.
+struct Shrinker<'a> {
+    failure: &'a RecordedFailure,
+    batch: &'a Batch<'a>,
+    kinds: &'a [TargetKind],
+    budget: Duration,
+    progress: &'a dyn Fn(Progress<'_>),
+    log: Checkpoint,
+    steps: u64,
+    runs: u64,
+    /// A failed run of the smallest plan so far. All other runs are removed.
+    example: Option<RunDirectory>,
+}
+
+/// The results of several runs of one plan.
+#[derive(Default)]
+struct Sample {
+    failures: Share,
+    /// The first run that failed.
+    example: Option<RunDirectory>,
+    /// The reason of the last run, if the plan was given up after too many undecided runs.
+    given_up: Option<String>,
+}
+
+impl Shrinker<'_> {
+    fn run(mut self) -> anyhow::Result<Outcome> {
+        let RecordedFailure { recorded, symptom, plan: original, earlier } = self.failure;
+        let mut earlier = earlier.iter().flatten();
+        let before = match earlier.next() {
+            Some(&Entry::Original { failed, of }) => Share { hits: failed, of },
+            _ => self.measure_original()?,
+        };
+        let Some(rate) = before.fraction().filter(|_| before.hits > 0) else {
+            return Ok(Outcome::NotReproduced(before.of));
+        };
+        let mut minimizer =
+            Minimizer::new(original.clone(), hints::of_run(recorded, symptom).unwrap_or_default());
+        let mut accepted = Vec::new();
+        let end = loop {
+            let Some(candidate) = minimizer.propose() else { break End::Minimal };
+            // The minimizer is deterministic, so the logged answers lead it to the same plans.
+            let fails = match earlier.next() {
+                Some(Entry::Step { plan, fails, runs }) if *plan == to_yaml(&candidate.plan) => {
+                    self.runs += runs;
+                    *fails
+                }
+                Some(_) => {
+                    let line = self.steps + 3;
+                    let problem = format!("line {line}: the search continues differently now");
+                    return Err(self.log.refuse(&problem));
+                }
+                None => match self.test(&candidate, rate, &minimizer.best())? {
+                    Some(fails) => fails,
+                    None if self.batch.pool.signals.is_interrupted() => break End::Interrupted,
+                    None => break End::OutOfTime,
+                },
+            };
+            self.steps += 1;
+            minimizer.answer(fails);
+            if fails {
+                self.write_suite(&candidate.plan, Share::default())?;
+                accepted.push(candidate.plan);
+            }
+        };
+        let result = self.confirm(accepted)?;
+        let reason = match (&result, end) {
+            (Some(_), _) => "a smaller plan also fails",
+            (None, End::Minimal) => end.describe(),
+            (None, _) => "no smaller plan was found in time",
+        };
+        let (best, after) = result.unwrap_or_else(|| (original.clone(), before));
+        let code = self.batch.pool.signals.exit_code(ExitCode::Pass);
+        let reason = if code == ExitCode::Pass { reason } else { code.meaning() };
+        let faults = best.faults.iter();
+        let report = ShrinkReport {
+            recorded: recorded.directory.path().display().to_string(),
+            symptom: symptom.clone(),
+            ended: end.describe(),
+            steps: self.steps,
+            runs: self.runs,
+            took: micros(self.batch.began.elapsed()),
+            dimensions: compare(original, &best),
+            faults: faults
+                .map(|fault| {
+                    format!("{}  {} {}", fault.start, fault.fault.kind(), fault.describe())
+                })
+                .collect(),
+            before,
+            after,
+            file: self.write_suite(&best, after)?,
+            example: self.example.map(|run| run.path().display().to_string()),
+            exit: (code as u8, reason.to_string()),
+        };
+        Ok(Outcome::Finished(Box::new(report), code))
+    }
+
+    fn measure_original(&mut self) -> anyhow::Result<Share> {
+        let mut enough =
+            |share: Share, _| share.hits >= ORIGINAL_FAILURES || share.of >= ORIGINAL_RUNS;
+        let Sample { failures, example, given_up } =
+            self.sample("recorded", &self.failure.plan, self.budget, &mut enough)?;
+        let why = given_up.as_deref().unwrap_or_default();
+        ensure!(given_up.is_none(), "every run of the recorded plan was undecided: {why}");
+        if !self.batch.pool.signals.is_interrupted() {
+            self.log.append(&Entry::Original { failed: failures.hits, of: failures.of })?;
+        }
+        (self.progress)(Progress::Original(failures));
+        self.example = example;
+        Ok(failures)
+    }
+
+    /// Returns whether a candidate fails about as often as `rate`, or `None` if the budget or a
+    /// signal ended the test.
+    fn test(
+        &mut self,
+        Candidate { plan, change }: &Candidate,
+        rate: f64,
+        best: &PlannedRun,
+    ) -> anyhow::Result<Option<bool>> {
+        let yaml = to_yaml(plan);
+        if suite::parse("shrunk.yaml", &yaml, self.kinds).is_err() {
+            // The result must be a valid suite.
+            self.log.append(&Entry::Step { plan: yaml, fails: false, runs: 0 })?;
+            return Ok(Some(false));
+        }
+        let (mut test, mut decision) = (SequentialTest::new(rate), None);
+        let (number, deadline) = (self.steps + 1, self.budget.mul_f64(SEARCH_SHARE));
+        let sample = self.sample(&format!("step-{number}"), plan, deadline, &mut |_, failed| {
+            decision = test.observe(failed);
+            decision.is_some()
+        })?;
+        let answer = decision.or(sample.given_up.map(|_| false));
+        if let Some(fails) = answer {
+            self.log.append(&Entry::Step { plan: yaml, fails, runs: sample.failures.of })?;
+            match sample.example {
+                Some(example) if !fails => example.remove()?,
+                example => self.replace_example(example)?,
+            }
+        }
+        (self.progress)(Progress::Step(ShrinkStep {
+            number,
+            change,
+            fails: decision,
+            failures: sample.failures,
+            elapsed: micros(self.batch.began.elapsed()),
+            best: &describe(if decision == Some(true) { plan } else { best }),
+        }));
+        Ok(answer)
+    }
+
+    /// Measures the failure rate of the last accepted plan, and returns both. A plan that never
+    /// fails again was accepted by mistake, so the one before it is tried.
+    fn confirm(
+        &mut self,
+        mut accepted: Vec<PlannedRun>,
+    ) -> anyhow::Result<Option<(PlannedRun, Share)>> {
+        while let Some(plan) = accepted.pop() {
+            let label = format!("result-{}", accepted.len() + 1);
+            let Sample { failures, example, .. } =
+                self.sample(&label, &plan, self.budget, &mut |share, _| share.of >= RESULT_RUNS)?;
+            self.replace_example(example)?;
+            if failures.hits > 0 || failures.of == 0 {
+                return Ok(Some((plan, failures)));
+            }
+            (self.progress)(Progress::Fallback(failures));
+        }
+        Ok(None)
+    }
+
+    /// Runs a plan until `enough` returns true or `deadline` has passed. After each decided run,
+    /// `enough` gets the failures so far and whether that run failed.
+    fn sample(
+        &mut self,
+        label: &str,
+        plan: &PlannedRun,
+        deadline: Duration,
+        enough: &mut dyn FnMut(Share, bool) -> bool,
+    ) -> anyhow::Result<Sample> {
+        let (batch, mut sample, mut undecided) = (self.batch, Sample::default(), 0);
+        let mut may_start = || batch.began.elapsed() < deadline;
+        let attempts = batch.directory.attempts();
+        batch.repeat(plan, (&attempts, label), &mut may_start, &mut |record, directory| {
+            self.runs += 1;
+            let failed = self.failure.symptom.shows(&record);
+            if failed == Some(true) && sample.example.is_none() {
+                sample.example = Some(directory);
+            } else {
+                directory.remove()?;
+            }
+            let Some(failed) = failed else {
+                undecided += 1;
+                sample.given_up = (undecided >= UNDECIDED_MAX).then_some(record.why);
+                return Ok(sample.given_up.is_some());
+            };
+            undecided = 0;
+            sample.failures.add(failed);
+            Ok(enough(sample.failures, failed))
+        })?;
+        Ok(sample)
+    }
+
+    fn replace_example(&mut self, example: Option<RunDirectory>) -> anyhow::Result<()> {
+        let old = example.and_then(|example| self.example.replace(example));
+        old.map_or(Ok(()), |old| old.remove())
+    }
+
+    /// Writes `plan` to `shrunk.yaml`, and returns the path.
+    fn write_suite(&self, plan: &PlannedRun, failures: Share) -> anyhow::Result<String> {
+        let RecordedFailure { recorded, symptom, .. } = self.failure;
+        let header = [
+            format!("splitbrain {}, {}", crate::VERSION, self.batch.origin.started),
+            format!("shrunk from {}", recorded.directory.path().display()),
+            match failures.of {
+                0 => format!("{symptom}, rate not measured yet"),
+                _ => format!("{symptom} in {failures}"),
+            },
+        ];
+        let path = self.batch.directory.path().join("shrunk.yaml");
+        let suite = plan.to_suite(&format!("{}-shrunk", plan.name));
+        directory::write(&path, suite::write(&suite, &header))?;
+        Ok(path.display().to_string())
+    }
+}
+
+/// Returns the name of each dimension of a plan, with its value before and after shrinking.
+fn compare(before: &PlannedRun, after: &PlannedRun) -> Vec<(&'static str, String, String)> {
+    let row = |name, value: fn(&PlannedRun) -> String| (name, value(before), value(after));
+    vec![
+        row("faults", |plan| plan.faults.len().to_string()),
+        row("load", |plan| plan.duration.to_string()),
+        row("clients", |plan| plan.clients.to_string()),
+        row("workload", |plan| plan.workload.describe()),
+        row("rate", |plan| plan.rate.to_string()),
+    ]
+}
+
+fn describe(plan: &PlannedRun) -> String {
+    let PlannedRun { faults, duration, clients, rate, .. } = plan;
+    let faults = splitbrain_reports::units::counted(faults.len() as u64, "fault");
+    let keys = reduce::keys(plan).map_or(String::new(), |keys| format!(", {keys} keys"));
+    format!("{faults}, {duration}, {clients} clients, {rate}/s{keys}")
 }

@@ -1,16 +1,16 @@
-//! Tests of the search against oracles that say which plans fail, surely or by chance.
+//! Tests of the minimizer against deterministic and random oracles.
 
 use rand::RngExt;
 use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::seed::Seed;
 
-use super::{Search, Trial, smaller};
+use super::{Minimizer, SequentialTest, reduce};
 use crate::config::units::Time;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::tests::kinds;
 use crate::suite::{self};
 
-/// A minute with thirty faults, one every two seconds; every fifth is a partition.
+/// Returns a plan of one minute with thirty faults, of which every fifth is a partition.
 fn thirty() -> PlannedRun {
     let faults: String = (0..30)
         .map(|number| {
@@ -38,21 +38,20 @@ fn is_valid(plan: &PlannedRun) -> bool {
     suite::parse("s.yaml", &text, &kinds()).is_ok()
 }
 
-/// How many partitions a plan has.
 fn partitions(plan: &PlannedRun) -> usize {
     plan.faults.iter().filter(|fault| fault.fault.kind() == "partition").count()
 }
 
-/// Searches with an oracle; returns the result and how many trials it took.
+/// Minimizes a plan with an oracle. Returns the result and the number of trials.
 fn search(
     plan: PlannedRun,
     hints: Vec<Vec<FaultId>>,
     mut fails: impl FnMut(&PlannedRun) -> bool,
 ) -> (PlannedRun, usize) {
-    let mut search = Search::new(plan, hints);
+    let mut search = Minimizer::new(plan, hints);
     let mut trials = 0;
     while let Some(candidate) = search.propose() {
-        assert!(is_valid(&candidate.plan), "{}: {:?}", candidate.what, candidate.plan);
+        assert!(is_valid(&candidate.plan), "{}: {:?}", candidate.change, candidate.plan);
         trials += 1;
         search.answer(fails(&candidate.plan));
     }
@@ -66,7 +65,7 @@ fn one_partition_of_thirty_faults_is_found_and_everything_else_is_made_small() {
     assert_eq!(best.faults[0].id, FaultId(1), "numbered as it is run");
     assert_eq!(best.faults[0].start.earliest(), Time::from_secs(1), "soon after the start");
     assert_eq!(best.duration, Time::from_millis(1200));
-    assert_eq!((best.clients, best.rate.per_second(), smaller::keys(&best)), (1, Some(1), Some(1)));
+    assert_eq!((best.clients, best.rate.per_second(), reduce::keys(&best)), (1, Some(1), Some(1)));
     assert!(trials <= 20, "{trials}");
 }
 
@@ -83,29 +82,29 @@ fn a_right_hint_saves_trials_and_a_wrong_one_costs_one() {
 }
 
 #[test]
-fn what_is_needed_is_kept() {
+fn everything_that_the_failure_needs_is_kept() {
     // Three partitions, six clients, two keys and six seconds of load are needed.
     let fails = |plan: &PlannedRun| {
         partitions(plan) >= 3
             && plan.clients >= 6
-            && smaller::keys(plan) >= Some(2)
+            && reduce::keys(plan) >= Some(2)
             && plan.duration >= Time::from_secs(6)
     };
     let (best, _) = search(thirty(), Vec::new(), fails);
     assert!(fails(&best));
-    assert_eq!((best.faults.len(), smaller::keys(&best)), (3, Some(2)));
+    assert_eq!((best.faults.len(), reduce::keys(&best)), (3, Some(2)));
     assert!(best.clients <= 8 && best.duration <= Time::from_secs(8), "{best:?}");
 }
 
 #[test]
-fn faults_that_overlap_go_on_overlapping() {
+fn moving_faults_closer_preserves_overlaps() {
     let plan = planned(
         "  duration: 60s\n  faults:\n  \
          - pause: { node: n1, at: 20s, for: 4s }\n  \
          - pause: { node: n2, at: 22s, for: 6s }\n  \
          - kill: { node: n3, at: 50s, for: 1s }\n",
     );
-    let closer = smaller::closer(&plan);
+    let closer = reduce::closer(&plan);
     let starts: Vec<Time> = closer.faults.iter().map(|fault| fault.start.earliest()).collect();
     assert_eq!(starts, [1, 3, 10].map(Time::from_secs));
     assert_eq!(closer.duration, Time::from_secs(12));
@@ -120,7 +119,7 @@ fn a_load_that_matters_after_the_last_fault_is_not_cut() {
 }
 
 #[test]
-fn what_fails_without_faults_says_so_and_conditions_are_cut_with_the_load() {
+fn conditions_are_cut_with_the_load_and_all_faults_can_be_removed() {
     let plan = planned(
         "  duration: 30s\n  faults:\n  \
          - partition: { isolate: leader, at: 2s, until: { other_leader: true }, at_most: 20s }\n",
@@ -134,7 +133,7 @@ fn what_fails_without_faults_says_so_and_conditions_are_cut_with_the_load() {
 #[test]
 fn searches_with_the_same_answers_propose_the_same_plans() {
     let answers = |candidates: &mut Vec<String>| {
-        let mut search = Search::new(thirty(), vec![vec![FaultId(3), FaultId(4)]]);
+        let mut search = Minimizer::new(thirty(), vec![vec![FaultId(3), FaultId(4)]]);
         while let Some(candidate) = search.propose() {
             search.answer(partitions(&candidate.plan) >= 2);
             candidates.push(suite::write(&candidate.plan.to_suite("s"), &[]));
@@ -147,14 +146,14 @@ fn searches_with_the_same_answers_propose_the_same_plans() {
 }
 
 #[test]
-fn a_failure_by_chance_still_shrinks_to_its_cause_nearly_always() {
+fn a_random_failure_nearly_always_shrinks_to_its_cause() {
     // Fails in three runs of ten when there is a partition, never without.
     let rate = 0.3;
     let mut rng = Seed(3).stream("oracle");
     let (mut small, mut runs) = (0, 0);
     for _ in 0..60 {
         let (best, _) = search(thirty(), Vec::new(), |plan| {
-            let mut trial = Trial::new(rate);
+            let mut trial = SequentialTest::new(rate);
             loop {
                 runs += 1;
                 let failed = partitions(plan) >= 1 && rng.random_bool(rate);

@@ -1,5 +1,5 @@
-//! Smaller plans from a plan: fewer faults, closer together, a shorter load, fewer clients, keys
-//! and operations. Pure; each returns a plan that a suite could hold.
+//! Pure transformations that make a plan smaller: fewer faults, closer together, a shorter load,
+//! fewer clients, keys and operations.
 
 use serde_json::Value;
 use splitbrain_reports::record::FaultId;
@@ -8,38 +8,37 @@ use crate::config::units::{Rate, Time};
 use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
 use crate::suite::{self, limits};
 
-/// What is left between two faults that are moved together: time for an election and for writes
-/// that the second can lose.
+/// The gap between two faults after moving them together: time for an election, and for writes that
+/// the second fault can lose.
 const GAP: Time = Time::from_secs(1);
 
-/// How long a fault that begins last must have at least before the load ends.
-const LEAST_IN_FORCE: Time = Time::from_millis(200);
+/// The minimum time between the start of the last fault and the end of the load.
+const ACTIVE_MIN: Time = Time::from_millis(200);
 
-/// The plan with some of its faults.
-pub fn keep(plan: &PlannedRun, faults: &[FaultId]) -> PlannedRun {
+/// Keeps only the given faults.
+pub(super) fn keep(plan: &PlannedRun, faults: &[FaultId]) -> PlannedRun {
     let kept = plan.faults.iter().filter(|fault| faults.contains(&fault.id)).cloned();
     PlannedRun { faults: kept.collect(), ..plan.clone() }
 }
 
-/// The plan with its load ended soon after the last fault is over.
-pub fn without_tail(plan: &PlannedRun) -> PlannedRun {
-    let over = plan.faults.iter().map(over).max().unwrap_or(Time::ZERO);
-    let duration = over.max(limits::LEAD_IN).plus(limits::TAIL);
-    lasting(plan, duration.max(shortest(plan)).min(plan.duration))
+/// Ends the load soon after the last fault.
+pub(super) fn without_tail(plan: &PlannedRun) -> PlannedRun {
+    let latest_end = plan.faults.iter().map(latest_end).max().unwrap_or(Time::ZERO);
+    let duration = latest_end.max(limits::LEAD_IN).plus(limits::TAIL);
+    with_duration(plan, duration.max(shortest(plan)).min(plan.duration))
 }
 
-/// The plan with the first fault soon after the start and the quiet between faults shortened.
-/// Faults that overlap go on overlapping as they do.
-pub fn closer(plan: &PlannedRun) -> PlannedRun {
+/// Moves the first fault to the start and shortens the gaps between faults. Preserves overlaps.
+pub(super) fn closer(plan: &PlannedRun) -> PlannedRun {
     let mut faults = plan.faults.clone();
     faults.sort_by_key(|fault| fault.start.earliest());
-    // Up to where the faults before reach; before the first there is the lead-in alone.
+    // `reach` is the latest end of the faults so far. The gap before the first is the lead-in.
     let (mut reach, mut gap) = (Time::ZERO, limits::LEAD_IN);
     let mut shift = Time::ZERO;
     for fault in &mut faults {
         let start = fault.start.earliest();
         shift = shift.plus(start.minus(reach).minus(gap));
-        reach = reach.max(over(fault));
+        reach = reach.max(latest_end(fault));
         gap = GAP;
         let (Start::At(at) | Start::When { from: at, .. }) = &mut fault.start;
         *at = at.minus(shift);
@@ -47,8 +46,8 @@ pub fn closer(plan: &PlannedRun) -> PlannedRun {
     without_tail(&PlannedRun { faults, ..plan.clone() })
 }
 
-/// The plan with a load of this length; what would be in force longer is cut to it.
-pub fn lasting(plan: &PlannedRun, duration: Time) -> PlannedRun {
+/// Sets the duration of the load, and limits the length of each fault to it.
+pub(super) fn with_duration(plan: &PlannedRun, duration: Time) -> PlannedRun {
     let mut plan = PlannedRun { duration, ..plan.clone() };
     for fault in &mut plan.faults {
         if let Start::When { at_most, .. } = &mut fault.start {
@@ -60,47 +59,45 @@ pub fn lasting(plan: &PlannedRun, duration: Time) -> PlannedRun {
     plan
 }
 
-/// The shortest load that every fault of a plan can begin in.
-pub fn shortest(plan: &PlannedRun) -> Time {
+/// Returns the shortest load in which every fault can take effect.
+pub(super) fn shortest(plan: &PlannedRun) -> Time {
     let least = |fault: &PlannedFault| {
         let turns = fault.fault.min_duration(plan.target.nodes);
-        fault.start.earliest().plus(LEAST_IN_FORCE.max(turns))
+        fault.start.earliest().plus(ACTIVE_MIN.max(turns))
     };
     let last = plan.faults.iter().map(least).max().unwrap_or(Time::ZERO);
     last.max(limits::DURATION_MIN).max(plan.timeout)
 }
 
-/// The plan with so many clients.
-pub fn with_clients(plan: &PlannedRun, clients: u16) -> PlannedRun {
+pub(super) fn with_clients(plan: &PlannedRun, clients: u16) -> PlannedRun {
     PlannedRun { clients, ..plan.clone() }
 }
 
-/// The plan with so many operations a second.
-pub fn with_rate(plan: &PlannedRun, rate: u32) -> PlannedRun {
+pub(super) fn with_rate(plan: &PlannedRun, rate: u32) -> PlannedRun {
     PlannedRun { rate: Rate::PerSecond(rate), ..plan.clone() }
 }
 
-/// How many keys the workload of a plan has, if it has keys.
-pub fn keys(plan: &PlannedRun) -> Option<u64> {
+/// Returns the number of keys of the workload, if it has that parameter.
+pub(super) fn keys(plan: &PlannedRun) -> Option<u64> {
     let mut workload = serde_json::to_value(&plan.workload).ok()?;
     keys_in(&mut workload)?.as_u64()
 }
 
-/// The plan with so many keys; `None` for a workload without keys.
-pub fn with_keys(plan: &PlannedRun, keys: u64) -> Option<PlannedRun> {
+/// Sets the number of keys. Returns `None` for a workload without that parameter.
+pub(super) fn with_keys(plan: &PlannedRun, keys: u64) -> Option<PlannedRun> {
     let mut workload = serde_json::to_value(&plan.workload).ok()?;
     *keys_in(&mut workload)? = Value::from(keys);
     let workload = suite::workload(&workload).ok()?;
     Some(PlannedRun { workload, ..plan.clone() })
 }
 
-/// The key `keys` of whatever workload: in the form of a suite they all have it by that name.
+/// Finds the parameter `keys` in a serialized workload. All workloads use this name.
 fn keys_in(workload: &mut Value) -> Option<&mut Value> {
     workload.as_object_mut()?.values_mut().next()?.get_mut("keys")
 }
 
-/// The plan as it is written and run: faults in the order of their times, numbered from one.
-pub fn numbered(plan: &PlannedRun) -> PlannedRun {
+/// Sorts the faults by their start and numbers them from one.
+pub(super) fn numbered(plan: &PlannedRun) -> PlannedRun {
     let mut plan = plan.clone();
     plan.faults.sort_by_key(|fault| fault.start.earliest());
     for (number, fault) in (1..).zip(&mut plan.faults) {
@@ -109,8 +106,8 @@ pub fn numbered(plan: &PlannedRun) -> PlannedRun {
     plan
 }
 
-/// The latest time at which a fault is over.
-fn over(fault: &PlannedFault) -> Time {
+/// Returns the latest time at which a fault can end.
+fn latest_end(fault: &PlannedFault) -> Time {
     let begins = match &fault.start {
         Start::At(at) => *at,
         Start::When { from, at_most, .. } => from.plus(*at_most),

@@ -1,0 +1,81 @@
+//! Reads and writes the `summary.json` of a suite directory.
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+
+use anyhow::Context as _;
+use splitbrain_reports::record::{SuiteRecord, json};
+
+use super::directory::{self, RunDirectory, SuiteDirectory};
+use crate::config::usage::usage;
+
+impl SuiteDirectory {
+    /// Reads the summary. A file that does not parse is a usage error.
+    pub fn read_summary(&self) -> anyhow::Result<SuiteRecord> {
+        let path = self.summary();
+        let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        json::read_suite(BufReader::new(file))
+            .map_err(|error| usage(format!("{}: {error}", path.display())))
+    }
+
+    /// Replaces the summary.
+    pub fn write_summary(&self, summary: &SuiteRecord) -> anyhow::Result<()> {
+        let mut bytes = Vec::new();
+        json::write_suite(summary, &mut bytes).context("cannot serialize the summary")?;
+        directory::write(&self.summary(), bytes)
+    }
+}
+
+/// Opens a suite directory that the user named, and reads its summary.
+pub fn open(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
+    let directory = SuiteDirectory::open(path).ok_or_else(|| not_a_suite(path))?;
+    let summary = directory.read_summary()?;
+    Ok((directory, summary))
+}
+
+/// Explains why `path` is not the directory of a suite.
+pub fn not_a_suite(path: &Path) -> anyhow::Error {
+    let parent = path.parent().filter(|parent| SuiteDirectory::open(parent).is_some());
+    let (problem, help) = match parent {
+        _ if !path.exists() => (
+            "does not exist",
+            "`splitbrain run` creates runs/latest; give the directory of a suite that was run"
+                .to_string(),
+        ),
+        Some(suite) if RunDirectory::open(path).is_some() => (
+            "is the directory of a single run",
+            format!("the directory of its suite is {}", suite.display()),
+        ),
+        _ => (
+            "is not the directory of a suite: it has no summary.json",
+            "give the directory of a suite, such as runs/latest".to_string(),
+        ),
+    };
+    usage(format!("{} {problem}\n  = help: {help}", path.display()))
+}
+
+/// Returns a summary without runs, for tests.
+#[cfg(test)]
+pub(crate) fn empty(result: splitbrain_reports::record::RunResult) -> SuiteRecord {
+    use splitbrain_reports::record::{HostRecord, SCHEMA_VERSION};
+    SuiteRecord {
+        schema_version: SCHEMA_VERSION,
+        suite: "s".to_string(),
+        suite_sha256: None,
+        seed: "0x1".to_string(),
+        started: String::new(),
+        took: Default::default(),
+        version: String::new(),
+        command: String::new(),
+        directory: String::new(),
+        host: HostRecord { processors: 2, kernel: String::new() },
+        runs: Vec::new(),
+        planned: None,
+        part: None,
+        repeat: None,
+        result,
+        exit_code: splitbrain_reports::judge::ExitCode::of(result) as u8,
+        exit_reason: String::new(),
+    }
+}

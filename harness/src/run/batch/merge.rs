@@ -1,0 +1,362 @@
+//! Merges the parts of a suite that ran on several machines into one summary.
+//!
+//! Each part records its number and the plan of the whole suite, so a missing part is detected.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+use anyhow::Context as _;
+use splitbrain_reports::judge::{self, ExitCode};
+use splitbrain_reports::record::{PartRecord, Purpose, RunRecord, RunResult, SuiteRecord};
+
+use crate::config::usage::usage;
+use crate::results::directory::SuiteDirectory;
+use crate::results::sparse::{Links, copy};
+use crate::results::{abandoned, summary};
+
+/// The length of a SHA-256 in hexadecimal.
+const HASH_LENGTH: usize = 64;
+
+/// The maximum number of missing runs that the last line of the report names.
+const NAMED_MAX: usize = 8;
+
+/// The results of one `run --part`.
+pub struct StoredPart {
+    /// The directory, as given on the command line.
+    path: String,
+    /// The summary of this part's runs.
+    pub summary: SuiteRecord,
+    record: PartRecord,
+}
+
+/// Opens the given parts and checks that they belong together. `paths` must not be empty.
+pub fn open(paths: &[PathBuf]) -> anyhow::Result<Vec<StoredPart>> {
+    let parts: Vec<_> =
+        paths.iter().map(|path| StoredPart::open(path)).collect::<Result<_, _>>()?;
+    check_compatible(&parts).map_err(usage)?;
+    Ok(parts)
+}
+
+/// Copies the runs of all parts to `directory`, and writes and returns the merged summary.
+pub fn merge(parts: &[StoredPart], directory: &SuiteDirectory) -> anyhow::Result<SuiteRecord> {
+    for part in parts {
+        let source = SuiteDirectory::at(Path::new(&part.path));
+        for run in &part.summary.runs {
+            let (from, to) = (source.run(&run.directory), directory.run(&run.directory));
+            // The directory of a run that passed may have been left out to save space.
+            if from.path().exists() {
+                std::fs::create_dir_all(to.path().parent().unwrap_or(directory.path()))
+                    .context("cannot create a directory")?;
+                copy(from.path(), to.path(), Links::Skip)?;
+            }
+        }
+    }
+    let summary = merge_summaries(parts, directory.path());
+    directory.write_summary(&summary)?;
+    Ok(summary)
+}
+
+impl StoredPart {
+    fn open(path: &Path) -> anyhow::Result<StoredPart> {
+        let (directory, summary) = summary::open(path)?;
+        if abandoned::writer(path).is_some_and(|writer| writer.alive) {
+            return Err(usage(format!(
+                "{} is still running\n  = help: merge the parts when all have ended",
+                path.display()
+            )));
+        }
+        let part = StoredPart::new(path.display().to_string(), summary).map_err(usage)?;
+        let lacks_evidence = |run: &&RunRecord| {
+            run.result != RunResult::Pass && !directory.run(&run.directory).path().exists()
+        };
+        if let Some(run) = part.summary.runs.iter().find(lacks_evidence) {
+            return Err(usage(format!(
+                "{} lacks the directory {} of a run that did not pass\n  = help: copy the part again \
+                 from the machine that ran it",
+                part.path, run.directory
+            )));
+        }
+        Ok(part)
+    }
+
+    fn new(path: String, mut summary: SuiteRecord) -> Result<StoredPart, String> {
+        let Some(record) = summary.part.take() else {
+            return Err(format!(
+                "{path} is not a part of a suite: it was run without --part\n  = help: `splitbrain \
+                 run SUITE --part 1/3 --seed 7` runs the first of three parts"
+            ));
+        };
+        // The summary is untrusted input, and these names become paths.
+        let stays_inside = |name: &str| {
+            let mut components = Path::new(name).components();
+            !name.is_empty() && components.all(|part| matches!(part, Component::Normal(_)))
+        };
+        let names = summary.runs.iter().map(|run| &run.directory).chain([&summary.suite]);
+        if let Some(name) = { names }.find(|name| !stays_inside(name)) {
+            return Err(format!(
+                "{path}: expected the name of a directory in summary.json, got `{name}`\n  = help: \
+                 copy the part again from the machine that ran it"
+            ));
+        }
+        Ok(StoredPart { path, summary, record })
+    }
+
+    /// Returns name, value and help text of each property that must be equal in all parts.
+    fn shared_properties(&self) -> [(&'static str, String, &'static str); 6] {
+        let StoredPart { summary, record, .. } = self;
+        let build = "build splitbrain once, and run all parts with that program";
+        let plan = "run all parts with the same files, and the same --set, --only and --repeat";
+        [
+            ("suite", summary.suite.clone(), "merge the parts of each suite by themselves"),
+            ("seed", summary.seed.clone(), "run all parts with the same --seed"),
+            ("number of parts", record.of.to_string(), "run all parts with the same N of --part"),
+            ("version of splitbrain", summary.version.clone(), build),
+            ("build of splitbrain", record.build.clone(), build),
+            ("plan of the whole", record.plans.clone(), plan),
+        ]
+    }
+}
+
+/// Refuses duplicate parts, parts of different suites, and parts that tested different programs.
+fn check_compatible(parts: &[StoredPart]) -> Result<(), String> {
+    let mismatch = |property: &str, [one, other]: [&StoredPart; 2], [a, b]: [&str; 2], help| {
+        // Printing two hashes would not help the reader.
+        let difference = match a.len().min(b.len()) >= HASH_LENGTH {
+            true => "differs".to_string(),
+            false => format!("is {a} in the first, and {b} in the second"),
+        };
+        format!(
+            "{} and {} are not of one suite run: the {property} {difference}\n  = help: {help}",
+            one.path, other.path
+        )
+    };
+    let first = &parts[0];
+    let (mut numbers, mut programs) = (BTreeMap::new(), BTreeMap::new());
+    for part in parts {
+        let properties = first.shared_properties().into_iter().zip(part.shared_properties());
+        for ((property, expected, help), (_, actual, _)) in properties {
+            if expected != actual {
+                return Err(mismatch(property, [first, part], [&expected, &actual], help));
+            }
+        }
+        let PartRecord { number, of, .. } = part.record;
+        if let Some(duplicate) = numbers.insert(number, part) {
+            return Err(format!(
+                "{} and {} are both part {number}/{of}\n  = help: give each part once",
+                duplicate.path, part.path
+            ));
+        }
+        for target in part.summary.runs.iter().map(|run| &run.target) {
+            let program = format!("{} {}", target.version, target.binary);
+            let entry = programs.entry((&target.name, &target.settings));
+            let (earlier, expected) = entry.or_insert_with(|| (part, program.clone()));
+            if *expected != program {
+                let property = format!("program of {}", target.name);
+                let help = "install the same program on all machines";
+                return Err(mismatch(&property, [earlier, part], [expected, &program], help));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the summary of the whole suite. It is never a pass if a part or a run is missing.
+fn merge_summaries(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
+    let PartRecord { suite_runs, of, .. } = &parts[0].record;
+    let mut runs: Vec<RunRecord> =
+        parts.iter().flat_map(|part| part.summary.runs.clone()).collect();
+    runs.sort_by_key(|run| {
+        // Sort controls and fault-free runs by their canary. Their own name may not be in the list:
+        // canaries that share a fault-free run in the whole suite each get one in different parts.
+        let key = match &run.purpose {
+            Purpose::Control { of } | Purpose::FaultFree { of } => of,
+            Purpose::Test | Purpose::Canary => &run.name,
+        };
+        suite_runs.iter().position(|name| name == key)
+    });
+    let is_missing = |name: &&String| !runs.iter().any(|run| run.name == **name);
+    let missing: Vec<&str> = suite_runs.iter().filter(is_missing).map(String::as_str).collect();
+    let absent = (1..=*of).filter(|number| parts.iter().all(|part| part.record.number != *number));
+    let unfinished = parts.iter().filter(|part| part.summary.planned.is_some());
+    let unfinished = unfinished.map(|part| part.record.number);
+    let describe = |label: &str, numbers: Vec<u32>| {
+        let parts: Vec<_> = numbers.iter().map(|number| format!("part {number}/{of}")).collect();
+        if parts.is_empty() { String::new() } else { format!("; {label}: {}", parts.join(", ")) }
+    };
+    let gaps =
+        describe("missing", absent.collect()) + &describe("ended early", unfinished.collect());
+
+    let part_results = parts.iter().map(|part| part.summary.result);
+    let mut result = judge::worst(runs.iter().map(|run| run.result).chain(part_results));
+    if !missing.is_empty() || !gaps.is_empty() {
+        result = result.max(RunResult::Undecided);
+    }
+    let (code, planned) = (ExitCode::of(result), runs.len() + missing.len());
+    let mut exit_reason = judge::exit_reason(code, &runs, planned);
+    if !missing.is_empty() {
+        let (named, more) = missing.split_at(missing.len().min(NAMED_MAX));
+        exit_reason.push_str(&format!(": {}", named.join(", ")));
+        if !more.is_empty() {
+            exit_reason.push_str(&format!(" and {} more", more.len()));
+        }
+    }
+    let first = parts.iter().min_by_key(|part| part.record.number).unwrap_or(&parts[0]);
+    SuiteRecord {
+        took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
+        command: without_part_option(&first.summary.command),
+        directory: directory.display().to_string(),
+        planned: u32::try_from(planned).ok().filter(|_| !missing.is_empty()),
+        runs,
+        result,
+        exit_code: code as u8,
+        exit_reason: exit_reason + &gaps,
+        ..first.summary.clone()
+    }
+}
+
+/// Turns the command line of a part into the one that runs the whole suite, for display.
+fn without_part_option(command: &str) -> String {
+    let mut arguments = command.split(' ');
+    let mut remaining = Vec::new();
+    while let Some(argument) = arguments.next() {
+        match argument {
+            "--part" => drop(arguments.next()),
+            _ if argument.starts_with("--part=") => {}
+            _ => remaining.push(argument),
+        }
+    }
+    remaining.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::record::TargetRecord;
+    use splitbrain_workloads::history::Micros;
+
+    use super::*;
+    use crate::run::batch::selection::Part;
+    use crate::run::batch::selection::tests::{builtin, plans};
+    use crate::run::evaluate::blank;
+    use crate::suite::plan::PlannedRun;
+
+    fn passed(plan: &PlannedRun) -> RunRecord {
+        let target = TargetRecord {
+            name: plan.target.kind.clone(),
+            nodes: 3,
+            settings: plan.target.settings.clone(),
+            defaults: [].into(),
+            beside: BTreeMap::new(),
+            version: "1".to_string(),
+            binary: "abc".to_string(),
+        };
+        RunRecord { result: RunResult::Pass, ..blank(plan, target) }
+    }
+
+    /// Returns the built-in suite in `of` parts, with all runs passed.
+    fn parts(of: u32) -> Vec<StoredPart> {
+        let whole = builtin();
+        let part = |number: u32| format!("{number}/{of}").parse::<Part>().unwrap();
+        let record = part(1).record(&plans(&whole)).unwrap();
+        let stored = |number: u32| {
+            let summary = SuiteRecord {
+                suite: whole.suite.clone(),
+                seed: "0x7".to_string(),
+                took: Micros(number.into()),
+                version: "0.1.0".to_string(),
+                command: format!("splitbrain run --part {number}/{of} --seed 7"),
+                runs: plans(&part(number).select(&whole).unwrap()).iter().map(passed).collect(),
+                part: Some(PartRecord { number, ..record.clone() }),
+                ..summary::empty(RunResult::Pass)
+            };
+            StoredPart::new(format!("part-{number}"), summary).unwrap()
+        };
+        (1..=of).map(stored).collect()
+    }
+
+    fn merged(parts: &[StoredPart]) -> SuiteRecord {
+        check_compatible(parts).unwrap();
+        merge_summaries(parts, Path::new("runs/merged"))
+    }
+
+    #[test]
+    fn merged_runs_are_in_the_order_of_the_suite() {
+        let mut parts = parts(3);
+        parts.reverse();
+        let whole = merged(&parts);
+        assert_eq!((whole.result, whole.exit_code, whole.planned), (RunResult::Pass, 0, None));
+        assert_eq!(whole.command, "splitbrain run --seed 7");
+        assert_eq!(whole.took, Micros(3), "the parts run in parallel");
+        let mut names: Vec<&String> = whole.runs.iter().map(|run| &run.name).collect();
+        let planned = &parts[0].record.suite_runs;
+        // Canaries in different parts cannot share a fault-free run, so there are extra ones.
+        names.retain(|name| planned.contains(name));
+        assert_eq!(names, planned.iter().collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn a_missing_part_is_named_and_prevents_a_pass() {
+        for index in 0..3 {
+            let mut parts = parts(3);
+            let missing = parts.remove(index);
+            let whole = merged(&parts);
+            assert_eq!((whole.result, whole.exit_code), (RunResult::Undecided, 3));
+            let reason = &whole.exit_reason;
+            assert!(reason.ends_with(&format!("; missing: part {}/3", index + 1)), "{reason}");
+            assert!(reason.contains(&missing.summary.runs[0].name), "{reason}");
+            parts[0].summary.runs[0].result = RunResult::Fail;
+            assert_eq!(merged(&parts).exit_code, 1, "a missing part does not mask a failure");
+        }
+    }
+
+    #[test]
+    fn a_part_that_ended_early_leaves_the_suite_undecided() {
+        let mut parts = parts(2);
+        let summary = &mut parts[1].summary;
+        // This fault-free run exists only in the part, so no run of the whole suite is missing.
+        let extra = summary.runs.pop().unwrap();
+        summary.planned = Some(summary.runs.len() as u32 + 1);
+        assert!(!parts[1].record.suite_runs.contains(&extra.name));
+        let whole = merged(&parts);
+        assert_eq!((whole.result, whole.exit_code), (RunResult::Undecided, 3));
+        assert!(whole.exit_reason.ends_with("; ended early: part 2/2"), "{}", whole.exit_reason);
+
+        let missing = parts[1].summary.runs.remove(0).name;
+        let reason = merged(&parts).exit_reason;
+        assert!(reason.ends_with(&format!(": {missing}; ended early: part 2/2")), "{reason}");
+    }
+
+    #[test]
+    fn incompatible_parts_are_refused_with_the_difference() {
+        type Change = fn(&mut StoredPart);
+        let changes: [(&str, Change); 8] = [
+            ("the suite is", |part| part.summary.suite = "other".to_string()),
+            ("the seed is 0x7 in the first, and 0x8", |part| part.summary.seed = "0x8".to_string()),
+            ("the number of parts is 2", |part| part.record.of = 3),
+            ("the version of splitbrain", |part| part.summary.version = "0.2.0".to_string()),
+            ("the build of splitbrain", |part| part.record.build = "0".to_string()),
+            ("the plan of the whole differs", |part| part.record.plans = "0".repeat(HASH_LENGTH)),
+            ("the program of store is 1 abc in the first, and 1 abd", |part| {
+                part.summary.runs[0].target.binary = "abd".to_string();
+            }),
+            ("part-1 and part-2 are both part 1/2", |part| part.record.number = 1),
+        ];
+        for (expected, change) in changes {
+            let mut parts = parts(2);
+            change(&mut parts[1]);
+            let refusal = check_compatible(&parts).unwrap_err();
+            assert!(refusal.contains(expected) && refusal.contains("= help: "), "{refusal}");
+        }
+    }
+
+    #[test]
+    fn a_whole_suite_and_a_path_outside_of_the_part_are_refused() {
+        let StoredPart { path, summary, record } = parts(2).remove(0);
+        let refusal = StoredPart::new(path.clone(), summary.clone()).err().unwrap();
+        assert!(refusal.contains("run without --part"), "{refusal}");
+        for outside in ["../runs", "/tmp", "", ".."] {
+            let mut summary = SuiteRecord { part: Some(record.clone()), ..summary.clone() };
+            summary.runs[0].directory = outside.to_string();
+            assert!(StoredPart::new(path.clone(), summary).is_err(), "{outside}");
+        }
+    }
+}

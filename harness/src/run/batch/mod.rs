@@ -1,0 +1,223 @@
+//! A batch is the set of runs of one command: they share a directory, targets and a summary.
+
+pub mod merge;
+pub mod selection;
+mod targets;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use splitbrain_reports::judge::{self, ExitCode};
+use splitbrain_reports::record::{
+    Event, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
+};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::seed::Seed;
+
+pub use targets::Targets;
+
+use super::evaluate;
+use super::job::Job;
+use super::pool::{FinishedJob, Pool};
+use super::recording::Listener;
+use crate::results::directory::{RunDirectory, SuiteDirectory};
+use crate::suite::plan::PlannedRun;
+use crate::testbed::clock::micros;
+
+/// An observer of the runs of a batch, such as the progress bar.
+pub trait Progress: Send + Sync {
+    /// Announces all runs of the batch.
+    fn batch_begins(&self, _runs: &[PlannedRun]) {}
+    /// Announces a run. `number` counts from one.
+    fn run_begins(&self, _number: usize, _of: usize, _run: &PlannedRun, _target: &TargetRecord) {}
+    /// Reports an event of the run, or with `None` only the time and the successful operations.
+    fn event(&self, _at: Micros, _event: Option<&Event>, _operations_ok: u64) {}
+    /// Reports a judged run.
+    fn run_ends(&self, _run: &RunRecord, _took: Micros) {}
+}
+
+/// Ignores all progress.
+impl Progress for () {}
+
+/// The provenance of a batch, as recorded in the summary and in each `plan.yaml`.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    /// The name of the suite or search.
+    pub name: String,
+    /// The SHA-256 of the suite file, if there is one.
+    pub suite_sha256: Option<String>,
+    /// The seed of the plans.
+    pub seed: Seed,
+    /// The command line.
+    pub command: String,
+    /// The start time, RFC 3339.
+    pub started: String,
+    /// The part of the suite, with `run --part`.
+    pub part: Option<PartRecord>,
+    /// The N of `run --repeat N`.
+    pub repeat: Option<u32>,
+}
+
+/// The context that the runs of one command share.
+pub struct Batch<'a> {
+    /// The pool that executes the runs.
+    pub pool: &'a Pool,
+    /// The targets of all plans that will be run.
+    pub targets: Targets,
+    /// The directory for the summary and the runs.
+    pub directory: SuiteDirectory,
+    /// The provenance of the runs.
+    pub origin: Origin,
+    /// Whether to keep the nodes' data of runs that pass.
+    pub keep_data: bool,
+    /// The start of the batch.
+    pub began: Instant,
+}
+
+impl Batch<'_> {
+    /// Returns a job that executes `plan` in a subdirectory of `parent` that is named after it.
+    pub fn job(&self, plan: PlannedRun, parent: &SuiteDirectory) -> Job {
+        let (target, record) = self.targets.of(&plan).clone();
+        let Origin { seed, started, command, .. } = &self.origin;
+        let header = vec![
+            format!("splitbrain {}, seed {seed}, {started}", crate::VERSION),
+            format!("{} {}, binary {}", record.name, record.version, record.binary),
+            format!("made by: {command}"),
+            "this file is a suite: splitbrain run plan.yaml does the same again".to_string(),
+        ];
+        let (directory, keep_data) = (parent.run(&plan.name), self.keep_data);
+        let listener = listener(Arc::new(()));
+        Job { plan, target, target_record: record, directory, header, listener, keep_data }
+    }
+
+    /// Executes each plan once and returns the summary, with the runs in the order of `plans`.
+    ///
+    /// The summary is rewritten after each run, so that a killed harness loses only the current one.
+    pub fn run(
+        &self,
+        plans: &[PlannedRun],
+        progress: Arc<dyn Progress>,
+    ) -> anyhow::Result<SuiteRecord> {
+        progress.batch_begins(plans);
+        let mut summary = self.save(Vec::new(), plans.len())?;
+        let mut waiting = (1..).zip(plans);
+        let mut source = || {
+            let (number, plan) = waiting.next()?;
+            let job = self.job(plan.clone(), &self.directory);
+            progress.run_begins(number, plans.len(), plan, &job.target_record);
+            Some(Job { listener: listener(progress.clone()), ..job })
+        };
+        let mut records: BTreeMap<usize, RunRecord> = BTreeMap::new();
+        let mut queue = self.pool.queue();
+        while let Some(FinishedJob { index, plan, record, took, .. }) = queue.next(&mut source)? {
+            let record = match record {
+                // An error of the environment must not hide a violation in an earlier run.
+                Err(error) if records.values().any(|run| run.result == RunResult::Fail) => {
+                    let blank = evaluate::blank(&plan, self.targets.of(&plan).1.clone());
+                    RunRecord { result: RunResult::Environment, why: format!("{error:#}"), ..blank }
+                }
+                record => record?,
+            };
+            progress.run_ends(&record, took);
+            records.insert(index, record);
+            summary = self.save(records.values().cloned().collect(), plans.len())?;
+        }
+        // The last line of the report must show the code with which the process exits.
+        let code = self.pool.signals.exit_code(ExitCode::of(summary.result));
+        if code as u8 != summary.exit_code {
+            summary.exit_code = code as u8;
+            summary.exit_reason = judge::exit_reason(code, &summary.runs, plans.len());
+            self.directory.write_summary(&summary)?;
+        }
+        Ok(summary)
+    }
+
+    /// Executes `plan` repeatedly in `parent`, as `LABEL-1`, `LABEL-2` and so on.
+    ///
+    /// Starts runs while `may_start` returns true. `observe` gets each finished run, may remove its
+    /// directory, and returns true to cancel the rest.
+    pub fn repeat(
+        &self,
+        plan: &PlannedRun,
+        (parent, label): (&SuiteDirectory, &str),
+        may_start: &mut dyn FnMut() -> bool,
+        observe: &mut dyn FnMut(RunRecord, RunDirectory) -> anyhow::Result<bool>,
+    ) -> anyhow::Result<()> {
+        let mut names = (1..).map(|number| format!("{label}-{number}"));
+        let mut source = || {
+            let name = may_start().then(|| names.next())??;
+            Some(self.job(PlannedRun { name, ..plan.clone() }, parent))
+        };
+        let mut queue = self.pool.queue();
+        while let Some(job) = queue.next_complete(&mut source)? {
+            if observe(job.record?, job.directory)? {
+                break;
+            }
+        }
+        queue.cancel()
+    }
+
+    /// Summarizes the finished `runs` out of `planned`, and writes the summary.
+    pub fn save(&self, runs: Vec<RunRecord>, planned: usize) -> anyhow::Result<SuiteRecord> {
+        let summary = self.summarize(runs, planned);
+        self.write(&summary)?;
+        Ok(summary)
+    }
+
+    /// Writes a summary. An error is only logged if it would hide a proven violation.
+    pub fn write(&self, summary: &SuiteRecord) -> anyhow::Result<()> {
+        match self.directory.write_summary(summary) {
+            Err(error) if summary.result == RunResult::Fail => tracing::error!("{error:#}"),
+            written => written?,
+        }
+        Ok(())
+    }
+
+    /// Returns the summary of the finished `runs` out of `planned`.
+    pub fn summarize(&self, runs: Vec<RunRecord>, planned: usize) -> SuiteRecord {
+        let Origin { name, suite_sha256, seed, command, started, part, repeat } =
+            self.origin.clone();
+        let runs = judge::with_controls(runs);
+        let mut result = judge::worst(runs.iter().map(|run| run.result));
+        if runs.len() < planned {
+            // Missing runs prevent a pass, but do not mask a failure.
+            result = result.max(RunResult::Undecided);
+        }
+        let code = ExitCode::of(result);
+        let mut exit_reason = judge::exit_reason(code, &runs, planned);
+        if let Some(PartRecord { number, of, .. }) = &part {
+            exit_reason.push_str(&format!("; this is only part {number}/{of} of the suite"));
+        }
+        SuiteRecord {
+            schema_version: SCHEMA_VERSION,
+            suite: name,
+            suite_sha256,
+            seed: seed.to_string(),
+            started,
+            took: micros(self.began.elapsed()),
+            version: crate::VERSION.to_string(),
+            command,
+            directory: self.directory.path().display().to_string(),
+            host: host(),
+            planned: u32::try_from(planned).ok().filter(|_| runs.len() < planned),
+            runs,
+            part,
+            repeat,
+            result,
+            exit_code: code as u8,
+            exit_reason,
+        }
+    }
+}
+
+/// Returns a listener that forwards the events of a run to `progress`.
+pub(super) fn listener(progress: Arc<dyn Progress>) -> Listener {
+    Box::new(move |at, event, ok| progress.event(at, event, ok))
+}
+
+fn host() -> HostRecord {
+    let processors = std::thread::available_parallelism().map_or(0, |count| count.get() as u32);
+    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    HostRecord { processors, kernel: format!("Linux {}", kernel.trim()) }
+}

@@ -1,0 +1,192 @@
+//! Opens the targets of a batch, and checks that this machine can run its plans.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use splitbrain_reports::record::TargetRecord;
+
+use crate::faults::Refusal;
+use crate::faults::schedule::Schedule;
+use crate::results::hash::hash;
+use crate::run::machine;
+use crate::store::spec::TargetSpec;
+use crate::store::{self, SetupError, Target};
+use crate::suite::plan::PlannedRun;
+use crate::testbed::Replacement;
+use crate::testbed::host::local::limits;
+
+/// An opened target with its record.
+type OpenTarget = (Arc<Target>, TargetRecord);
+
+/// The targets of a batch. Each is opened once.
+pub struct Targets {
+    /// Keyed by the whole specification, because two targets can have the same name.
+    opened: Vec<(TargetSpec, OpenTarget)>,
+}
+
+impl Targets {
+    /// Opens the targets of `runs`, of which `jobs` will execute in parallel.
+    ///
+    /// Fails if a target, a program that a fault needs, or enough file descriptors are not
+    /// available.
+    pub fn open(runs: &[PlannedRun], jobs: u32) -> Result<Targets, SetupError> {
+        for fault in runs.iter().flat_map(|run| &run.faults) {
+            let needs = fault.fault.needs();
+            if let Some(Replacement::File(program)) = &needs.program {
+                check_executable(program)?;
+            }
+            for (_, line) in &needs.commands {
+                let help = || "set it where splitbrain is started".to_string();
+                store::template::require_environment(line)
+                    .map_err(|what| SetupError { what, help: help() })?;
+            }
+        }
+        let mut opened = Vec::new();
+        let mut hashes = BTreeMap::new();
+        for run in runs {
+            if opened.iter().any(|(spec, _)| *spec == run.target) {
+                continue;
+            }
+            let target = store::open(&run.target)?;
+            let record = target_record(&run.target, &*target, &mut hashes)?;
+            opened.push((run.target.clone(), (target, record)));
+        }
+        let targets = Targets { opened };
+        for run in runs {
+            let (target, _) = targets.of(run);
+            for fault in run.faults.iter().map(|planned| &planned.fault) {
+                // The settings may have changed the description since the suite was validated.
+                if let Some(Refusal { reason: why, .. }) =
+                    fault.refusal(&Schedule::default(), target.description())
+                {
+                    return Err(SetupError {
+                        what: format!(
+                            "{}: the target does not support {}: {why}",
+                            run.name,
+                            fault.kind()
+                        ),
+                        help: format!("{} is set to: {}", target.name(), run.target),
+                    });
+                }
+            }
+            if let Some(refusal) = machine::forbids(run, target.description()) {
+                return Err(refusal);
+            }
+        }
+        for run in runs {
+            let (target, _) = targets.of(run);
+            check_file_limit(run, &**target, jobs)?;
+        }
+        Ok(targets)
+    }
+
+    /// Returns the target of a run. Panics if [`Targets::open`] did not get a run with that target.
+    pub fn of(&self, run: &PlannedRun) -> &OpenTarget {
+        let same = self.opened.iter().find(|(spec, _)| *spec == run.target);
+        same.map(|(_, opened)| opened).expect("it was among those that were opened")
+    }
+}
+
+/// Refuses a run that may exceed the limit of open files. A client without a file descriptor would
+/// look as if the store had refused it.
+fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), SetupError> {
+    /// A listener and three sockets for each client proxy.
+    const PER_PROXY: u64 = 4;
+    /// A listener and a few sockets for each directed pair of nodes.
+    const PER_PAIR: u64 = 8;
+    /// Files, and sockets that are open briefly while a peer is identified.
+    const PER_RUN: u64 = 128;
+    let nodes = u64::from(target.nodes() + target.spares());
+    let redirects = target.description().redirect.is_some();
+    let proxies = u64::from(run.clients) * if redirects { nodes } else { 1 };
+    let per_run = PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR;
+    let needed = per_run * u64::from(jobs);
+    let refusal = |what| SetupError {
+        what,
+        help: format!(
+            "raise the hard limit where splitbrain is started (`ulimit -Hn {needed}` as root, \
+             LimitNOFILE={needed} of a service), or ask for fewer clients"
+        ),
+    };
+    let limit = limits::raise_open_files()
+        .map_err(|error| refusal(format!("cannot raise the limit of open files: {error}")))?;
+    match limit {
+        Some(limit) if limit < needed => Err(refusal(format!(
+            "{}: {} clients may need {needed} open files, and this process may have {limit}",
+            run.name, run.clients
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that the program of an upgrade can be executed.
+fn check_executable(program: &Path) -> Result<(), SetupError> {
+    use std::os::unix::fs::PermissionsExt;
+    let refusal = |why: String| SetupError {
+        what: format!("cannot upgrade to {}: {why}", program.display()),
+        help: "give the path of an executable file on this machine, or `copy`".to_string(),
+    };
+    let file = std::fs::metadata(program).map_err(|error| refusal(error.to_string()))?;
+    if !file.is_file() || file.permissions().mode() & 0o111 == 0 {
+        return Err(refusal("it is not an executable file".to_string()));
+    }
+    Ok(())
+}
+
+fn target_record(
+    spec: &TargetSpec,
+    target: &Target,
+    hashes: &mut BTreeMap<PathBuf, String>,
+) -> Result<TargetRecord, SetupError> {
+    let program = target.program();
+    if program == Path::new("") {
+        // An external cluster has no program to hash.
+        hashes.insert(program.to_path_buf(), String::new());
+    }
+    if !hashes.contains_key(program) {
+        let hash = hash(program).map_err(|error| SetupError {
+            what: format!("cannot read {}: {error}", program.display()),
+            help: "splitbrain reads the program of a target once, to identify its version"
+                .to_string(),
+        })?;
+        hashes.insert(program.to_path_buf(), hash);
+    }
+    let settings = target.settings();
+    let declared = &target.description().set;
+    let is_default =
+        |name: &str| declared.get(name).is_some_and(|entry| entry.default == settings[name]);
+    Ok(TargetRecord {
+        name: target.name().to_string(),
+        nodes: spec.nodes,
+        defaults: settings.keys().filter(|name| is_default(name)).cloned().collect(),
+        settings,
+        beside: target.beside().iter().map(|(node, entry)| (*node, entry.to_string())).collect(),
+        version: target.version().to_string(),
+        binary: hashes[program].clone(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_workloads::seed::Seed;
+
+    use super::*;
+    use crate::suite::{self, plan};
+
+    #[test]
+    fn two_targets_with_the_same_name_are_kept_apart() {
+        let run = |number: u8| {
+            format!(
+                "  - name: run-{number}\n    workload: set\n    target: {{ name: kv, run: sleep 1, env: \
+                 {{ N: '{number}' }}, driver: cat, can: [atomic-list] }}\n"
+            )
+        };
+        let text = format!("suite: two\nruns:\n{}{}", run(1), run(2));
+        let suite = suite::parse("two.yaml", &text, &[]).unwrap();
+        let runs = plan::expand(&suite, &[], Seed(1), None).unwrap();
+        let targets = Targets::open(&runs, 1).unwrap();
+        let numbers = runs.iter().map(|run| &targets.of(run).0.description().env["N"]);
+        assert_eq!(numbers.collect::<Vec<_>>(), ["1", "2"]);
+    }
+}

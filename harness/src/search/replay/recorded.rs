@@ -1,0 +1,129 @@
+//! Opens a recorded run: its plan, the timing of its faults, and its result.
+//!
+//! Only `plan.yaml` is required, so a run from another machine or from a killed harness also opens.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use splitbrain_reports::measure::schedule::{self, Lived};
+use splitbrain_reports::record::{FaultId, RunRecord, RunResult, Symptom};
+
+use crate::config::usage::usage;
+use crate::results::directory::{RunDirectory, SuiteDirectory};
+use crate::run::evaluate::read_events;
+use crate::search::from_yaml;
+use crate::store::spec::TargetKind;
+use crate::suite::plan::PlannedRun;
+
+/// A run of an earlier command.
+#[derive(Clone, Debug)]
+pub struct RecordedRun {
+    /// The directory of the run.
+    pub directory: RunDirectory,
+    /// The plan from `plan.yaml`.
+    pub plan: PlannedRun,
+    /// The times and victims of the faults, from `events.jsonl`. Empty if that file is missing.
+    pub faults: BTreeMap<FaultId, Lived>,
+    /// The entry in the suite's summary. `None` if the directory was copied without it.
+    pub record: Option<RunRecord>,
+}
+
+impl RecordedRun {
+    /// Opens the directory of a run, or the run `only` in the directory of a suite. A suite with one
+    /// run needs no name.
+    pub fn open(path: &Path, only: Option<&str>, kinds: &[TargetKind]) -> anyhow::Result<Self> {
+        let not_a_run = |problem| {
+            usage(format!(
+                "{} {problem}\n  = help: give the directory of a run, such as \
+                 runs/latest/leader-killed, or the directory of a suite with --only",
+                path.display()
+            ))
+        };
+        if !path.exists() {
+            return Err(not_a_run("does not exist"));
+        }
+        let path = &resolve_latest(path);
+        let directory = match SuiteDirectory::open(path) {
+            Some(suite) => suite.run(&select(&suite, only)?.directory),
+            None => {
+                let name = path.file_name().unwrap_or_default().to_string_lossy();
+                SuiteDirectory::at(path.parent().unwrap_or(path)).run(&name)
+            }
+        };
+        if !directory.plan().is_file() {
+            return Err(not_a_run("is not the directory of a run: it has no plan.yaml"));
+        }
+        let file = directory.plan().display().to_string();
+        let yaml = fs::read_to_string(directory.plan());
+        let plan =
+            from_yaml(&file, &yaml.map_err(|error| usage(format!("{file}: {error}")))?, kinds)?;
+        let events = match directory.events() {
+            path if path.exists() => {
+                read_events(&path).map_err(|error| usage(format!("{error:#}")))?
+            }
+            _ => Vec::new(),
+        };
+        let suite = directory.path().parent().map(SuiteDirectory::at);
+        let summary = suite.and_then(|suite| suite.read_summary().ok());
+        let record =
+            summary.and_then(|suite| suite.runs.into_iter().find(|run| run.name == plan.name));
+        Ok(RecordedRun { directory, plan, faults: schedule::lived(&events), record })
+    }
+
+    /// Returns the failure that a repetition must show to count as the same one.
+    pub fn symptom(&self) -> Symptom {
+        self.record.as_ref().map_or(Symptom::Anything, Symptom::of)
+    }
+}
+
+fn select(suite: &SuiteDirectory, only: Option<&str>) -> anyhow::Result<RunRecord> {
+    let runs = suite.read_summary()?.runs;
+    let selected = match (only, &runs[..]) {
+        (Some(name), runs) => runs.iter().find(|run| run.name == name),
+        (None, [run]) => Some(run),
+        (None, _) => None,
+    };
+    selected.cloned().ok_or_else(|| {
+        let names = |filter: fn(&&RunRecord) -> bool| {
+            runs.iter().filter(filter).map(|run| run.name.as_str()).collect::<Vec<_>>().join(", ")
+        };
+        let problem = match only {
+            Some(name) => format!("it has no run `{name}`"),
+            None => "--only is missing".to_string(),
+        };
+        let help = match names(|run| run.result != RunResult::Pass).as_str() {
+            "" => format!("choose one with --only: {}", names(|_| true)),
+            failed => format!("choose one that failed with --only: {failed}"),
+        };
+        let path = suite.path().display();
+        usage(format!("{path} is a suite with several runs, and {problem}\n  = help: {help}"))
+    })
+}
+
+/// Follows a link in the last or the second last component. Reports name the recorded run, and
+/// `latest` will soon point elsewhere.
+fn resolve_latest(path: &Path) -> PathBuf {
+    let follow = |path: &Path| {
+        let target = fs::read_link(path).ok()?;
+        Some(path.parent().unwrap_or(Path::new("")).join(target))
+    };
+    let in_parent = || Some(follow(path.parent()?)?.join(path.file_name()?));
+    follow(path).or_else(in_parent).unwrap_or_else(|| path.to_path_buf())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_link_latest_is_resolved() {
+        let out = tempfile::tempdir().unwrap();
+        let (run, latest) = (out.path().join("old/a-run"), out.path().join("latest"));
+        fs::create_dir_all(&run).unwrap();
+        std::os::unix::fs::symlink("old", &latest).unwrap();
+        assert_eq!(resolve_latest(&latest), out.path().join("old"));
+        assert_eq!(resolve_latest(&latest.join("a-run")), run);
+        assert_eq!(resolve_latest(&run), run);
+    }
+}

@@ -1,0 +1,205 @@
+//! Proposes ever smaller plans, and learns from the caller whether each one fails.
+//!
+//! It first cuts the tail of the load and tries the hints, then removes faults by delta debugging,
+//! moves them closer together, and reduces duration, clients, keys and rate.
+//!
+//! It is pure and deterministic: the same answers lead to the same plans. A search is therefore
+//! resumed by repeating the logged answers.
+
+use std::collections::VecDeque;
+
+use splitbrain_reports::record::FaultId;
+
+use crate::config::units::Time;
+use crate::suite::plan::PlannedRun;
+
+use super::bisect::Bisect;
+use super::ddmin::Ddmin;
+use super::reduce;
+
+/// A plan to try.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Candidate {
+    /// The plan, with its faults renumbered.
+    pub(super) plan: PlannedRun,
+    /// A short description of the reduction, such as "faults 3 7".
+    pub(super) change: String,
+}
+
+/// The state of the search for the smallest failing plan.
+#[derive(Clone, Debug)]
+pub(super) struct Minimizer {
+    /// The smallest plan known to fail. Its faults keep their original numbers.
+    best: PlannedRun,
+    pass: Pass,
+    /// Subsets of the faults to try first.
+    hints: VecDeque<Vec<FaultId>>,
+    /// Whether the load may end soon after the last fault.
+    cut_tails: bool,
+    pending: Option<(PlannedRun, String)>,
+}
+
+/// The dimension that is being reduced. The passes run in this order.
+#[derive(Clone, Debug)]
+enum Pass {
+    Tail,
+    Hints,
+    CloserBefore,
+    Faults(Ddmin<FaultId>),
+    CloserAfter,
+    Duration(Bisect),
+    Clients(Bisect),
+    Keys(Bisect),
+    Rate(Bisect),
+    Done,
+}
+
+impl Minimizer {
+    /// Starts from a plan that is known to fail. `hints` are suspected subsets of its faults. They
+    /// are tried early, and a wrong one costs one trial.
+    pub(super) fn new(plan: PlannedRun, hints: Vec<Vec<FaultId>>) -> Minimizer {
+        let hints = hints.into_iter().filter(|hint| hint.len() < plan.faults.len()).collect();
+        Minimizer { best: plan, pass: Pass::Tail, hints, cut_tails: true, pending: None }
+    }
+
+    /// Returns the smallest plan known to fail, with its faults renumbered.
+    pub(super) fn best(&self) -> PlannedRun {
+        reduce::numbered(&self.best)
+    }
+
+    /// Returns the next plan to try, or `None` at the end. Repeats it until it is answered.
+    pub(super) fn propose(&mut self) -> Option<Candidate> {
+        while self.pending.is_none() && !matches!(self.pass, Pass::Done) {
+            self.pending = self.next_candidate();
+            if self.pending.is_none() {
+                self.pass = self.next_pass();
+            }
+        }
+        let (plan, change) = self.pending.as_ref()?;
+        Some(Candidate { plan: reduce::numbered(plan), change: change.clone() })
+    }
+
+    /// Records whether the proposed plan fails.
+    pub(super) fn answer(&mut self, fails: bool) {
+        let Some((plan, _)) = self.pending.take() else { return };
+        match &mut self.pass {
+            Pass::Tail => {
+                self.cut_tails = fails;
+                self.pass = Pass::Hints;
+            }
+            // The next hint may be a subset of this one, but delta debugging will find that too.
+            Pass::Hints if fails => self.hints.clear(),
+            Pass::CloserBefore => self.pass = self.delta_debugging(&plan, fails),
+            Pass::CloserAfter => {
+                self.pass = Pass::Duration(bisect_duration(&self.or_best(&plan, fails)))
+            }
+            Pass::Faults(ddmin) => ddmin.answer(fails),
+            Pass::Duration(bisect)
+            | Pass::Clients(bisect)
+            | Pass::Keys(bisect)
+            | Pass::Rate(bisect) => bisect.answer(fails),
+            Pass::Hints | Pass::Done => {}
+        }
+        if fails {
+            self.best = plan;
+        }
+    }
+
+    /// Returns the next candidate of the current pass.
+    fn next_candidate(&mut self) -> Option<(PlannedRun, String)> {
+        let best = &self.best;
+        match &mut self.pass {
+            Pass::Tail => {
+                let plan = reduce::without_tail(best);
+                saves_enough(best.duration, plan.duration)
+                    .then(|| (plan.clone(), format!("load ends at {}", plan.duration)))
+            }
+            Pass::Hints => {
+                let hint = self.hints.pop_front()?;
+                let plan = self.with_faults(&hint);
+                let plan = if self.cut_tails { reduce::closer(&plan) } else { plan };
+                Some((plan, list_faults(&hint)))
+            }
+            Pass::CloserBefore | Pass::CloserAfter => {
+                let plan = reduce::closer(best);
+                (self.cut_tails && saves_enough(best.duration, plan.duration))
+                    .then(|| (plan.clone(), format!("faults closer, load {}", plan.duration)))
+            }
+            Pass::Faults(ddmin) => {
+                let faults = ddmin.propose()?;
+                Some((self.with_faults(&faults), list_faults(&faults)))
+            }
+            Pass::Duration(bisect) => {
+                let millis = bisect.propose()?;
+                let duration = Time::from_millis(u32::try_from(millis).unwrap_or(u32::MAX));
+                Some((reduce::with_duration(best, duration), format!("load {duration}")))
+            }
+            Pass::Clients(bisect) => {
+                let clients = u16::try_from(bisect.propose()?).ok()?;
+                Some((reduce::with_clients(best, clients), format!("{clients} clients")))
+            }
+            Pass::Keys(bisect) => {
+                let keys = bisect.propose()?;
+                Some((reduce::with_keys(best, keys)?, format!("{keys} keys")))
+            }
+            Pass::Rate(bisect) => {
+                let rate = u32::try_from(bisect.propose()?).ok()?;
+                Some((reduce::with_rate(best, rate), format!("{rate} operations/s")))
+            }
+            Pass::Done => None,
+        }
+    }
+
+    /// Returns the pass that follows the current, exhausted one.
+    fn next_pass(&self) -> Pass {
+        let best = &self.best;
+        match &self.pass {
+            Pass::Tail => Pass::Hints,
+            Pass::Hints => Pass::CloserBefore,
+            Pass::CloserBefore => self.delta_debugging(best, true),
+            Pass::Faults(_) => Pass::CloserAfter,
+            Pass::CloserAfter => Pass::Duration(bisect_duration(best)),
+            Pass::Duration(_) => Pass::Clients(Bisect::new(1, best.clients.into())),
+            Pass::Clients(_) => Pass::Keys(Bisect::new(1, reduce::keys(best).unwrap_or(1))),
+            // An unlimited rate cannot be bisected.
+            Pass::Keys(_) => {
+                let rate = best.rate.per_second().unwrap_or(1);
+                Pass::Rate(Bisect::new(1, rate.into()))
+            }
+            Pass::Rate(_) | Pass::Done => Pass::Done,
+        }
+    }
+
+    fn delta_debugging(&self, plan: &PlannedRun, fails: bool) -> Pass {
+        let plan = self.or_best(plan, fails);
+        Pass::Faults(Ddmin::new(plan.faults.iter().map(|fault| fault.id).collect()))
+    }
+
+    fn or_best(&self, plan: &PlannedRun, fails: bool) -> PlannedRun {
+        if fails { plan.clone() } else { self.best.clone() }
+    }
+
+    fn with_faults(&self, faults: &[FaultId]) -> PlannedRun {
+        let plan = reduce::keep(&self.best, faults);
+        if self.cut_tails { reduce::without_tail(&plan) } else { plan }
+    }
+}
+
+fn bisect_duration(plan: &PlannedRun) -> Bisect {
+    Bisect::new(reduce::shortest(plan).as_millis().into(), plan.duration.as_millis().into())
+}
+
+/// Returns whether a shorter load saves at least a tenth, and so is worth a trial.
+fn saves_enough(before: Time, after: Time) -> bool {
+    u64::from(after.as_millis()) * 10 <= u64::from(before.as_millis()) * 9
+}
+
+fn list_faults(faults: &[FaultId]) -> String {
+    match faults {
+        [] => "no faults".to_string(),
+        faults => {
+            let names: Vec<String> = faults.iter().map(|fault| fault.0.to_string()).collect();
+            format!("fault{} {}", if names.len() == 1 { "" } else { "s" }, names.join(" "))
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Decides from repeated runs whether a plan still fails, when the failure is not deterministic.
+//!
+//! This is Wald's sequential probability ratio test ("Sequential Tests of Statistical Hypotheses",
+//! Annals of Mathematical Statistics 16, 1945) between a required failure rate and a much lower
+//! one. It accepts a plan that always fails after one run, and rejects one that never fails after
+//! two. Ruling out a failure rate of a quarter takes about ten runs.
+
+/// The share of the original failure rate that a smaller plan must reach. With 1, a plan as good as
+/// the original would be rejected half the time.
+const REQUIRED_SHARE: f64 = 0.8;
+
+/// The upper limit of the required rate.
+const REQUIRED_MAX: f64 = 0.9;
+
+/// The lower limit of the required rate. Below it, one test would take hundreds of runs.
+const REQUIRED_MIN: f64 = 0.05;
+
+/// The ratio between the required rate and the rate of the alternative hypothesis.
+const RATE_RATIO: f64 = 6.0;
+
+/// The nominal probability of each error: rejecting a good plan, which makes the result larger, and
+/// accepting a bad one, which the final measurement reveals. By Wald's bounds the real
+/// probabilities are below `ERROR / (1 - ERROR)`, or 18 %.
+const ERROR: f64 = 0.15;
+
+/// The number of runs after which a plan is rejected. The test can take long if the true rate is
+/// between the two hypotheses.
+const RUNS_MAX: u32 = 100;
+
+/// The test of one plan.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SequentialTest {
+    required: f64,
+    /// The log-likelihood ratio of the runs so far.
+    log_ratio: f64,
+    runs: u32,
+}
+
+impl SequentialTest {
+    /// Starts a test against the failure rate of the original plan, from 0 to 1.
+    pub(super) fn new(original: f64) -> SequentialTest {
+        let required = (original * REQUIRED_SHARE).clamp(REQUIRED_MIN, REQUIRED_MAX);
+        SequentialTest { required, log_ratio: 0.0, runs: 0 }
+    }
+
+    /// Adds the outcome of one run. Once the test has decided, returns whether the plan fails often
+    /// enough.
+    pub(super) fn observe(&mut self, failed: bool) -> Option<bool> {
+        let too_rare = self.required / RATE_RATIO;
+        self.runs += 1;
+        self.log_ratio += match failed {
+            true => (self.required / too_rare).ln(),
+            false => ((1.0 - self.required) / (1.0 - too_rare)).ln(),
+        };
+        let bound = ((1.0 - ERROR) / ERROR).ln();
+        if self.log_ratio >= bound {
+            Some(true)
+        } else if self.log_ratio <= -bound || self.runs >= RUNS_MAX {
+            Some(false)
+        } else {
+            None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::RngExt;
+    use splitbrain_workloads::seed::Seed;
+
+    use super::*;
+
+    /// Returns the share of tests that accept a plan with failure rate `rate`, and their mean
+    /// number of runs.
+    fn accepted(original: f64, rate: f64) -> (f64, f64) {
+        let mut rng = Seed(11).stream("trials");
+        let (mut accepted, mut runs) = (0.0, 0.0);
+        for _ in 0..2000 {
+            let mut test = SequentialTest::new(original);
+            let answer = loop {
+                if let Some(answer) = test.observe(rng.random_bool(rate)) {
+                    break answer;
+                }
+            };
+            accepted += f64::from(u8::from(answer));
+            runs += f64::from(test.runs);
+        }
+        (accepted / 2000.0, runs / 2000.0)
+    }
+
+    #[test]
+    fn a_deterministic_plan_is_decided_in_one_or_two_runs() {
+        assert_eq!(SequentialTest::new(1.0).observe(true), Some(true));
+        let mut never = SequentialTest::new(1.0);
+        assert_eq!(never.observe(false), None);
+        assert_eq!(never.observe(false), Some(false));
+    }
+
+    #[test]
+    fn error_rates_stay_within_walds_bound() {
+        for original in [1.0, 0.7, 0.5, 0.25, 0.1] {
+            let required = (original * REQUIRED_SHARE).min(REQUIRED_MAX);
+            let (good, runs) = accepted(original, required);
+            // Wald's bound plus three standard deviations for 2000 samples.
+            let bound = ERROR / (1.0 - ERROR) + 0.026;
+            assert!(good >= 1.0 - bound, "{original}: {good} believed");
+            let (too_rare, _) = accepted(original, required / RATE_RATIO);
+            assert!(too_rare <= bound, "{original}: {too_rare} believed");
+            assert!(runs < 4.0 / original, "{original}: {runs} runs");
+        }
+    }
+
+    #[test]
+    fn a_test_ends_after_the_maximum_of_runs() {
+        let mut test = SequentialTest::new(0.0);
+        let answers = (0..RUNS_MAX).filter_map(|_| test.observe(false));
+        assert_eq!(answers.last(), Some(false));
+    }
+}

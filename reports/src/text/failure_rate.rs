@@ -1,0 +1,190 @@
+//! The text of `splitbrain replay -n N`: how often a failure occurs in many runs of one plan.
+
+use std::collections::BTreeMap;
+
+use splitbrain_workloads::history::Micros;
+
+use super::{Style, next, page, replay, table, theme, words};
+use crate::measure::rate::{self, Share};
+use crate::record::{RunRecord, RunResult, SuiteRecord, Symptom};
+use crate::units;
+
+/// The maximum number of failed runs that are listed by name.
+const NAMED_MAX: usize = 8;
+
+/// One finished run of many.
+#[derive(Clone, Copy, Debug)]
+pub struct Repetition<'a> {
+    /// The number of finished runs, including this one.
+    pub number: u64,
+    /// The number of runs requested.
+    pub planned: u64,
+    /// The judged run.
+    pub run: &'a RunRecord,
+    /// Whether the run showed the symptom; `None` if it was undecided.
+    pub failed: Option<bool>,
+    /// The failures among the decided runs so far.
+    pub so_far: Share,
+    /// The duration of the run.
+    pub took: Micros,
+}
+
+/// Renders a progress line: `run  3 of 50  FAILED       2 lost writes  [  6.2 s]  so far 2 of 3`.
+pub fn repetition(repetition: &Repetition<'_>, style: &Style) -> String {
+    let Repetition { number, planned, run, failed, so_far: Share { hits, of }, took } = repetition;
+    let status = match failed {
+        Some(true) => "FAILED",
+        Some(false) => "not failed",
+        None => "NOT DECIDED",
+    };
+    let finding = match run.result {
+        RunResult::Environment | RunResult::HarnessBug => {
+            format!("{}: {}", words::result(run.result), run.why)
+        }
+        _ => words::finding(run),
+    };
+    let (width, seconds) = (planned.to_string().len(), took.as_secs_f64());
+    let line = format!(
+        "run {number:>width$} of {planned}  {status:11}  {finding}  [{seconds:>6.1} s]  so far {hits} of {of}"
+    );
+    theme::finish(&[line], style).trim_end().to_string()
+}
+
+/// The results of many replays of one run.
+#[derive(Clone, Debug)]
+pub struct FailureRate<'a> {
+    /// The directory of the recorded run.
+    pub of: &'a str,
+    /// Whether the faults hit the recorded nodes, instead of following roles.
+    pub by_name: bool,
+    /// The failure that is counted.
+    pub symptom: &'a Symptom,
+    /// The number of runs requested.
+    pub planned: u64,
+    /// The number of clusters that ran in parallel.
+    pub jobs: u64,
+    /// Whether each run had its own seed.
+    pub fresh: bool,
+    /// The summary of the replays.
+    pub suite: &'a SuiteRecord,
+    /// For each failed run, the time from the start of the load to its first anomaly.
+    pub first_anomalies: Vec<Micros>,
+    /// One line for each difference from the recorded run.
+    pub notes: &'a [String],
+}
+
+/// Renders the failure rate with its confidence interval.
+pub fn failure_rate(report: &FailureRate<'_>, style: &Style) -> String {
+    let FailureRate { of, symptom, planned, jobs, suite, first_anomalies, .. } = report;
+    let runs_with = |shows| -> Vec<&RunRecord> {
+        suite.runs.iter().filter(|run| symptom.shows(run) == shows).collect()
+    };
+    let (failed, undecided) = (runs_with(Some(true)), runs_with(None));
+    let seeds = if report.fresh { "a fresh seed for each run" } else { "the recorded seed" };
+    let mode = replay::mode(report.by_name);
+    let title = format!("{symptom} in {of}, {mode}, {jobs} at a time, {seeds}");
+    let mut lines = table::wrapped("REPLAY  ", &title);
+    lines.push(format!("  failed {}", symptom.share(&suite.runs)));
+    let mut row = |name: &str, text: String| {
+        lines.extend(table::wrapped(&format!("  {name:14}  "), &text));
+    };
+    if let Some(median) = rate::median(first_anomalies.clone()) {
+        let (after, runs) =
+            (units::duration(median), units::counted(first_anomalies.len() as u64, "run"));
+        row("first anomaly", format!("{after} after the start of the load, median of {runs}"));
+    }
+    if let Some(first) = undecided.first() {
+        let runs = units::counted(undecided.len() as u64, "run");
+        row("not decided", format!("{runs}, not counted: {}", first.why));
+    }
+    let others = other_anomalies(&suite.runs, symptom);
+    if !others.is_empty() {
+        row("also found", others);
+    }
+    let missing = planned.saturating_sub(suite.runs.len() as u64);
+    if missing > 0 {
+        row("not run", format!("{missing} of {planned}, because the command ended before"));
+    }
+    if !failed.is_empty() {
+        let names = failed.iter().take(NAMED_MAX).map(|run| run.directory.clone());
+        let more = failed.len().checked_sub(NAMED_MAX).filter(|more| *more > 0);
+        let names: Vec<String> = names.chain(more.map(|more| format!("and {more} more"))).collect();
+        row("failed runs", names.join(" "));
+    }
+    lines.extend(report.notes.iter().flat_map(|note| table::wrapped("  note: ", note)));
+    lines.push(String::new());
+    let command = format!("splitbrain report {}", words::quoted(&suite.directory));
+    lines.extend(page::command("All runs: ", &command));
+    lines.extend(next::exit(suite.exit_code, &suite.exit_reason));
+    theme::finish(&lines, style)
+}
+
+/// Counts the runs for each kind of anomaly that is not the symptom.
+fn other_anomalies(runs: &[RunRecord], symptom: &Symptom) -> String {
+    let mut counts = BTreeMap::new();
+    for kind in runs.iter().flat_map(|run| words::found(&run.judgements).into_keys()) {
+        if *symptom != Symptom::Anomaly(kind) && *symptom != Symptom::Anything {
+            *counts.entry(kind).or_insert(0_u64) += 1;
+        }
+    }
+    let counts = counts.iter().map(|(kind, n)| format!("{kind} in {}", units::counted(*n, "run")));
+    counts.collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+
+    use super::*;
+    use crate::samples;
+
+    const SYMPTOM: Symptom = Symptom::Anomaly(AnomalyKind::LostWrite);
+
+    #[test]
+    fn rate_with_interval_and_undecided_runs() {
+        let (mut suite, _) = samples::lost_write_on_raft();
+        let failed = suite.runs.iter().find(|run| run.verdict == Verdict::Fail).unwrap().clone();
+        let passed = suite.runs.iter().find(|run| run.verdict == Verdict::Pass).unwrap().clone();
+        let undecided = RunRecord {
+            result: RunResult::Environment,
+            why: "n2 was ended by signal 9, which Splitbrain did not send".into(),
+            ..passed.clone()
+        };
+        let numbered = |number: usize| {
+            let run = match number {
+                3 | 9 | 17 => &failed,
+                11 => &undecided,
+                _ => &passed,
+            };
+            let name = format!("leader-killed-{number:02}");
+            RunRecord { directory: name.clone(), name, ..run.clone() }
+        };
+        suite.runs = (1..=20).map(numbered).collect();
+        let mut report = FailureRate {
+            of: "runs/latest/leader-killed",
+            by_name: false,
+            symptom: &SYMPTOM,
+            planned: 20,
+            jobs: 2,
+            fresh: false,
+            suite: &suite,
+            first_anomalies: [3, 9, 17].map(|n| Micros(n * 400_000)).to_vec(),
+            notes: &[],
+        };
+        insta::assert_snapshot!(failure_rate(&report, &Style::default()));
+        (report.planned, report.fresh, report.symptom) = (50, true, &Symptom::Anything);
+        insta::assert_snapshot!(failure_rate(&report, &Style::default()));
+    }
+
+    #[test]
+    fn progress_lines() {
+        let (suite, _) = samples::lost_write_on_raft();
+        let lines = (9..).zip(&suite.runs).map(|(number, run)| {
+            let (failed, so_far) = (SYMPTOM.shows(run), Share { hits: 1, of: number });
+            let line =
+                Repetition { number, planned: 20, run, failed, so_far, took: Micros(6_200_000) };
+            repetition(&line, &Style::default())
+        });
+        insta::assert_snapshot!(lines.collect::<Vec<_>>().join("\n"));
+    }
+}
