@@ -9,7 +9,7 @@ use std::fmt;
 use super::recheck::minimal;
 use super::staleness::{bounded, k_atomicity};
 use super::support::elements;
-use super::transactions::{self, Kept, Read, STRICT, forbidden_by, forbids, misses_rows};
+use super::transactions::{self, Analysis, Holds, STRICT, forbidden_by, forbids, misses_rows};
 use super::truncated;
 use super::{bank, counter, guarded, linearizable, list, queue, rw_register, sessions};
 use crate::history::History;
@@ -144,7 +144,7 @@ fn strongest_level(history: &History) -> &'static LevelSpec {
 
 /// Checks a level on the dependency graph, and falls back to a search if values repeat.
 fn by_dependencies(history: &History, level: Level) -> Judgement {
-    let mut read = match Read::of(history) {
+    let mut read = match Analysis::of(history) {
         Ok(read) => read,
         Err(why) => return by_search(history, level, why),
     };
@@ -228,7 +228,7 @@ pub fn summarize_levels(history: &History, judgements: &[Judgement]) -> Option<L
 pub(crate) fn summarize_with(
     history: &History,
     judgements: &[Judgement],
-    read: Option<Read<'_>>,
+    read: Option<Analysis<'_>>,
 ) -> Option<LevelSummary> {
     let has_levels = |op: &Op| {
         matches!(
@@ -270,7 +270,7 @@ pub(crate) fn summarize_with(
         let why = kind.meaning().to_string();
         return Some(LevelSummary { broken: vec![name], why, ..LevelSummary::default() });
     }
-    let mut levels = match read.map_or_else(|| Read::of(history), Ok) {
+    let mut levels = match read.map_or_else(|| Analysis::of(history), Ok) {
         Ok(read) => read,
         Err(why) => {
             let is_broken = |name: &&'static str| strongest == Verdict::Fail && *name == first;
@@ -283,30 +283,30 @@ pub(crate) fn summarize_with(
             });
         }
     };
-    levels.hurry();
+    levels.lower_budget();
     let proof = if scope == Scope::Operations { proof(history, judgements) } else { None };
     let kept = candidates.map(|row| {
         let is_broken = strongest == Verdict::Fail && row.name == first;
         match proof {
-            Some(_) if is_broken => (row, Kept::named(AnomalyKind::NonLinearizable)),
-            _ => match levels.kept(row) {
+            Some(_) if is_broken => (row, Holds::named(AnomalyKind::NonLinearizable)),
+            _ => match levels.holds(row) {
                 // A violation that the checkers have proven always stands.
-                Kept::Open | Kept::Yes if is_broken => {
-                    (row, Kept::named(AnomalyKind::NonLinearizable))
+                Holds::Unknown | Holds::Yes if is_broken => {
+                    (row, Holds::named(AnomalyKind::NonLinearizable))
                 }
                 kept => (row, kept),
             },
         }
     });
-    let kept: Vec<(&LevelSpec, Kept)> = kept.collect();
-    let are = |predicate: fn(&Kept) -> bool| {
+    let kept: Vec<(&LevelSpec, Holds)> = kept.collect();
+    let are = |predicate: fn(&Holds) -> bool| {
         kept.iter()
             .filter(move |(_, kept)| predicate(kept))
             .map(|(row, _)| *row)
             .collect::<Vec<_>>()
     };
     let (yes, no) =
-        (are(|status| *status == Kept::Yes), are(|status| matches!(status, Kept::No(_))));
+        (are(|status| *status == Holds::Yes), are(|status| matches!(status, Holds::No(_))));
     let is_alone =
         |row: &LevelSpec, others: &[&LevelSpec], is_above: fn(&LevelSpec, &LevelSpec) -> bool| {
             !others.iter().any(|other| other.name != row.name && is_above(other, row))
@@ -318,13 +318,13 @@ pub(crate) fn summarize_with(
         .copied()
         .collect();
     let why = kept.iter().find_map(|(row, kept)| match kept {
-        Kept::No(cycle) if weakest.first().is_some_and(|first| first.name == row.name) => {
+        Holds::No(cycle) if weakest.first().is_some_and(|first| first.name == row.name) => {
             let proof = proof.clone().filter(|_| row.name == first);
             Some(proof.unwrap_or_else(|| levels.brief(cycle)))
         }
         _ => None,
     });
-    let open: Vec<&str> = are(|kept| *kept == Kept::Open).iter().map(|row| row.name).collect();
+    let open: Vec<&str> = are(|kept| *kept == Holds::Unknown).iter().map(|row| row.name).collect();
     Some(LevelSummary {
         proven: strongest.map(|row| row.name).collect(),
         broken: weakest.iter().map(|row| row.name).collect(),
@@ -340,9 +340,9 @@ fn proof(history: &History, judgements: &[Judgement]) -> Option<String> {
     let judgements = judgements.iter().filter(|judgement| replaces(&judgement.checker));
     let small =
         minimal::part(history, judgements.flat_map(|judgement| &judgement.anomalies).next()?);
-    let mut read = Read::of(&small).ok().filter(|read| read.ambiguity().is_none())?;
+    let mut read = Analysis::of(&small).ok().filter(|read| read.ambiguity().is_none())?;
     match read.keeps(STRICT) {
-        Kept::No(cycle) => Some(read.brief(&cycle)),
+        Holds::No(cycle) => Some(read.brief(&cycle)),
         _ => None,
     }
 }

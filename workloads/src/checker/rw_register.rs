@@ -7,7 +7,7 @@
 use super::search::{self, Budget, Decision};
 use super::support::explanation;
 use super::transactions;
-use super::transactions::Read;
+use super::transactions::Analysis;
 use crate::history::{History, Operation, OperationId};
 use crate::model::multi_register::{MultiRegister, ReadValues, Step as ModelStep, Text};
 use crate::model::{Call, CallOf};
@@ -24,7 +24,7 @@ pub fn check(history: &History) -> Judgement {
 }
 
 /// The same, with what was read of the history, for other levels.
-pub(crate) fn check_and_keep(history: &History) -> (Judgement, Option<Read<'_>>) {
+pub(crate) fn check_and_keep(history: &History) -> (Judgement, Option<Analysis<'_>>) {
     transactions::check_unique(history).unwrap_or_else(|_| (search(history), None))
 }
 

@@ -7,39 +7,41 @@
 //! | `pram` | the order in which each client wrote |
 //! | `causal-memory` | also that a write comes after all that its writer had read, and so on |
 //!
-//! The order of a client is built from its end, in time linear in the history. A transaction of another
-//! client is placed as soon as all that must follow it are placed: later is never worse, because fewer
-//! reads then come after it. Placing a read *pins* its register: no other write of it can be placed until
-//! the write that was read is. If nothing can be placed, the rest has a cycle, which is the bad pattern of
-//! A. Bouajjani and others, "On verifying causal consistency" (2017).
+//! A client's order is built backwards, in time linear in the history. A transaction of another
+//! client is placed as soon as all its successors are placed; placing it late is never worse,
+//! because fewer reads then follow it. Placing a read *pins* its register: no other write of that
+//! register can be placed before the write that was read. If nothing can be placed, the remaining
+//! transactions have a cycle, a "bad pattern" of A. Bouajjani and others, "On verifying causal
+//! consistency" (2017).
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::graph::{Dependency, Step};
 use super::objects::{Node, Transactions, Version};
 use super::paths::{Paths, Sessions};
-use super::{Cycle, Kept};
+use super::{Cycle, Holds};
 use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 use crate::history::OperationId;
 
-/// Sessions times transactions, if a report only lists the levels: about a second.
+/// The limit of sessions times transactions when a report only lists the levels: about a second.
 const WORK_OF_REPORT: usize = 1 << 25;
 
-/// The time of a transaction that is not placed. Times count the transactions that were placed before.
+/// The time of a transaction that is not placed yet. A time counts the transactions placed earlier.
 const UNPLACED: u32 = u32::MAX;
 
-/// Whether a history keeps causal memory, or PRAM if not `is_causal`. Open only for lack of time.
-pub(super) fn check(transactions: &Transactions<'_>, is_causal: bool) -> Kept {
-    let (sessions, places) = (Sessions::of(transactions), transactions.places());
-    let reads_of = |session| transactions.reads_of_session(sessions.members.get(session), &places);
+/// Checks causal memory, or PRAM if not `is_causal`. The result is unknown only if time runs out.
+pub(super) fn check(transactions: &Transactions<'_>, is_causal: bool) -> Holds {
+    let (sessions, positions) = (Sessions::of(transactions), transactions.positions());
+    let reads_of =
+        |session| transactions.reads_of_session(sessions.members.get(session), &positions);
     let mut shared: Vec<Step> = sessions.steps().collect();
     if is_causal {
         shared.extend((0..sessions.count()).flat_map(reads_of));
     } else {
         // A compare-and-set comes after what it replaced, for every client.
-        for node in sessions.nodes.iter().filter(|node| transactions.is_swap(**node)) {
+        for node in sessions.nodes.iter().filter(|node| transactions.is_cas(**node)) {
             let reads = transactions.reads.get(*node).iter();
             let reads = reads.filter(|_| !transactions.writes.get(*node).is_empty());
             shared.extend(reads.filter_map(|read| transactions.read_step(*read, *node)));
@@ -56,13 +58,13 @@ pub(super) fn check(transactions: &Transactions<'_>, is_causal: bool) -> Kept {
             continue;
         }
         work += sessions.nodes.len();
-        if is_time_over() || transactions.is_hurried && work > WORK_OF_REPORT {
-            return Kept::Open;
+        if is_time_over() || transactions.is_budget_low && work > WORK_OF_REPORT {
+            return Holds::Unknown;
         }
         let longest = longest_reads(transactions, members);
         let mut own = if is_causal { Vec::new() } else { reads_of(session) };
         for (read, _) in longest.values() {
-            let pairs = transactions.shown_by(*read, &places).windows(2);
+            let pairs = transactions.shown_by(*read, &positions).windows(2);
             own.extend(pairs.filter_map(|pair| transactions.write_step(pair[0], pair[1])));
         }
         let own = Edges::of(transactions, own);
@@ -70,11 +72,11 @@ pub(super) fn check(transactions: &Transactions<'_>, is_causal: bool) -> Kept {
         let mut order = ClientOrder {
             transactions,
             sessions: &sessions,
-            places: &places,
+            positions: &positions,
             session,
             edges: [&shared, &own],
             waits: waits.collect(),
-            times: vec![UNPLACED; transactions.takes_part.len()],
+            times: vec![UNPLACED; transactions.is_included.len()],
             now: 0,
             unplaced_versions: versions.clone(),
             pinned: vec![None; versions.len()],
@@ -91,13 +93,13 @@ pub(super) fn check(transactions: &Transactions<'_>, is_causal: bool) -> Kept {
                 _ => None,
             });
             cycle.witnesses = lists.map(|(_, reader)| OperationId(*reader)).collect();
-            return Kept::No(cycle);
+            return Holds::No(cycle);
         }
     }
-    Kept::Yes
+    Holds::Yes
 }
 
-/// Of each list that a session read, the last version that it saw, and the reader.
+/// Returns, for each list that a session read, the last version that it saw and the reader.
 fn longest_reads(
     transactions: &Transactions<'_>,
     members: &[Node],
@@ -118,20 +120,20 @@ fn longest_reads(
 struct Edges {
     steps: Vec<Step>,
     predecessors: Rows<Node>,
-    /// How many steps begin at each transaction.
+    /// The number of outgoing dependencies of each transaction.
     successors: Vec<u32>,
 }
 
 impl Edges {
     fn of(transactions: &Transactions<'_>, steps: Vec<Step>) -> Edges {
-        let mut successors = vec![0; transactions.takes_part.len()];
+        let mut successors = vec![0; transactions.is_included.len()];
         steps.iter().for_each(|step| successors[step.from as usize] += 1);
         let back = steps.iter().map(|step| (step.to, step.from));
         Edges { predecessors: Rows::collect(successors.len(), back), successors, steps }
     }
 }
 
-/// Why a client has no order.
+/// The reason why no order exists for a client.
 enum Stuck {
     /// This transaction cannot be placed at this time, and leads to a cycle.
     At(Node, u32),
@@ -142,23 +144,23 @@ enum Stuck {
 struct ClientOrder<'a, 'h> {
     transactions: &'a Transactions<'h>,
     sessions: &'a Sessions,
-    /// The place of each version among those of its object.
-    places: &'a [usize],
+    /// The index of each version in its object's version order.
+    positions: &'a [usize],
     session: u32,
     edges: [&'a Edges; 2],
-    /// Of each transaction, how many successors are not placed.
+    /// For each transaction, the number of successors that are not placed yet.
     waits: Vec<u32>,
     times: Vec<u32>,
     now: u32,
     /// By object.
     unplaced_versions: Vec<usize>,
-    /// Of each register, the version that must be placed next and its reader.
+    /// For each register, the version that must be placed next and its reader.
     pinned: Vec<Option<(Version, Node)>>,
     /// All pins so far, by object.
     pins: Vec<(u32, (Version, Node))>,
     /// Transactions of other clients whose successors are placed.
     ready: Vec<Node>,
-    /// Those of them that wait for the pin of a register.
+    /// Ready transactions that wait for a pin, by register.
     blocked: FxHashMap<u32, Vec<Node>>,
 }
 
@@ -168,7 +170,7 @@ impl ClientOrder<'_, '_> {
     }
 
     fn is_own(&self, node: Node) -> bool {
-        self.sessions.places[node as usize].0 == self.session
+        self.sessions.positions[node as usize].0 == self.session
     }
 
     fn build(&mut self) -> Result<(), Stuck> {
@@ -180,7 +182,7 @@ impl ClientOrder<'_, '_> {
             if self.waits[reader as usize] > 0 || self.blocking(reader).is_some() {
                 return Err(Stuck::At(reader, self.now));
             }
-            self.place(reader);
+            self.position(reader);
             transactions.reads.get(reader).iter().try_for_each(|read| self.pin(reader, *read))?;
         }
         self.place_others();
@@ -188,7 +190,7 @@ impl ClientOrder<'_, '_> {
         unplaced.map_or(Ok(()), |node| Err(Stuck::At(*node, self.now)))
     }
 
-    /// A register that a transaction writes and that is pinned to another version.
+    /// Returns a register that `node` writes and that is pinned to another version.
     fn blocking(&self, node: Node) -> Option<u32> {
         let mut writes = self.transactions.writes.get(node).iter();
         let is_blocked =
@@ -200,12 +202,12 @@ impl ClientOrder<'_, '_> {
         while let Some(node) = self.ready.pop() {
             match self.blocking(node) {
                 Some(object) => self.blocked.entry(object).or_default().push(node),
-                None => self.place(node),
+                None => self.position(node),
             }
         }
     }
 
-    fn place(&mut self, node: Node) {
+    fn position(&mut self, node: Node) {
         self.times[node as usize] = self.now;
         self.now += 1;
         for own in self.transactions.writes.get(node) {
@@ -228,13 +230,13 @@ impl ClientOrder<'_, '_> {
     /// Requires that no write comes between a version and its reader, which was just placed.
     fn pin(&mut self, reader: Node, read: Version) -> Result<(), Stuck> {
         let (transactions, index) = (self.transactions, self.object(read));
-        let (object, place) = (&transactions.objects[index], self.places[read as usize]);
+        let (object, position) = (&transactions.objects[index], self.positions[read as usize]);
         // All other versions are known to be newer, so none of them may come before the reader.
-        if place < object.known {
-            if self.unplaced_versions[index] <= place {
+        if position < object.known {
+            if self.unplaced_versions[index] <= position {
                 return Ok(());
             }
-            let newer = object.order[place + 1..].iter().map(|newer| Step {
+            let newer = object.order[position + 1..].iter().map(|newer| Step {
                 from: reader,
                 to: transactions.writer(*newer),
                 how: Dependency::Rw(*newer),
@@ -263,12 +265,13 @@ impl ClientOrder<'_, '_> {
         Step { from, to: self.transactions.writer(read), how }
     }
 
-    /// Finds the cycle, and for each pin in it the path by which the other write is before the reader.
+    /// Finds the cycle, and for each pin in it the path that orders the other write before the
+    /// reader.
     fn explain(&self, mut stuck: Stuck) -> Cycle {
         let steps = self.edges.iter().flat_map(|edges| &edges.steps).map(|step| (step.from, *step));
         let steps = Rows::collect(self.times.len(), steps);
         let pins = Rows::of(self.pinned.len(), &self.pins);
-        // The steps among the transactions that were not placed at a time.
+        // The dependencies among the transactions that were not yet placed at `time`.
         let steps_at = |time: u32, node: Node, found: &mut Vec<Step>| {
             let writes = self.transactions.writes.get(node).iter();
             let pinned = writes.filter_map(|own| {
@@ -283,7 +286,7 @@ impl ClientOrder<'_, '_> {
             );
         };
         let sessions = Some(self.sessions);
-        // Without such a path, there was a cycle already when the reader was placed.
+        // Without such a path, a cycle already existed when the reader was placed.
         let path = |from: Node, reader: Node| {
             let time = self.times[reader as usize];
             let paths = Paths { sessions, steps_from: &|node, found| steps_at(time, node, found) };

@@ -20,17 +20,17 @@ use super::components::strongly_connected;
 use super::graph::{Dependency, Step};
 use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use super::paths::{Paths, Sessions};
-use super::{Cycle, Kept};
+use super::{Cycle, Holds};
 use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 use crate::history::level::Visible;
 
-/// Entries of vector clocks that are held at once: 64 MB. More sessions are taken in several passes.
+/// The number of vector clock entries in memory: 64 MB. More sessions take several passes.
 const CLOCKS_MAX: usize = 1 << 24;
 
-/// Whether the transactions overwrite each other in one order (no G0).
-pub(super) fn check_writes(transactions: &Transactions<'_>) -> Kept {
+/// Checks that transactions overwrite each other in one order (no G0).
+pub(super) fn check_writes(transactions: &Transactions<'_>) -> Holds {
     let mut order = CommitOrder::of(transactions);
     for (from, to, object) in &transactions.overwritten {
         let version = order.written(*to, *object).filter(|_| !is_seeded(Bug::AllowsDirtyWrites));
@@ -54,20 +54,21 @@ pub(super) fn check_writes(transactions: &Transactions<'_>) -> Kept {
             }
         }
     }
-    if order.on_cycle().is_some() { Kept::Open } else { Kept::Yes }
+    if order.on_cycle().is_some() { Holds::Unknown } else { Holds::Yes }
 }
 
-/// Whether one order of commits lets no read miss what is visible to it. With `sessions` it must keep
-/// the order of each session. Open only if the time limit is over.
-pub(super) fn check(transactions: &Transactions<'_>, visible: Visible, sessions: bool) -> Kept {
+/// Checks that a commit order exists in which no read misses a write that is visible to it. With
+/// `sessions`, it must respect session order. The result is unknown only if time runs out.
+pub(super) fn check(transactions: &Transactions<'_>, visible: Visible, sessions: bool) -> Holds {
     let mut order = CommitOrder::of(transactions);
-    // One kind of dependency after the other, so that a cycle gets the name of the least that it needs.
+    // Add one kind of dependency at a time, so that a cycle is named after the fewest kinds it
+    // needs.
     if let Some(steps) = order.cycle(false) {
         return order.refuted(steps, Vec::new());
     }
     for reader in &order.sessions.nodes {
         let reads = transactions.reads.get(*reader).iter();
-        let reads = reads.filter(|read| !transactions.object_of(**read).is_torn);
+        let reads = reads.filter(|read| !transactions.object_of(**read).is_incompatible);
         order.steps.extend(reads.filter_map(|read| transactions.read_step(*read, *reader)));
     }
     if let Some(steps) = order.cycle(false) {
@@ -81,7 +82,7 @@ pub(super) fn check(transactions: &Transactions<'_>, visible: Visible, sessions:
     }
     let past = (visible == Visible::CausalPast).then(|| order.causal_steps());
     let inferred = match (visible, &past) {
-        (Visible::None, _) => return Kept::Yes,
+        (Visible::None, _) => return Holds::Yes,
         (_, Some(past)) => order.infer_from_past(past),
         _ => order.infer_from_reads(visible, sessions),
     };
@@ -95,7 +96,7 @@ pub(super) fn check(transactions: &Transactions<'_>, visible: Visible, sessions:
     };
     let mut inferred = match inferred {
         Ok(inferred) => inferred,
-        Err(Stop::TimeOver) => return Kept::Open,
+        Err(Stop::TimeOver) => return Holds::Unknown,
         Err(Stop::Missed(missed)) => {
             return order
                 .refuted([vec![missed], path(missed.to, missed.from)].concat(), Vec::new());
@@ -103,7 +104,7 @@ pub(super) fn check(transactions: &Transactions<'_>, visible: Visible, sessions:
     };
     inferred.splice(0..0, order.steps.iter().copied());
     let Some(steps) = cycle(transactions, &inferred, sessions.then_some(&order.sessions)) else {
-        return Kept::Yes;
+        return Holds::Yes;
     };
     let reasons = steps.iter().filter_map(|step| match step.how {
         Dependency::Superseded { reader, .. } => Some(path(step.from, reader)),
@@ -113,7 +114,7 @@ pub(super) fn check(transactions: &Transactions<'_>, visible: Visible, sessions:
     order.refuted(steps, reasons)
 }
 
-/// Why not all dependencies were listed.
+/// The reason why the inference of dependencies ended early.
 enum Stop {
     /// A read missed a visible version that is known to be newer than what it returned.
     Missed(Step),
@@ -123,16 +124,16 @@ enum Stop {
 struct CommitOrder<'t, 'h> {
     transactions: &'t Transactions<'h>,
     sessions: Sessions,
-    /// The place of each version among those of its object.
-    places: Vec<usize>,
-    /// Of each transaction the objects that it wrote and their versions, sorted.
+    /// The index of each version in its object's version order.
+    positions: Vec<usize>,
+    /// For each transaction, the objects that it wrote and their versions, sorted.
     writes: Rows<(u32, Version)>,
     /// The dependencies that need no inference.
     steps: Vec<Step>,
 }
 
 impl<'t, 'h> CommitOrder<'t, 'h> {
-    /// Begins with the order of the elements of each list.
+    /// Starts with the ww dependencies that the order of list elements gives.
     fn of(transactions: &'t Transactions<'h>) -> Self {
         let sessions = Sessions::of(transactions);
         let mut writes: Vec<(Node, (u32, Version))> = Vec::new();
@@ -145,19 +146,21 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             writes[first..].sort_unstable();
         }
         let mut steps = Vec::new();
-        let lists = transactions.objects.iter().filter(|object| object.is_list && !object.is_torn);
+        let lists =
+            transactions.objects.iter().filter(|object| object.is_list && !object.is_incompatible);
         for list in lists.filter(|_| !is_seeded(Bug::IgnoresListOrder)) {
             // Elements that no read saw come after the last one that some read saw.
-            for (place, later) in list.order.iter().enumerate().skip(1) {
-                steps
-                    .extend(transactions.write_step(list.order[place.min(list.known) - 1], *later));
+            for (position, later) in list.order.iter().enumerate().skip(1) {
+                steps.extend(
+                    transactions.write_step(list.order[position.min(list.known) - 1], *later),
+                );
             }
         }
-        let writes = Rows::of(transactions.takes_part.len(), &writes);
-        CommitOrder { transactions, sessions, places: transactions.places(), writes, steps }
+        let writes = Rows::of(transactions.is_included.len(), &writes);
+        CommitOrder { transactions, sessions, positions: transactions.positions(), writes, steps }
     }
 
-    /// The last version of an object that a transaction wrote.
+    /// Returns the last version of `object` that `node` wrote.
     fn written(&self, node: Node, object: u32) -> Option<Version> {
         let writes = self.writes.get(node);
         let last = writes[..writes.partition_point(|(other, _)| *other <= object)].last()?;
@@ -172,20 +175,21 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         cycle(self.transactions, &self.steps, sessions.then_some(&self.sessions))
     }
 
-    fn refuted(&self, steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Kept {
+    fn refuted(&self, steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Holds {
         let witnesses = self.transactions.readers_of_lists(&steps);
-        Kept::No(Cycle { witnesses, ..Cycle::of_reads(steps, reasons) })
+        Holds::No(Cycle { witnesses, ..Cycle::of_reads(steps, reasons) })
     }
 
-    /// What follows if the version `visible` is visible to a reader of the version `read`.
+    /// Infers the dependency that follows if version `visible` is visible to a reader of version
+    /// `read`.
     fn infer(&self, visible: Version, reader: Node, read: Version) -> Result<Option<Step>, Stop> {
         let object = self.transactions.object_of(read);
         let (from, to) = (self.transactions.writer(visible), self.transactions.writer(read));
-        if from == to || from == reader || from == NO_TRANSACTION || object.is_torn {
+        if from == to || from == reader || from == NO_TRANSACTION || object.is_incompatible {
             return Ok(None);
         }
         let [place_visible, place_read] =
-            [visible, read].map(|version| self.places[version as usize]);
+            [visible, read].map(|version| self.positions[version as usize]);
         if place_visible.min(place_read) >= object.known {
             return Ok(Some(Step { from, to, how: Dependency::Superseded { reader, read } }));
         }
@@ -197,17 +201,17 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         }
     }
 
-    /// The dependencies that come from the transactions that a reader read from, and from its session.
+    /// Infers dependencies from the transactions that each reader read from, and from its session.
     fn infer_from_reads(&self, visible: Visible, sessions: bool) -> Result<Vec<Step>, Stop> {
         let transactions = self.transactions;
         let is_atomic = visible == Visible::ReadFrom || is_seeded(Bug::SeesLaterReads);
         let sees_session =
             sessions && visible == Visible::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
         let mut steps = Vec::new();
-        // Of each transaction, the last reader that was compared with it.
-        let mut compared = vec![NO_TRANSACTION; transactions.takes_part.len()];
+        // For each transaction, the last reader that was compared with it.
+        let mut compared = vec![NO_TRANSACTION; transactions.is_included.len()];
         let mut last_of_session: FxHashMap<(u32, u32), Version> = FxHashMap::default();
-        // Object, place among the reads of the transaction, and version.
+        // (object, index among the transaction's reads, version)
         let mut reads: Vec<(u32, usize, Version)> = Vec::new();
         for reader in self.sessions.nodes.iter().copied() {
             if reader % 256 == 255 && is_time_over() {
@@ -219,7 +223,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             reads.extend(own.clone().map(|(at, read)| (object(read), at, read)));
             reads.sort_unstable();
             if sees_session {
-                let session = self.sessions.places[reader as usize].0;
+                let session = self.sessions.positions[reader as usize].0;
                 for (object, _, read) in &reads {
                     if let Some(last) = last_of_session.get(&(session, *object)) {
                         steps.extend(self.infer(*last, reader, *read)?);
@@ -237,10 +241,10 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             }
             for (at, read) in own {
                 let since = if is_atomic { 0 } else { at + 1 };
-                for shown in transactions.shown_by(read, &self.places) {
+                for shown in transactions.shown_by(read, &self.positions) {
                     let writer = transactions.writer(*shown);
                     if writer == NO_TRANSACTION
-                        || transactions.object_of(read).is_torn
+                        || transactions.object_of(read).is_incompatible
                         || std::mem::replace(&mut compared[writer as usize], reader) == reader
                     {
                         continue;
@@ -253,7 +257,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
                         }
                         Ok(())
                     };
-                    // Going through the shorter of the two is what gives the bound of n^1.5.
+                    // Iterating over the shorter list gives the bound of n^1.5.
                     let writes = self.writes.get(writer);
                     if writes.len() <= reads.len() {
                         writes.iter().try_for_each(|write| compare(write.0, Some(write.1)))?;
@@ -268,11 +272,11 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         Ok(steps)
     }
 
-    /// How a transaction is visible to a reader without any other one between them.
+    /// Returns the wr or session dependency that makes `from` directly visible to `reader`.
     fn direct_step(&self, from: Node, reader: Node) -> Step {
         let transactions = self.transactions;
         let reads = transactions.reads.get(reader).iter();
-        let mut shown = reads.flat_map(|read| transactions.shown_by(*read, &self.places));
+        let mut shown = reads.flat_map(|read| transactions.shown_by(*read, &self.positions));
         let read = shown.find(|version| transactions.writer(**version) == from);
         Step {
             from,
@@ -281,33 +285,34 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         }
     }
 
-    /// The dependencies of reads and sessions, by the transaction at which they begin.
+    /// Returns the wr and session dependencies, indexed by their source.
     fn causal_steps(&self) -> Rows<Step> {
         let mut steps: Vec<Step> = Vec::new();
         for session in 0..self.sessions.count() {
             let members = self.sessions.members.get(session);
-            steps.extend(self.transactions.reads_of_session(members, &self.places));
+            steps.extend(self.transactions.reads_of_session(members, &self.positions));
         }
         steps.retain(|step| {
-            !matches!(step.how, Dependency::Wr(read) if self.transactions.object_of(read).is_torn)
+            !matches!(step.how, Dependency::Wr(read) if self.transactions.object_of(read).is_incompatible)
         });
         steps.extend(self.sessions.steps());
         by_start(self.transactions, &steps)
     }
 
-    /// The dependencies that come from the causal past of each reader. Of each session only the last
-    /// visible write of the object matters, and only if the write that was read had not seen it.
+    /// Infers dependencies from the causal past of each reader. In each session only the last
+    /// visible write of the object matters, and only if it does not already precede the write that
+    /// was read.
     fn infer_from_past(&self, past: &Rows<Step>) -> Result<Vec<Step>, Stop> {
         let (transactions, sessions) = (self.transactions, &self.sessions);
         let order = topological_order(past);
-        // Of each object: session, place in the session and version of each write, sorted.
+        // For each object: (session, index in the session, version) of each write, sorted.
         let members = (0..sessions.count()).flat_map(|session| sessions.members.get(session));
         let writes = members.flat_map(|node| {
-            let (session, place) = sessions.places[*node as usize];
+            let (session, position) = sessions.positions[*node as usize];
             self.writes
                 .get(*node)
                 .iter()
-                .map(move |(object, own)| (*object, (session, place, *own)))
+                .map(move |(object, own)| (*object, (session, position, *own)))
         });
         let writes = Rows::collect(transactions.objects.len(), writes);
         let width = (CLOCKS_MAX / past.len().max(1)).max(8).min(sessions.count().max(1) as usize);
@@ -369,11 +374,11 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             if is_seeded(Bug::ForgetsIndirectPast) {
                 passed_on.fill(0);
             }
-            let (session, place) = self.sessions.places[*node as usize];
+            let (session, position) = self.sessions.positions[*node as usize];
             if let Some(own) =
                 session.checked_sub(first).and_then(|at| passed_on.get_mut(at as usize))
             {
-                *own = place + 1;
+                *own = position + 1;
             }
             for step in past.get(*node) {
                 let clock = &mut clocks[step.to as usize * width..][..width];
@@ -384,13 +389,13 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
 }
 
 fn by_start(transactions: &Transactions<'_>, steps: &[Step]) -> Rows<Step> {
-    Rows::collect(transactions.takes_part.len(), steps.iter().map(|step| (step.from, *step)))
+    Rows::collect(transactions.is_included.len(), steps.iter().map(|step| (step.from, *step)))
 }
 
-/// The smallest set of transactions that lead to one another, sorted; `None` if there is no cycle.
+/// Returns the smallest strongly connected component, sorted, or `None` if there is no cycle.
 fn smallest_component(transactions: &Transactions<'_>, steps: &[Step]) -> Option<Vec<Node>> {
     let edges = steps.iter().map(|step| (step.from, step.to));
-    let components = strongly_connected(&Rows::collect(transactions.takes_part.len(), edges));
+    let components = strongly_connected(&Rows::collect(transactions.is_included.len(), edges));
     let mut smallest = components.into_iter().min_by_key(Vec::len)?;
     smallest.sort_unstable();
     Some(smallest)
@@ -411,7 +416,7 @@ fn cycle(
     Some(Paths { sessions, steps_from }.short_cycle(component[0]))
 }
 
-/// All nodes of a graph without a cycle, each after those that lead to it (A. Kahn, 1962).
+/// Sorts an acyclic graph topologically (A. Kahn, 1962).
 fn topological_order(steps: &Rows<Step>) -> Vec<Node> {
     let nodes = 0..steps.len() as Node;
     let mut waits = vec![0_u32; steps.len()];

@@ -1,18 +1,18 @@
-//! Strongly connected components (R. Tarjan, "Depth-first search and linear graph algorithms", SIAM
-//! Journal on Computing 1, 1972): where a graph has cycles, in linear time.
+//! Strongly connected components in linear time (R. Tarjan, "Depth-first search and linear graph
+//! algorithms", SIAM Journal on Computing 1, 1972).
 
 use crate::checker::support::rows::Rows;
 
-/// The components of more than one node.
+/// Returns the components with more than one node.
 pub(super) fn strongly_connected(edges: &Rows<u32>) -> Vec<Vec<u32>> {
     const UNSEEN: u32 = u32::MAX;
     let count = edges.len();
     let (mut index, mut low) = (vec![UNSEEN; count], vec![0; count]);
     let mut is_done = vec![false; count];
     let mut next = 0;
-    let (mut stack, mut tangled) = (Vec::new(), Vec::new());
-    // A stack of its own: histories are longer than a thread's stack is deep. A node, and how many of
-    // its edges were followed.
+    let (mut stack, mut components) = (Vec::new(), Vec::new());
+    // An explicit stack of (node, edges followed), because recursion would overflow on long
+    // histories.
     let mut calls: Vec<(u32, u32)> = Vec::new();
     for root in 0..count as u32 {
         if index[root as usize] != UNSEEN {
@@ -41,16 +41,16 @@ pub(super) fn strongly_connected(edges: &Rows<u32>) -> Vec<Vec<u32>> {
                 low[*parent as usize] = low[*parent as usize].min(low[at]);
             }
             if low[at] == index[at] {
-                let place = stack.iter().rposition(|other| *other == node);
-                let component = stack.split_off(place.expect("a root is on the stack"));
+                let position = stack.iter().rposition(|other| *other == node);
+                let component = stack.split_off(position.expect("a root is on the stack"));
                 component.iter().for_each(|member| is_done[*member as usize] = true);
                 if component.len() > 1 {
-                    tangled.push(component);
+                    components.push(component);
                 }
             }
         }
     }
-    tangled
+    components
 }
 
 #[cfg(test)]
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cycle_is_a_component_and_what_leads_to_it_is_none() {
+    fn only_nodes_on_a_cycle_form_a_component() {
         let edges = [(0, 1), (1, 2), (2, 1), (2, 3), (4, 5), (5, 6), (6, 4), (6, 0)];
         let mut components = strongly_connected(&Rows::of(7, &edges));
         components.iter_mut().for_each(|component| component.sort_unstable());

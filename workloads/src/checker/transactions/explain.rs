@@ -1,8 +1,8 @@
-//! Tells what is wrong with transactions in sentences: who did what, and why each of them must come
-//! before the next.
+//! Explains an anomaly of transactions in sentences: what each did, and why it must precede the
+//! next.
 
 use super::graph::{Dependency, Step};
-use super::objects::{NO_TRANSACTION, Node, Proof, Transactions, Version};
+use super::objects::{NO_TRANSACTION, Node, Transactions, TxnEvidence, Version};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::Candidate;
 use crate::history::OperationId;
@@ -10,34 +10,34 @@ use crate::history::level::Order;
 use crate::operation::{Key, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
 
-/// A cycle under its name, with whoever else is needed to prove it.
+/// A cycle of dependencies, with its anomaly kind and the other operations needed to prove it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::checker) struct Cycle {
     pub(in crate::checker) kind: AnomalyKind,
     pub(in crate::checker) steps: Vec<Step>,
     pub(in crate::checker) witnesses: Vec<OperationId>,
-    /// The steps that are only there if versions came in an order that nothing shows. In the other order they
-    /// close another cycle.
-    pub(in crate::checker) supposed: Vec<usize>,
+    /// The indices of the steps that depend on an assumed version order. The opposite order gives
+    /// another cycle.
+    pub(in crate::checker) assumed: Vec<usize>,
     /// For each [`Dependency::Superseded`], the path by which its first transaction is visible to the
     /// reader.
     pub(super) reasons: Vec<Vec<Step>>,
-    /// The transaction whose read shows it, if one does more than the others.
+    /// The transaction whose read reveals the anomaly, if one stands out.
     pub(super) reader: Option<Node>,
     /// A second proof that is needed as well.
     pub(super) also: Option<Box<Cycle>>,
-    /// A last sentence, which says what it proves.
+    /// A final sentence that names the violated level.
     pub(super) conclusion: Option<String>,
 }
 
 impl Cycle {
-    /// An anomaly of which only the name is known so far.
+    /// Creates a cycle with a kind but no steps.
     pub(super) fn named(kind: AnomalyKind) -> Cycle {
         Cycle {
             kind,
             steps: Vec::new(),
             witnesses: Vec::new(),
-            supposed: Vec::new(),
+            assumed: Vec::new(),
             reasons: Vec::new(),
             reader: None,
             also: None,
@@ -45,7 +45,7 @@ impl Cycle {
         }
     }
 
-    /// A cycle that follows from what was read, without any assumed order of versions.
+    /// Creates a cycle that follows from reads alone, without an assumed version order.
     pub(super) fn of_reads(steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Cycle {
         let all: Vec<Step> = steps.iter().chain(reasons.iter().flatten()).copied().collect();
         let reader = steps.iter().filter_map(|step| match step.how {
@@ -61,7 +61,7 @@ impl Cycle {
         self.steps.iter().chain(self.reasons.iter().flatten())
     }
 
-    /// All operations of the proof, some of them several times.
+    /// Returns all operations of the proof, possibly with duplicates.
     pub(super) fn operations(&self) -> Vec<OperationId> {
         let nodes = self.all_steps().flat_map(|step| [step.from, step.to]).map(OperationId);
         let also = self.also.iter().flat_map(|also| also.operations());
@@ -89,11 +89,15 @@ impl Transactions<'_> {
         self.key(self.versions[version as usize].object)
     }
 
-    pub(super) fn tell(&self, cycles: &[Cycle], candidate: &Candidate<Proof>) -> Anomaly {
+    pub(super) fn to_anomaly(
+        &self,
+        cycles: &[Cycle],
+        candidate: &Candidate<TxnEvidence>,
+    ) -> Anomaly {
         let whole = |id: OperationId| explanation::operation(self.history.operation(id));
         let reader = candidate.culprit;
         let (object, mut operations, explanation) = match candidate.proof {
-            Proof::Cycle(index) => {
+            TxnEvidence::Cycle(index) => {
                 let cycle = &cycles[index];
                 let superseded = cycle.steps.iter().find_map(|step| match step.how {
                     Dependency::Superseded { read, .. } => Some(read),
@@ -113,14 +117,14 @@ impl Transactions<'_> {
                         self.objects.iter().position(|object| object.key == key).unwrap_or(0) as u32
                     }
                 };
-                (object, cycle.operations(), self.story(cycle))
+                (object, cycle.operations(), self.explain_cycle(cycle))
             }
-            Proof::Phantom { object, value } => {
+            TxnEvidence::Phantom { object, value } => {
                 let key = self.key(object);
                 let text = format!("{}, but nobody ever wrote {value} to {key}.", whole(reader));
                 (object, vec![reader], vec![text])
             }
-            Proof::Twice { object, value, by } => {
+            TxnEvidence::Twice { object, value, by } => {
                 let text = format!(
                     "{}; {}, which includes {value} twice, although it was appended once.",
                     whole(by),
@@ -128,7 +132,7 @@ impl Transactions<'_> {
                 );
                 (object, vec![by, reader], vec![text])
             }
-            Proof::Forked { object, other, values: [one, two] } => {
+            TxnEvidence::Forked { object, other, values: [one, two] } => {
                 let text = format!(
                     "{}; {}: both begin alike, but then one continues with {one} and the other with \
                      {two}. A list never loses or moves an element.",
@@ -138,15 +142,16 @@ impl Transactions<'_> {
                 let writers = self.versions.iter().filter(|written| {
                     written.object == object && [Some(one), Some(two)].contains(&written.value)
                 });
-                let writers =
-                    writers.filter(|it| it.by != NO_TRANSACTION).map(|it| OperationId(it.by));
+                let writers = writers
+                    .filter(|version| version.by != NO_TRANSACTION)
+                    .map(|version| OperationId(version.by));
                 (object, writers.chain([other, reader]).collect(), vec![text])
             }
-            Proof::Aborted { object, value, by } => {
+            TxnEvidence::Aborted { object, value, by } => {
                 let text = format!("{}; {}, which includes {value}.", whole(by), whole(reader));
                 (object, vec![by, reader], vec![text])
             }
-            Proof::Intermediate { object, value, then, by } => {
+            TxnEvidence::Intermediate { object, value, then, by } => {
                 let is_list = self.objects[object as usize].is_list;
                 let text = format!(
                     "{}; {}, with {value} but without {then}, which the same transaction {}.",
@@ -156,7 +161,7 @@ impl Transactions<'_> {
                 );
                 (object, vec![by, reader], vec![text])
             }
-            Proof::Swapped { object, values: [first, second], by, read } => {
+            TxnEvidence::Swapped { object, values: [first, second], by, read } => {
                 let text = format!(
                     "{}; {}, with {second} and without {first} before it, which the same transaction \
                      appended first.",
@@ -165,7 +170,7 @@ impl Transactions<'_> {
                 );
                 (object, vec![by, read], vec![text])
             }
-            Proof::Ahead { object, value } => {
+            TxnEvidence::Ahead { object, value } => {
                 let key = self.key(object);
                 let wrote = self.wrote(object);
                 let text = format!(
@@ -174,7 +179,7 @@ impl Transactions<'_> {
                 );
                 (object, vec![reader], vec![text])
             }
-            Proof::Internal { object, between, .. } => {
+            TxnEvidence::Internal { object, between, .. } => {
                 let text = format!(
                     "{}: what it read of {} contradicts its own earlier steps.",
                     whole(reader),
@@ -193,31 +198,31 @@ impl Transactions<'_> {
         if self.objects[object as usize].is_list { "appended" } else { "written" }
     }
 
-    fn story(&self, cycle: &Cycle) -> Vec<String> {
-        let mut story = match cycle.steps.is_empty() {
+    fn explain_cycle(&self, cycle: &Cycle) -> Vec<String> {
+        let mut explain_cycle = match cycle.steps.is_empty() {
             true => self.without_order(&cycle.witnesses),
             false => self.sentences(cycle),
         };
-        story.extend(cycle.conclusion.clone());
-        story.extend(cycle.also.iter().flat_map(|also| self.story(also)));
-        story
+        explain_cycle.extend(cycle.conclusion.clone());
+        explain_cycle.extend(cycle.also.iter().flat_map(|also| self.explain_cycle(also)));
+        explain_cycle
     }
 
-    /// The operations of a counterexample that a search found, client by client.
+    /// Lists the operations of a counterexample that a search found, client by client.
     fn without_order(&self, operations: &[OperationId]) -> Vec<String> {
         let mut operations: Vec<_> =
             operations.iter().map(|id| self.history.operation(*id)).collect();
         operations.sort_by_key(|operation| (operation.client, operation.id));
-        let told =
+        let lines =
             operations.iter().map(|operation| format!("{}.", explanation::operation(operation)));
         let end = "No order of these operations that keeps the order of each client explains the reads, \
                    whichever write of a repeated value they saw.";
-        told.chain([end.to_string()]).collect()
+        lines.chain([end.to_string()]).collect()
     }
 
-    /// "T1: c3 appended ... T1 must come before T2, because ...", and the last one back to T1.
+    /// Produces "T1: c3 appended ... T1 must come before T2, because ...", ending at T1 again.
     fn sentences(&self, cycle: &Cycle) -> Vec<String> {
-        let Cycle { steps, supposed, reasons, .. } = cycle;
+        let Cycle { steps, assumed, reasons, .. } = cycle;
         let both_updated =
             self.both_updated(steps).filter(|_| cycle.kind == AnomalyKind::LostUpdate);
         let mut nodes: Vec<Node> = Vec::new();
@@ -229,9 +234,9 @@ impl Transactions<'_> {
         if both_updated.is_some() {
             nodes.sort_unstable();
         }
-        // Others than the transactions of the proof are called by their clients.
+        // Transactions outside the cycle are named by their clients.
         let name = |node: Node| match nodes.iter().position(|other| *other == node) {
-            Some(place) => format!("T{}", place + 1),
+            Some(position) => format!("T{}", position + 1),
             None => self.history.operation(OperationId(node)).client.to_string(),
         };
         let mut explanation: Vec<String> = Vec::new();
@@ -256,18 +261,20 @@ impl Transactions<'_> {
             let (writer, reader, why) = (name(first.from), name(last.to), why.join(", and "));
             explanation.push(format!("{reader} must see the writes of {writer}, because {why}."));
         }
-        for (place, step) in steps.iter().enumerate() {
+        for (position, step) in steps.iter().enumerate() {
             let (one, two) = (name(step.from), name(step.to));
             let why = self.why(step, &name);
-            let end = if place + 1 == steps.len() { ": a contradiction" } else { "" };
-            explanation.push(match self.versions_of(step).filter(|_| supposed.contains(&place)) {
-                Some(versions) => {
-                    format!("If {versions}, {one} must come before {two}{end}.")
-                }
-                None => format!("{one} must come before {two}, because {why}{end}."),
-            });
+            let end = if position + 1 == steps.len() { ": a contradiction" } else { "" };
+            explanation.push(
+                match self.versions_of(step).filter(|_| assumed.contains(&position)) {
+                    Some(versions) => {
+                        format!("If {versions}, {one} must come before {two}{end}.")
+                    }
+                    None => format!("{one} must come before {two}, because {why}{end}."),
+                },
+            );
         }
-        if !supposed.is_empty() {
+        if !assumed.is_empty() {
             let text = "No answer shows directly in which order these values were written, but every other \
                         order is a contradiction as well.";
             explanation.push(text.to_string());
@@ -275,8 +282,8 @@ impl Transactions<'_> {
         explanation
     }
 
-    /// The version of an object that two transactions read before both wrote it, so that one missed the
-    /// other. Of a list, it is known who that was if somebody read it afterwards.
+    /// Returns the version that both transactions of a lost update read before writing its object.
+    /// For a list this applies only if no later read shows which append came first.
     pub(super) fn both_updated(&self, steps: &[Step]) -> Option<Version> {
         let [
             Step { from: one, how: Dependency::Rw(written), .. },
@@ -287,10 +294,12 @@ impl Transactions<'_> {
         };
         let is_open = !self.is_list(*written) || matches!(back, Dependency::Rw(_));
         let object = self.versions[*written as usize].object;
-        let is_of_it = |version: &&Version| self.versions[**version as usize].object == object;
-        let both = self.reads.get(*one).iter().filter(is_of_it);
-        let both = both.filter(|it| is_open && self.reads.get(*two).contains(it));
-        let has_written = |node: u32| self.writes.get(node).iter().any(|it| is_of_it(&it));
+        let is_same_object =
+            |version: &&Version| self.versions[**version as usize].object == object;
+        let both = self.reads.get(*one).iter().filter(is_same_object);
+        let both = both.filter(|version| is_open && self.reads.get(*two).contains(version));
+        let has_written =
+            |node: u32| self.writes.get(node).iter().any(|version| is_same_object(&version));
         both.filter(|_| has_written(*one) && has_written(*two)).copied().next()
     }
 
@@ -320,15 +329,14 @@ impl Transactions<'_> {
             }
             Dependency::Superseded { reader, read } => {
                 let (key, seen) = (self.key_of(read), value(read));
-                let other = value(self.version_beside(step.from, read));
+                let other = value(self.version_by(step.from, read));
                 format!(
                     "{} read {key}={seen} of {two} and not {key}={other} of {one}",
                     name(reader)
                 )
             }
             Dependency::Overwritten(version) => {
-                let (key, own) =
-                    (self.key_of(version), value(self.version_beside(step.from, version)));
+                let (key, own) = (self.key_of(version), value(self.version_by(step.from, version)));
                 let seen = match self.reads.get(step.from).contains(&version) {
                     true => format!("{key}={}", value(version)),
                     false => format!("a value of {key}"),
@@ -340,8 +348,9 @@ impl Transactions<'_> {
                 if self.is_list(version) {
                     return format!("{one} read {key} without {next}, which {two} appended");
                 }
-                let earlier =
-                    self.earlier(step, version).and_then(|it| self.versions[it as usize].value);
+                let earlier = self
+                    .earlier(step, version)
+                    .and_then(|earlier| self.versions[earlier as usize].value);
                 match earlier {
                     None => format!("{one} found {key} absent, and {two} wrote {key}={next}"),
                     Some(seen) => {
@@ -363,7 +372,7 @@ impl Transactions<'_> {
                          ends with {earlier} of {one}"
                     );
                 }
-                // Who wrote first is known from whoever read both.
+                // The order of the appends comes from the longest read.
                 let by = object.read_by().expect("a read has the order");
                 let saw = name(by.0);
                 format!("{saw} read {key} with {earlier} of {one} directly before {next} of {two}")
@@ -371,14 +380,14 @@ impl Transactions<'_> {
         }
     }
 
-    /// What a transaction wrote to the object of a version.
-    fn version_beside(&self, node: Node, version: Version) -> Version {
+    /// Returns the version that `node` wrote to the object of `version`.
+    fn version_by(&self, node: Node, version: Version) -> Version {
         let object = |version: Version| self.versions[version as usize].object;
         let own = self.writes.get(node).iter().rfind(|own| object(**own) == object(version));
         *own.expect("both transactions of the dependency wrote the object")
     }
 
-    /// "x=1 is older than x=2", of the two versions of a dependency.
+    /// Formats the version order that a dependency assumes: "x=1 is older than x=2".
     fn versions_of(&self, step: &Step) -> Option<String> {
         let (Dependency::Rw(later) | Dependency::Ww(later)) = step.how else { return None };
         let shown = |version: Version| {
@@ -393,24 +402,29 @@ impl Transactions<'_> {
         self.objects[self.versions[version as usize].object as usize].is_list
     }
 
-    /// The version before this one that the first transaction of a dependency wrote or read.
+    /// Returns the version before `later` that the source of the dependency wrote or read.
     fn earlier(&self, step: &Step, later: Version) -> Option<Version> {
         let order = &self.objects[self.versions[later as usize].object as usize].order;
         let theirs = match step.how {
             Dependency::Rw(_) => self.reads.get(step.from),
             _ => self.writes.get(step.from),
         };
-        order.iter().take_while(|it| **it != later).filter(|it| theirs.contains(it)).last().copied()
+        order
+            .iter()
+            .take_while(|version| **version != later)
+            .filter(|version| theirs.contains(version))
+            .last()
+            .copied()
     }
 
-    /// What a cycle is, in a few words: "c4 missed x=2 of c1, which had ended before".
+    /// Summarizes a cycle in one clause: "c4 missed x=2 of c1, which had ended before".
     pub(super) fn brief(&self, cycle: &Cycle) -> String {
         let client = |node: u32| self.history.operation(OperationId(node)).client;
-        let supposed = cycle.supposed.first().and_then(|place| match cycle.steps[*place].how {
+        let assumed = cycle.assumed.first().and_then(|position| match cycle.steps[*position].how {
             Dependency::Rw(version) | Dependency::Ww(version) => Some(version),
             _ => None,
         });
-        if let Some(version) = supposed {
+        if let Some(version) = assumed {
             let key = self.key_of(version);
             return format!("the answers fit no order in which the values of {key} were written");
         }
@@ -418,7 +432,7 @@ impl Transactions<'_> {
             Dependency::Rw(version) => Some((*step, version)),
             Dependency::Superseded { reader, read } => {
                 let step = Step { from: reader, to: step.from, ..*step };
-                Some((step, self.version_beside(step.to, read)))
+                Some((step, self.version_by(step.to, read)))
             }
             _ => None,
         });

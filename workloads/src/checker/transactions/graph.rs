@@ -1,17 +1,17 @@
-//! The graph of dependencies: which transaction must come before which, and how that is known
-//! (A. Adya, "Weak Consistency", 1999).
+//! The dependency graph of transactions, and the search for cycles in it (A. Adya, "Weak
+//! Consistency", 1999).
 //!
 //! ```text
 //!   ww  T1 wrote a version of x, T2 the next one
 //!   wr  T1 wrote a version of x, T2 read it
-//!   rw  T1 read a version of x, T2 wrote the next one: T1 missed it
+//!   rw  T1 read a version of x, T2 wrote the next one (an anti-dependency)
 //! ```
 //!
-//! Besides, transactions are ordered by their session, or by real time if one ended before the other
-//! began. Nobody stores that: it is a relation of each with all later ones.
+//! Session order and real-time order are dependencies too. They are not stored as edges, because
+//! they relate each transaction to all later ones.
 //!
-//! Versions of which no order is known ([`super::orders`]) all come behind those of which it is, so
-//! whoever wrote or read the last known one comes before each of their writers.
+//! Versions whose order is unknown ([`super::orders`]) follow all versions whose order is known. So
+//! the writer and the readers of the last known version precede each of their writers.
 
 use std::cell::OnceCell;
 use std::ops::Range;
@@ -27,26 +27,27 @@ use crate::checker::support::time::{LogicalTime, NEVER};
 use crate::history::level::{Cycles, Missed, Order};
 use crate::operation::ClientId;
 
-/// How one transaction is known to come before another.
+/// The reason why one transaction (the source) must precede another (the target).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::checker) enum Dependency {
-    /// It wrote a version before this one.
+    /// The source wrote a version before this one, which the target wrote.
     Ww(Version),
-    /// It wrote this version, which the other one read.
+    /// The source wrote this version, and the target read it.
     Wr(Version),
-    /// It missed this version.
+    /// An anti-dependency: the source read a version before this one, which the target wrote.
     Rw(Version),
-    /// One client made both, this one first.
+    /// One client ran the source and then the target.
     Session,
-    /// It wrote the same object and was visible to `reader`, which read this version of the other one.
+    /// The source wrote the same object and was visible to `reader`, which read the target's
+    /// version `read`.
     Superseded { reader: Node, read: Version },
-    /// After its last write of a register it read a value of the other one, whose version is this.
+    /// After its last write of a register, the source read this version of the target.
     Overwritten(Version),
-    /// It ended before the other one began.
+    /// The source completed before the target was invoked.
     RealTime,
 }
 
-/// One dependency of a cycle.
+/// An edge of a cycle or path: `from` must precede `to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::checker) struct Step {
     pub(super) from: Node,
@@ -54,11 +55,11 @@ pub(in crate::checker) struct Step {
     pub(super) how: Dependency,
 }
 
-/// An edge, packed: there are millions.
+/// A stored edge, packed because there are millions.
 #[derive(Clone, Copy, Debug)]
 struct Edge {
     to: Node,
-    /// A version, and below it one of the kinds.
+    /// The version, shifted left by two bits, and the kind in the low bits.
     label: u32,
 }
 
@@ -66,85 +67,84 @@ const WW: u32 = 0;
 const WR: u32 = 1;
 const RW: u32 = 2;
 
-/// Of the versions without a known order, so many are joined to the last known one. Each further pair
-/// follows from the order that is taken for theirs, and pairs grow with the square.
+/// How many versions of unknown order get an edge from the last known version. The rest follows
+/// from the assumed order, and more edges would grow quadratically.
 const JOINED_MAX: usize = 64;
 
-/// What a search for a cycle may cost, counted in edges that are looked at: some seconds.
+/// The limit of edges that a cycle search may visit: a few seconds.
 const EDGES_MAX: u64 = 10_000_000;
 
-/// A search for a short cycle begins at so many transactions at most. A cycle exists wherever it
-/// begins; more beginnings only make it shorter.
-pub(super) const BEGINNINGS_MAX: usize = 64;
+/// The number of start nodes tried for a short cycle. More starts could only shorten the cycle.
+pub(super) const STARTS_MAX: usize = 64;
 
-/// What these may cost, counted as above.
+/// The limit of edges that these further starts may visit.
 const SHORTER_MAX: u64 = 1_000_000;
 
-/// The dependencies of a history that may be part of a cycle, for one order of the versions. The
-/// transactions keep them, as they are the same for all levels.
+/// A view of the dependencies that can be part of a cycle, under the current version order. All
+/// levels share the underlying [`Dependencies`].
 pub(super) struct Graph<'t, 'h> {
     transactions: &'t Transactions<'h>,
     nodes: &'t [Node],
     sessions: &'t FxHashMap<ClientId, Vec<Node>>,
-    places: &'t [u32],
+    positions: &'t [u32],
     edges: &'t Rows<Edge>,
-    /// What it costs to make it and to look at it once.
+    /// The work of building the graph and traversing it once.
     pub(super) cost: usize,
 }
 
-/// What a graph is made of.
+/// The nodes and edges of a [`Graph`].
 pub(super) struct Dependencies {
-    /// The transactions that may be part of a cycle, by their beginnings, and those of each client.
+    /// The transactions that can be part of a cycle, ordered by invocation.
     nodes: Vec<Node>,
     sessions: FxHashMap<ClientId, Vec<Node>>,
-    /// Where each transaction stands in `nodes`, if it does.
-    places: Vec<u32>,
-    /// Of each place.
+    /// The index of each transaction in `nodes`. Meaningless for other transactions.
+    positions: Vec<u32>,
+    /// The outgoing edges, by index in `nodes`.
     edges: Rows<Edge>,
-    /// How many transactions and versions were looked at to find them.
+    /// The number of transactions and versions that were visited to build the graph.
     cost: usize,
 }
 
-/// The memory of a search for cycles, and what it may still cost. All beginnings of a search share it:
-/// there may be a million, and each may reach a million transactions.
+/// The scratch memory and remaining budget of a cycle search. All start nodes share it, because
+/// clearing it for each would be quadratic.
 pub(super) struct Search {
-    /// Edges that may still be looked at.
+    /// The number of edges that may still be visited.
     left: u64,
-    /// By place: the last set of transactions that led to one another and had this one.
+    /// By node index: the number of the last component that contained the node.
     inside: Vec<u32>,
     sets: u32,
-    /// By place and state: how the last beginning that came there did.
-    reached: Vec<Reached>,
-    beginnings: u32,
+    /// By node index and state: the edge by which the latest search reached the node.
+    reached: Vec<Predecessor>,
+    starts: u32,
 }
 
 #[derive(Clone, Copy)]
-struct Reached {
-    beginning: u32,
+struct Predecessor {
+    round: u32,
     from: (Node, u8),
     how: Dependency,
 }
 
-/// Whether there is a cycle.
+/// The result of a cycle search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Found {
-    Nothing,
+pub(super) enum CycleSearch {
+    Acyclic,
     Cycle(Vec<Step>),
-    /// To find out takes too long.
-    TooLarge,
+    /// The search exceeded its budget.
+    OverBudget,
 }
 
 impl Dependencies {
     fn of(transactions: &Transactions<'_>) -> Dependencies {
-        let nodes = suspects(transactions);
+        let nodes = candidates(transactions);
         let mut sessions: FxHashMap<ClientId, Vec<Node>> = FxHashMap::default();
-        let mut places = vec![0; transactions.takes_part.len()];
-        for (place, node) in (0..).zip(&nodes) {
+        let mut positions = vec![0; transactions.is_included.len()];
+        for (position, node) in (0..).zip(&nodes) {
             let client = transactions.history.operations[*node as usize].client;
             sessions.entry(client).or_default().push(*node);
-            places[*node as usize] = place;
+            positions[*node as usize] = position;
         }
-        let is_suspect = |node: Node| nodes.get(places[node as usize] as usize) == Some(&node);
+        let is_candidate = |node: Node| nodes.get(positions[node as usize] as usize) == Some(&node);
         let of_node = |node: &Node| {
             let both = [transactions.reads.get(*node), transactions.writes.get(*node)].concat();
             both.into_iter().map(|version| transactions.versions[version as usize].object)
@@ -153,71 +153,71 @@ impl Dependencies {
         objects.sort_unstable();
         objects.dedup();
         let mut edges: Vec<(u32, Edge)> = Vec::new();
-        // A place in the schedule is passed a lot faster.
+        // Scanning the schedule is much cheaper per entry.
         let mut cost = nodes.len() + transactions.done.len() / 64;
         for object in objects {
             let all = 0..transactions.objects[object as usize].order.len();
             cost += all.len();
             transactions.each_dependency(object, all, |from, edge| {
-                if is_suspect(from) && is_suspect(edge.to) {
-                    edges.push((places[from as usize], edge));
+                if is_candidate(from) && is_candidate(edge.to) {
+                    edges.push((positions[from as usize], edge));
                 }
             });
         }
         let edges = Rows::of(nodes.len(), &edges);
-        Dependencies { nodes, sessions, places, edges, cost }
+        Dependencies { nodes, sessions, positions, edges, cost }
     }
 }
 
 impl<'t, 'h> Graph<'t, 'h> {
     pub(super) fn of(transactions: &'t Transactions<'h>) -> Graph<'t, 'h> {
-        let Dependencies { nodes, sessions, places, edges, cost } =
+        let Dependencies { nodes, sessions, positions, edges, cost } =
             transactions.dependencies.get_or_init(|| Dependencies::of(transactions));
-        Graph { transactions, nodes, sessions, places, edges, cost: *cost }
+        Graph { transactions, nodes, sessions, positions, edges, cost: *cost }
     }
 
-    /// The transactions that may be part of a cycle, by their beginnings.
+    /// The transactions that can be part of a cycle, ordered by invocation.
     pub(super) fn nodes(&self) -> &[Node] {
         self.nodes
     }
 
     fn edges(&self, from: Node) -> &[Edge] {
-        self.edges.get(self.places[from as usize])
+        self.edges.get(self.positions[from as usize])
     }
 
-    /// The memory of a search that has not begun.
+    /// Creates the scratch memory for a cycle search.
     pub(super) fn search(&self) -> Search {
-        let nowhere = Reached { beginning: 0, from: (NO_TRANSACTION, 0), how: Dependency::Session };
+        let nowhere = Predecessor { round: 0, from: (NO_TRANSACTION, 0), how: Dependency::Session };
         let reached = vec![nowhere; 2 * self.nodes.len()];
         let inside = vec![0; self.nodes.len()];
-        Search { left: EDGES_MAX, inside, sets: 0, reached, beginnings: 0 }
+        Search { left: EDGES_MAX, inside, sets: 0, reached, starts: 0 }
     }
 
-    /// Looks for a cycle that a level forbids in each set of transactions that lead to one another, and
-    /// gives what it found where that is not nothing.
-    pub(super) fn find(&self, cycles: Cycles) -> impl Iterator<Item = Found> {
+    /// Searches each strongly connected component for a forbidden cycle.
+    pub(super) fn find(&self, cycles: Cycles) -> impl Iterator<Item = CycleSearch> {
         let mut search = None;
-        let found = self.tangles(cycles).into_iter().map(move |component| {
+        let found = self.candidate_components(cycles).into_iter().map(move |component| {
             self.shortest(cycles, &component, search.get_or_insert_with(|| self.search()))
         });
-        found.filter(|found| *found != Found::Nothing)
+        found.filter(|found| *found != CycleSearch::Acyclic)
     }
 
-    /// The sets of transactions among which there may be a cycle that a level forbids.
-    fn tangles(&self, cycles: Cycles) -> Vec<Vec<Node>> {
+    /// Returns the components that can contain a forbidden cycle.
+    fn candidate_components(&self, cycles: Cycles) -> Vec<Vec<Node>> {
         match cycles.missed {
-            // A cycle that misses one write at most is also one that misses any number.
-            Missed::One => self.tangled(Cycles { missed: Missed::Any, ..cycles }),
-            _ => self.tangled(cycles),
+            // A cycle with one anti-dependency is also a cycle with any number of them.
+            Missed::One => self.components(Cycles { missed: Missed::Any, ..cycles }),
+            _ => self.components(cycles),
         }
     }
 
-    /// The sets of transactions that lead to one another, each with its nodes.
-    pub(super) fn tangled(&self, cycles: Cycles) -> Vec<Vec<Node>> {
-        // Behind an anti-dependency, a node is another one, from which no second one leads.
+    /// Returns the strongly connected components of the edges that `cycles` may use.
+    pub(super) fn components(&self, cycles: Cycles) -> Vec<Vec<Node>> {
+        // To forbid adjacent anti-dependencies, each node has a second state that an rw edge enters
+        // and no rw edge leaves.
         let states = if cycles.missed == Missed::Apart { 2 } else { 1 };
         let nodes = self.nodes.len() as u32;
-        let place = |node: &Node| self.places[*node as usize];
+        let position = |node: &Node| self.positions[*node as usize];
         let mut edges: Vec<(u32, u32)> = Vec::new();
         for from in 0..nodes {
             for edge in self.edges.get(from) {
@@ -229,7 +229,7 @@ impl<'t, 'h> Graph<'t, 'h> {
                         (RW, Missed::Apart) if state == 0 && !is_seeded(Bug::AllowsLongFork) => 1,
                         _ => continue,
                     };
-                    edges.push((states * from + state, states * place(&edge.to) + next));
+                    edges.push((states * from + state, states * position(&edge.to) + next));
                 }
             }
         }
@@ -241,12 +241,15 @@ impl<'t, 'h> Graph<'t, 'h> {
             Order::Dependencies => {}
             Order::Sessions => {
                 for session in self.sessions.values() {
-                    session.windows(2).for_each(|pair| order(place(&pair[0]), place(&pair[1])));
+                    session
+                        .windows(2)
+                        .for_each(|pair| order(position(&pair[0]), position(&pair[1])));
                 }
             }
             Order::RealTime => {
-                // Each end is a node: it comes after its transaction and before the next end, and
-                // before all that begin until then.
+                // Encode real time in linear space: each completion is a node that follows its
+                // transaction and precedes the next completion and all transactions invoked before
+                // that one.
                 let ends = &self.transactions.ends;
                 let mut ended: Vec<Node> = self.nodes.to_vec();
                 ended.retain(|node| ends[*node as usize] != NEVER);
@@ -254,32 +257,39 @@ impl<'t, 'h> Graph<'t, 'h> {
                 let mut begun = self.nodes.iter().peekable();
                 let begins = |node: &Node| self.transactions.begins[*node as usize];
                 while begun
-                    .next_if(|it| ended.first().is_none_or(|end| begins(it) < ends[*end as usize]))
+                    .next_if(|node| {
+                        ended.first().is_none_or(|end| begins(node) < ends[*end as usize])
+                    })
                     .is_some()
                 {}
                 for (at, node) in ended.iter().enumerate() {
                     let end = count + at as u32;
-                    edges.extend((0..states).map(|state| (states * place(node) + state, end)));
+                    edges.extend((0..states).map(|state| (states * position(node) + state, end)));
                     if let Some(next) = ended.get(at + 1) {
                         edges.push((end, end + 1));
                         while let Some(later) =
-                            begun.next_if(|it| begins(it) < ends[*next as usize])
+                            begun.next_if(|node| begins(node) < ends[*next as usize])
                         {
-                            edges.push((end, states * place(later)));
+                            edges.push((end, states * position(later)));
                         }
                     }
                 }
                 if let Some(last) = ended.len().checked_sub(1) {
-                    edges.extend(begun.map(|later| (count + last as u32, states * place(later))));
+                    edges
+                        .extend(begun.map(|later| (count + last as u32, states * position(later))));
                 }
                 count += ended.len() as u32;
             }
         }
         let components = strongly_connected(&Rows::of(count as usize, &edges));
-        // Without the ends, and each transaction once.
+        // Drop the completion nodes, and merge the two states of a transaction.
         let members = components.into_iter().map(|component| {
-            let places = component.into_iter().map(|it| it / states).filter(|place| *place < nodes);
-            let mut nodes: Vec<Node> = places.map(|place| self.nodes[place as usize]).collect();
+            let positions = component
+                .into_iter()
+                .map(|index| index / states)
+                .filter(|position| *position < nodes);
+            let mut nodes: Vec<Node> =
+                positions.map(|position| self.nodes[position as usize]).collect();
             nodes.sort_unstable();
             nodes.dedup();
             nodes
@@ -287,27 +297,27 @@ impl<'t, 'h> Graph<'t, 'h> {
         members.collect()
     }
 
-    /// A short cycle among transactions that lead to one another.
+    /// Finds a short cycle within one component.
     pub(super) fn shortest(
         &self,
         cycles: Cycles,
         component: &[Node],
         search: &mut Search,
-    ) -> Found {
+    ) -> CycleSearch {
         if let Some(pair) = component.iter().find_map(|node| self.back_in_time(cycles, *node)) {
-            return Found::Cycle(pair);
+            return CycleSearch::Cycle(pair);
         }
         search.sets += 1;
         for node in component {
-            search.inside[self.places[*node as usize] as usize] = search.sets;
+            search.inside[self.positions[*node as usize] as usize] = search.sets;
         }
         let mut best: Option<Vec<Step>> = None;
         let left = search.left;
         for (tried, node) in component.iter().enumerate() {
             if search.left == 0 || tried > 0 && is_time_over() {
-                return best.map_or(Found::TooLarge, Found::Cycle);
+                return best.map_or(CycleSearch::OverBudget, CycleSearch::Cycle);
             }
-            let is_enough = tried >= BEGINNINGS_MAX || left - search.left > SHORTER_MAX;
+            let is_enough = tried >= STARTS_MAX || left - search.left > SHORTER_MAX;
             if is_enough && best.is_some() {
                 break;
             }
@@ -320,42 +330,43 @@ impl<'t, 'h> Graph<'t, 'h> {
             }
         }
         match best {
-            Some(steps) => Found::Cycle(steps),
-            // That there is none with a single anti-dependency is known when all were tried.
-            None if cycles.missed == Missed::One && search.left > 0 => Found::Nothing,
-            None => Found::TooLarge,
+            Some(steps) => CycleSearch::Cycle(steps),
+            // Only after trying every start node is it certain that no G-single cycle exists.
+            None if cycles.missed == Missed::One && search.left > 0 => CycleSearch::Acyclic,
+            None => CycleSearch::OverBudget,
         }
     }
 
-    /// A transaction that must come before one that had ended when it began. In a long history such
-    /// pairs tie everything between them together, and to search that would take long.
+    /// Finds a dependency of `node` on a transaction that completed before `node` was invoked. Such
+    /// a pair can join a long history into one component, which would be slow to search.
     fn back_in_time(&self, cycles: Cycles, node: Node) -> Option<Vec<Step>> {
         if cycles.order != Order::RealTime {
             return None;
         }
-        let it = self.transactions;
+        let txns = self.transactions;
         let back = |edge: &&Edge| {
-            it.ends[edge.to as usize] < it.begins[node as usize]
+            txns.ends[edge.to as usize] < txns.begins[node as usize]
                 && (edge.label & 3 != RW || cycles.missed != Missed::None)
                 && (edge.label & 3 != WR || cycles.reads)
         };
         let edge = self.edges(node).iter().find(back)?;
         let (to, how) = (edge.to, dependency(edge.label));
         let back = Step { from: to, to: node, how: Dependency::RealTime };
-        Some(turned(vec![Step { from: node, to, how }, back]))
+        Some(rotated(vec![Step { from: node, to, how }, back]))
     }
 
-    /// A shortest cycle from a transaction, by a breadth-first search.
+    /// Finds a shortest cycle through `start` by breadth-first search.
     fn from(&self, cycles: Cycles, start: Node, search: &mut Search) -> Option<Vec<Step>> {
-        // Behind an anti-dependency there may be no other: at once, or at all. One that comes around
-        // to the start must be told from one that leaves it.
+        // State 1 means that no anti-dependency may follow: directly (`Apart`) or at all (`One`).
+        // The search starts in that state for `Apart`, so the cycle cannot both begin and end with
+        // one.
         let first = u8::from(cycles.missed == Missed::Apart);
-        search.beginnings += 1;
-        let beginning = search.beginnings;
+        search.starts += 1;
+        let round = search.starts;
         let mut queue = std::collections::VecDeque::from([(start, first)]);
-        let mut later = Later::new(self, cycles.order);
+        let mut later = Successors::new(self, cycles.order);
         while let Some((node, state)) = queue.pop_front() {
-            let mut ways: Vec<(Node, u8, Dependency)> = Vec::new();
+            let mut successors: Vec<(Node, u8, Dependency)> = Vec::new();
             for edge in self.edges(node) {
                 search.left = search.left.saturating_sub(1);
                 let next = match (edge.label & 3, cycles.missed, state) {
@@ -367,34 +378,34 @@ impl<'t, 'h> Graph<'t, 'h> {
                     (RW, Missed::One | Missed::Apart, 0) => 1,
                     _ => continue,
                 };
-                ways.push((edge.to, next, dependency(edge.label)));
+                successors.push((edge.to, next, dependency(edge.label)));
             }
             let next = if cycles.missed == Missed::One { state } else { 0 };
-            later.of(node, next, |to, how| ways.push((to, next, how)));
-            search.left = search.left.saturating_sub(ways.len() as u64);
-            for (to, next, how) in ways {
-                let place = self.places[to as usize] as usize;
-                let reached = &mut search.reached[2 * place + usize::from(next)];
-                if search.inside[place] != search.sets || reached.beginning == beginning {
+            later.of(node, next, |to, how| successors.push((to, next, how)));
+            search.left = search.left.saturating_sub(successors.len() as u64);
+            for (to, next, how) in successors {
+                let position = self.positions[to as usize] as usize;
+                let reached = &mut search.reached[2 * position + usize::from(next)];
+                if search.inside[position] != search.sets || reached.round == round {
                     continue;
                 }
-                *reached = Reached { beginning, from: (node, state), how };
+                *reached = Predecessor { round, from: (node, state), how };
                 if to != start {
                     queue.push_back((to, next));
                     continue;
                 }
-                return Some(self.way_back(start, (to, next), first, search));
+                return Some(self.trace_cycle(start, (to, next), first, search));
             }
         }
         None
     }
 
-    /// The steps of a cycle that a search came around.
-    fn way_back(&self, start: Node, end: (Node, u8), first: u8, search: &Search) -> Vec<Step> {
+    /// Reconstructs the cycle from the edges that the search recorded.
+    fn trace_cycle(&self, start: Node, end: (Node, u8), first: u8, search: &Search) -> Vec<Step> {
         let (mut steps, mut at) = (Vec::new(), end);
         loop {
-            let place = self.places[at.0 as usize] as usize;
-            let Reached { from, how, .. } = search.reached[2 * place + usize::from(at.1)];
+            let position = self.positions[at.0 as usize] as usize;
+            let Predecessor { from, how, .. } = search.reached[2 * position + usize::from(at.1)];
             steps.push(Step { from: from.0, to: at.0, how });
             at = from;
             if at == (start, first) {
@@ -402,13 +413,19 @@ impl<'t, 'h> Graph<'t, 'h> {
             }
         }
         steps.reverse();
-        turned(steps)
+        rotated(steps)
     }
 }
 
 impl Transactions<'_> {
-    /// Gives the dependencies that come from versions at some places of an object, and whose they are.
-    fn each_dependency(&self, object: u32, places: Range<usize>, mut each: impl FnMut(Node, Edge)) {
+    /// Calls `each` with the source and edge of every dependency of the versions at `positions` in
+    /// an object's order.
+    fn each_dependency(
+        &self,
+        object: u32,
+        positions: Range<usize>,
+        mut each: impl FnMut(Node, Edge),
+    ) {
         assert!(self.versions.len() < 1 << 30, "a version fits beside the kind of an edge");
         let writer = |version: Version| self.versions[version as usize].by;
         let mut push = |from: Node, to: Node, kind: u32, version: Version| {
@@ -417,76 +434,77 @@ impl Transactions<'_> {
             }
         };
         let object = &self.objects[object as usize];
-        if object.is_torn {
+        if object.is_incompatible {
             return;
         }
-        for place in places {
-            let version = object.order[place];
+        for position in positions {
+            let version = object.order[position];
             let readers = self.readers.get(version);
             readers.iter().for_each(|reader| push(writer(version), *reader, WR, version));
-            // All others come behind the last one of which the order is known.
-            let next = if place + 1 == object.known { JOINED_MAX } else { 1 };
-            for next in object.order[place + 1..].iter().take(next) {
+            // The last known version precedes all versions of unknown order.
+            let next = if position + 1 == object.known { JOINED_MAX } else { 1 };
+            for next in object.order[position + 1..].iter().take(next) {
                 push(writer(version), writer(*next), WW, *next);
                 readers.iter().for_each(|reader| push(*reader, writer(*next), RW, *next));
             }
         }
     }
 
-    /// Lets the versions at some places of an object, whose order is not known, stand in another one.
-    pub(super) fn reorder(&mut self, object: u32, places: Range<usize>, order: &[Version]) {
-        // The last one whose order is known leads to others as well, and so does the one before these.
+    /// Replaces the assumed order of the versions at `positions` of an object.
+    pub(super) fn reorder(&mut self, object: u32, positions: Range<usize>, order: &[Version]) {
+        // The edges of the last known version and of the version before the range change too.
         let known = self.objects[object as usize].known;
-        let around = [known - 1..known, known.max(places.start - 1)..places.end];
-        let count = |it: &Self, back: &mut Vec<i32>, change: i32| {
-            for places in around.clone() {
-                it.each_dependency(object, places, |from, edge| {
-                    it.hold(back, from, edge.to, change)
+        let around = [known - 1..known, known.max(positions.start - 1)..positions.end];
+        let count = |txns: &Self, back: &mut Vec<i32>, change: i32| {
+            for positions in around.clone() {
+                txns.each_dependency(object, positions, |from, edge| {
+                    txns.count_backward_edge(back, from, edge.to, change)
                 });
             }
         };
         self.dependencies.take();
         let mut back = self.back.take();
         back.iter_mut().for_each(|back| count(self, back, -1));
-        self.objects[object as usize].order[places].copy_from_slice(order);
+        self.objects[object as usize].order[positions].copy_from_slice(order);
         back.iter_mut().for_each(|back| count(self, back, 1));
         self.back = back.map(OnceCell::from).unwrap_or_default();
     }
 
-    /// Counts a dependency over all places of the schedule over which it leads back, if it does.
-    fn hold(&self, back: &mut [i32], from: Node, to: Node, change: i32) {
-        let [from, to] = [from, to].map(|node| self.done_at[node as usize] as usize);
+    /// Adds `change` to the difference array if the edge points backwards in the schedule.
+    fn count_backward_edge(&self, back: &mut [i32], from: Node, to: Node, change: i32) {
+        let [from, to] = [from, to].map(|node| self.schedule_index[node as usize] as usize);
         if to < from {
             back[to] += change;
             back[from + 1] -= change;
         }
     }
 
-    /// How many dependencies begin to lead back over each place of the schedule, or cease to.
-    fn leading_back(&self) -> Vec<i32> {
+    /// Computes the difference array of backward edges: +1 where one's span begins, -1 after its
+    /// end.
+    fn backward_edges(&self) -> Vec<i32> {
         let Transactions { done, begins, ends, .. } = self;
         let mut back = vec![0; done.len() + 1];
-        for (object, it) in (0..).zip(&self.objects) {
-            self.each_dependency(object, 0..it.order.len(), |from, edge| {
-                self.hold(&mut back, from, edge.to, 1);
+        for (object, entry) in (0..).zip(&self.objects) {
+            self.each_dependency(object, 0..entry.order.len(), |from, edge| {
+                self.count_backward_edge(&mut back, from, edge.to, 1);
             });
         }
         let mut last_of: FxHashMap<ClientId, Node> = FxHashMap::default();
-        let count = self.takes_part.len() as Node;
-        for node in (0..count).filter(|node| self.takes_part[*node as usize]) {
+        let count = self.is_included.len() as Node;
+        for node in (0..count).filter(|node| self.is_included[*node as usize]) {
             let client = self.history.operations[node as usize].client;
             if let Some(last) = last_of.insert(client, node) {
-                self.hold(&mut back, last, node, 1);
+                self.count_backward_edge(&mut back, last, node, 1);
             }
         }
-        // Whoever began last of all that were done until then.
+        // The scheduled transactions that were invoked later than all before them.
         let mut latest: Vec<Node> = Vec::new();
         for node in done {
             let begin = |node: &Node| begins[*node as usize];
             let end = ends[*node as usize];
             if latest.last().is_some_and(|latest| end < begin(latest)) {
                 let later = latest[latest.partition_point(|latest| begin(latest) <= end)];
-                self.hold(&mut back, *node, later, 1);
+                self.count_backward_edge(&mut back, *node, later, 1);
             }
             if latest.last().is_none_or(|latest| begin(latest) < begin(node)) {
                 latest.push(*node);
@@ -496,27 +514,28 @@ impl Transactions<'_> {
     }
 }
 
-/// The transactions that may be part of a cycle, by their beginnings: mostly few.
+/// Returns the transactions that can be part of a cycle, ordered by invocation. Usually there are
+/// few.
 ///
-/// All were done in some order. A cycle leads back in it somewhere, and whatever lies between its first
-/// transaction and its last one lies between the ends of such a dependency.
-fn suspects(transactions: &Transactions<'_>) -> Vec<Node> {
+/// Every cycle has an edge that points backwards in the trial schedule. Only transactions that such
+/// an edge spans can be in a cycle.
+fn candidates(transactions: &Transactions<'_>) -> Vec<Node> {
     let Transactions { done, begins, back, .. } = transactions;
-    let back = back.get_or_init(|| transactions.leading_back());
+    let back = back.get_or_init(|| transactions.backward_edges());
     let mut over = 0;
-    let is_suspect = |(node, change): (&Node, &i32)| {
+    let is_candidate = |(node, change): (&Node, &i32)| {
         over += change;
         (over > 0).then_some(*node)
     };
-    let mut suspects: Vec<Node> = done.iter().zip(back).filter_map(is_suspect).collect();
-    suspects.sort_unstable_by_key(|node| begins[*node as usize]);
-    suspects
+    let mut candidates: Vec<Node> = done.iter().zip(back).filter_map(is_candidate).collect();
+    candidates.sort_unstable_by_key(|node| begins[*node as usize]);
+    candidates
 }
 
-/// A cycle from where it is told: from whoever missed something, or else from the first transaction.
-fn turned(mut steps: Vec<Step>) -> Vec<Step> {
+/// Rotates a cycle to begin at its first anti-dependency, or else at its earliest transaction.
+fn rotated(mut steps: Vec<Step>) -> Vec<Step> {
     let missed = steps.iter().position(|step| matches!(step.how, Dependency::Rw(_)));
-    let first = (0..steps.len()).min_by_key(|place| steps[*place].from);
+    let first = (0..steps.len()).min_by_key(|position| steps[*position].from);
     steps.rotate_left(missed.or(first).unwrap_or(0));
     steps
 }
@@ -529,32 +548,32 @@ fn dependency(label: u32) -> Dependency {
     }
 }
 
-/// Those that come later by their session or by time. Each is given once for each state, so a search
-/// looks at all of them once.
-struct Later<'g, 't, 'h> {
+/// Enumerates the successors by session or real-time order. Each is returned once per state, which
+/// keeps a search linear.
+struct Successors<'g, 't, 'h> {
     graph: &'g Graph<'t, 'h>,
     order: Order,
-    /// For each session, or for all, and for each state: from where on all were given.
+    /// For each session (`None` for real time) and state: the index from which all were returned.
     given: FxHashMap<(Option<ClientId>, u8), usize>,
 }
 
-impl<'g, 't, 'h> Later<'g, 't, 'h> {
+impl<'g, 't, 'h> Successors<'g, 't, 'h> {
     fn new(graph: &'g Graph<'t, 'h>, order: Order) -> Self {
-        Later { graph, order, given: FxHashMap::default() }
+        Successors { graph, order, given: FxHashMap::default() }
     }
 
     fn of(&mut self, node: Node, state: u8, mut each: impl FnMut(Node, Dependency)) {
-        let it = self.graph.transactions;
-        let begins = |other: &Node| -> LogicalTime { it.begins[*other as usize] };
+        let txns = self.graph.transactions;
+        let begins = |other: &Node| -> LogicalTime { txns.begins[*other as usize] };
         let (all, session, after, how) = match self.order {
             Order::Dependencies => return,
             Order::Sessions => {
-                let client = it.history.operations[node as usize].client;
-                let begin = it.begins[node as usize];
+                let client = txns.history.operations[node as usize].client;
+                let begin = txns.begins[node as usize];
                 (self.graph.sessions[&client].as_slice(), Some(client), begin, Dependency::Session)
             }
             Order::RealTime => {
-                (self.graph.nodes, None, it.ends[node as usize], Dependency::RealTime)
+                (self.graph.nodes, None, txns.ends[node as usize], Dependency::RealTime)
             }
         };
         let given = self.given.entry((session, state)).or_insert(all.len());

@@ -1,40 +1,40 @@
 //! Sequential consistency of registers whose values repeat, as in Jepsen's test with five values.
 //!
-//! A read then names no writer, and the question is NP-complete (P. Gibbons and E. Korach, "Testing shared
-//! memories", 1997). This is a beam search over the interleavings of the clients. A state is how far each
-//! client has come and what the registers hold. A read takes effect as soon as its value is there; each
-//! round lets one more write take effect, and keeps the states in which no client lags far behind the
-//! recorded order. An order that it finds is a proof. That there is none is proven only if no state had to
-//! be dropped.
+//! A read then does not identify its writer, and the problem is NP-complete (P. Gibbons and E.
+//! Korach, "Testing shared memories", 1997). This is a beam search over the interleavings of the
+//! clients. A state is the progress of each client and the values of the registers. A read takes
+//! effect as soon as its value is present. Each round applies one more write, and keeps the states
+//! that stay closest to the recorded order. An order that the search finds is a proof. Its failure
+//! is a proof only if it dropped no state.
 
 use std::collections::BTreeMap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{Cycle, Kept};
+use super::{Cycle, Holds};
 use crate::checker::search::is_time_over;
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Step, StepReply, Value};
 use crate::verdict::AnomalyKind;
 
-/// What one stage of the search may cost, in words of the states that it makes: about a second.
+/// The limit of one stage, in 32-bit words of generated states: about a second.
 const WORK_MAX: usize = 100_000_000;
 
-/// The same if a report only lists the levels.
+/// The limit when a report only lists the levels.
 const WORK_OF_REPORT: usize = 5_000_000;
 
-/// How many states are kept in each round, in one attempt after the other.
+/// The beam widths of the successive attempts.
 const WIDTHS: [usize; 5] = [8, 64, 512, 4096, 32_768];
 
-/// A register and a value of it, as numbers. The value 0 is absent.
-type Held = (u32, u32);
+/// A register and its value, both as numbers. The value 0 means absent.
+type Assignment = (u32, u32);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Access {
-    Read(Held),
+    Read(Assignment),
     /// A compare-and-set that failed saw any other value than this.
-    ReadOther(Held),
-    Write(Held),
+    ReadOther(Assignment),
+    Write(Assignment),
 }
 
 #[derive(Clone)]
@@ -47,9 +47,9 @@ struct Call {
 }
 
 impl Call {
-    fn writes(&self) -> impl Iterator<Item = Held> {
+    fn writes(&self) -> impl Iterator<Item = Assignment> {
         self.accesses.iter().filter_map(|access| match access {
-            Access::Write(held) => Some(*held),
+            Access::Write(assignment) => Some(*assignment),
             _ => None,
         })
     }
@@ -59,15 +59,15 @@ impl Call {
     }
 
     /// Whether a write can explain one of its reads.
-    fn can_see(&self, write: Held) -> bool {
+    fn can_see(&self, write: Assignment) -> bool {
         self.accesses.iter().any(|access| match access {
-            Access::Read(held) => *held == write,
-            Access::ReadOther(held) => held.0 == write.0,
+            Access::Read(assignment) => *assignment == write,
+            Access::ReadOther(assignment) => assignment.0 == write.0,
             Access::Write(_) => false,
         })
     }
 
-    /// Lets it take effect; `false` if its answer does not fit.
+    /// Applies the call to `values`. Returns `false` if its result contradicts them.
     fn apply(&self, values: &mut [u32]) -> bool {
         self.accesses.iter().all(|access| match *access {
             Access::Read((key, value)) => values[key as usize] == value,
@@ -80,16 +80,17 @@ impl Call {
     }
 }
 
-/// Whether one order of all operations explains every answer and keeps the order of each client.
-pub(super) fn check(history: &History, is_hurried: bool) -> Kept {
-    let Some((calls, mut search)) = read(history, is_hurried) else { return Kept::Open };
+/// Checks whether one order of all operations explains every answer and respects each client's
+/// order.
+pub(super) fn check(history: &History, is_budget_low: bool) -> Holds {
+    let Some((calls, mut search)) = read(history, is_budget_low) else { return Holds::Unknown };
     let whole = search.stage().has_order(&calls);
     if whole == Some(true) {
         let is_answered = calls.iter().any(|call| !call.is_optional && call.reads());
         return if is_answered && history.header.no_pass_reason.is_none() {
-            Kept::Yes
+            Holds::Yes
         } else {
-            Kept::Open
+            Holds::Unknown
         };
     }
     // One register alone has far fewer states.
@@ -97,18 +98,18 @@ pub(super) fn check(history: &History, is_hurried: bool) -> Kept {
     let mut parts = by_register(&calls).into_values();
     let part = parts.find(|part| part.len() < calls.len() && search.has_order(part) == Some(false));
     match part.or((whole == Some(false)).then_some(calls)) {
-        Some(calls) => Kept::No(search.stage().counterexample(calls)),
-        None => Kept::Open,
+        Some(calls) => Holds::No(search.stage().counterexample(calls)),
+        None => Holds::Unknown,
     }
 }
 
-/// A client whose reads of one register fit no order of its writes. That refutes PRAM and both causal
-/// levels. Only for operations on single registers.
-pub(super) fn refute_one_client(history: &History, is_hurried: bool) -> Option<Cycle> {
+/// Looks for a client whose reads of one register fit no order of its writes, which refutes PRAM
+/// and both causal levels. Histories with transactions are skipped.
+pub(super) fn refute_one_client(history: &History, is_budget_low: bool) -> Option<Cycle> {
     if history.operations.iter().any(|operation| matches!(operation.op, Op::Transaction(_))) {
         return None;
     }
-    let (calls, mut search) = read(history, is_hurried)?;
+    let (calls, mut search) = read(history, is_budget_low)?;
     search.stage();
     for calls in by_register(&calls).into_values() {
         let mut clients: Vec<ClientId> = calls
@@ -133,7 +134,8 @@ pub(super) fn refute_one_client(history: &History, is_hurried: bool) -> Option<C
     None
 }
 
-/// The calls, each cut down to one register. An order of all calls is one of each part.
+/// Projects the calls onto each register. An order of all calls is also an order of each
+/// projection.
 fn by_register(calls: &[Call]) -> BTreeMap<u32, Vec<Call>> {
     let mut parts: BTreeMap<u32, Vec<Call>> = BTreeMap::new();
     for call in calls {
@@ -150,18 +152,18 @@ fn by_register(calls: &[Call]) -> BTreeMap<u32, Vec<Call>> {
     parts
 }
 
-/// The calls of a history; `None` if it has other operations than those of registers.
-fn read(history: &History, is_hurried: bool) -> Option<(Vec<Call>, Search)> {
+/// Converts a history to calls. Returns `None` if it has operations other than those of registers.
+fn read(history: &History, is_budget_low: bool) -> Option<(Vec<Call>, Search)> {
     let mut keys: FxHashMap<Key, u32> = FxHashMap::default();
     let mut values: FxHashMap<Option<Value>, u32> = FxHashMap::from_iter([(None, 0)]);
-    let mut held = |key: &Key, value: Option<Value>| {
+    let mut assignment = |key: &Key, value: Option<Value>| {
         let next = (keys.len() as u32, values.len() as u32);
         (*keys.entry(key.clone()).or_insert(next.0), *values.entry(value).or_insert(next.1))
     };
     let mut calls = Vec::new();
     for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
         let is_optional = matches!(operation.outcome, Outcome::Info(_));
-        let accesses = accesses(operation, &mut held)?;
+        let accesses = accesses(operation, &mut assignment)?;
         let call = Call { id: operation.id, client: operation.client, accesses, is_optional };
         if call.writes().next().is_some() || call.reads() && !is_optional {
             calls.push(call);
@@ -169,35 +171,35 @@ fn read(history: &History, is_hurried: bool) -> Option<(Vec<Call>, Search)> {
     }
     let mut initial = vec![0; keys.len()];
     calls.retain(|call| call.client != ClientId::INITIAL || !call.apply(&mut initial));
-    let work_max = if is_hurried { WORK_OF_REPORT } else { WORK_MAX };
+    let work_max = if is_budget_low { WORK_OF_REPORT } else { WORK_MAX };
     Some((calls, Search { initial, work_max, work_left: 0 }))
 }
 
 fn accesses(
     operation: &Operation,
-    held: &mut impl FnMut(&Key, Option<Value>) -> Held,
+    assignment: &mut impl FnMut(&Key, Option<Value>) -> Assignment,
 ) -> Option<Vec<Access>> {
     Some(match (&operation.op, &operation.outcome) {
         (Op::CompareAndSet { key, expect, .. }, Outcome::Fail(reason))
             if &*reason.0 == Reason::MISMATCH =>
         {
-            vec![Access::ReadOther(held(key, *expect))]
+            vec![Access::ReadOther(assignment(key, *expect))]
         }
         (_, Outcome::Fail(_)) | (Op::Read { .. }, Outcome::Info(_)) => Vec::new(),
         (Op::Read { key, .. }, Outcome::Ok(Reply::Read(seen)))
         | (
             Op::CompareAndSet { key, .. },
             Outcome::Ok(Reply::Compared { swapped: false, observed: seen }),
-        ) => vec![Access::Read(held(key, *seen))],
+        ) => vec![Access::Read(assignment(key, *seen))],
         (Op::CompareAndSet { key, expect, value }, outcome) => {
             let seen = match outcome {
                 Outcome::Ok(Reply::Compared { observed, .. }) => observed,
                 _ => expect,
             };
-            vec![Access::Read(held(key, *seen)), Access::Write(held(key, Some(*value)))]
+            vec![Access::Read(assignment(key, *seen)), Access::Write(assignment(key, Some(*value)))]
         }
-        (Op::Write { key, value }, _) => vec![Access::Write(held(key, Some(*value)))],
-        (Op::Delete { key }, _) => vec![Access::Write(held(key, None))],
+        (Op::Write { key, value }, _) => vec![Access::Write(assignment(key, Some(*value)))],
+        (Op::Delete { key }, _) => vec![Access::Write(assignment(key, None))],
         (Op::Transaction(transaction), _) if transaction.conditions.is_empty() => {
             let results = match operation.reply() {
                 Some(Reply::Transacted { results, .. }) => results.as_slice(),
@@ -207,11 +209,11 @@ fn accesses(
             for (at, step) in transaction.then.iter().enumerate() {
                 accesses.push(match (step, results.get(at)) {
                     (Step::Read(key), Some(StepReply::Read(seen))) => {
-                        Access::Read(held(key, *seen))
+                        Access::Read(assignment(key, *seen))
                     }
                     (Step::Read(_), None) => continue,
-                    (Step::Write(key, value), _) => Access::Write(held(key, Some(*value))),
-                    (Step::Delete(key), _) => Access::Write(held(key, None)),
+                    (Step::Write(key, value), _) => Access::Write(assignment(key, Some(*value))),
+                    (Step::Delete(key), _) => Access::Write(assignment(key, None)),
                     _ => return None,
                 });
             }
@@ -222,38 +224,39 @@ fn accesses(
 }
 
 struct Search {
-    /// What each register holds at first.
+    /// The initial value of each register.
     initial: Vec<u32>,
     work_max: usize,
     work_left: usize,
 }
 
-/// How many calls of each session took effect, and behind that what each register holds.
+/// The number of applied calls of each session, followed by the value of each register.
 type State = Vec<u32>;
 
 impl Search {
-    /// Begins a stage, which has a limit of its own.
+    /// Starts a stage with a fresh work limit.
     fn stage(&mut self) -> &mut Self {
         self.work_left = self.work_max;
         self
     }
 
-    /// Counts work; `None` if the stage or the time is over.
+    /// Counts work. Returns `None` if the work limit or the time limit is reached.
     fn spend(&mut self, work: usize) -> Option<()> {
         self.work_left = self.work_left.saturating_sub(work);
         (self.work_left > 0 && !is_time_over()).then_some(())
     }
 
-    /// Whether the calls, which are in the order of their invocations, have an order; `None` if that is not
-    /// known.
+    /// Whether `calls`, sorted by invocation, have a valid order. Returns `None` if that is
+    /// unknown.
     fn has_order(&mut self, calls: &[Call]) -> Option<bool> {
         let mut sessions: BTreeMap<ClientId, Vec<(usize, &Call)>> = BTreeMap::new();
-        for (place, call) in calls.iter().enumerate() {
-            sessions.entry(call.client).or_default().push((place, call));
+        for (position, call) in calls.iter().enumerate() {
+            sessions.entry(call.client).or_default().push((position, call));
         }
         let sessions: Vec<Vec<(usize, &Call)>> = sessions.into_values().collect();
-        let is_certain_write =
-            |place: &usize| !calls[*place].is_optional && calls[*place].writes().next().is_some();
+        let is_certain_write = |position: &usize| {
+            !calls[*position].is_optional && calls[*position].writes().next().is_some()
+        };
         let writes: Vec<usize> = (0..calls.len()).filter(is_certain_write).collect();
         for width in WIDTHS {
             if let Some(known) = self.beam(&sessions, &writes, width)? {
@@ -263,7 +266,8 @@ impl Search {
         None
     }
 
-    /// One attempt. `Some(None)` if it found no order, but dropped states.
+    /// Runs one attempt. Returns `Some(None)` if it found no order but dropped states, and `None`
+    /// at the limit.
     fn beam(
         &mut self,
         sessions: &[Vec<(usize, &Call)>],
@@ -287,7 +291,7 @@ impl Search {
         take_reads(&mut start);
         let (mut states, mut is_exact) = (vec![start], true);
         for round in 0.. {
-            // Where the recorded order is after as many writes.
+            // The position in the recorded order after this many writes.
             let now = writes.get(round).copied().unwrap_or(calls);
             let mut reached: FxHashSet<State> = FxHashSet::default();
             for state in &states {
@@ -296,11 +300,11 @@ impl Search {
                 if heads.iter().all(|((_, call), _)| call.is_optional) {
                     return Some(Some(true));
                 }
-                heads.sort_unstable_by_key(|((place, _), _)| *place);
+                heads.sort_unstable_by_key(|((position, _), _)| *position);
                 let mut tried = 0;
                 for ((_, call), session) in &heads {
                     // An optional write can always wait until right before a call that sees it.
-                    let is_needed = |write: Held| {
+                    let is_needed = |write: Assignment| {
                         !call.is_optional
                             || heads.iter().any(|((_, other), _)| other.can_see(write))
                     };
@@ -329,7 +333,7 @@ impl Search {
                 let lag = |state: &State| -> usize {
                     let heads = (0..count).filter_map(|session| next(state, session));
                     let lags = heads.filter(|(_, call)| !call.is_optional);
-                    lags.map(|(place, _)| now.saturating_sub(place).pow(2)).sum()
+                    lags.map(|(position, _)| now.saturating_sub(position).pow(2)).sum()
                 };
                 states.sort_by_cached_key(lag);
                 states.truncate(width);
@@ -339,8 +343,8 @@ impl Search {
         Some(is_exact.then_some(false))
     }
 
-    /// Removes calls as long as the rest has no order. A write stays while a remaining call may have seen it:
-    /// without it, a read could become impossible that was not.
+    /// Shrinks a counterexample by removing calls while the rest has no order. A write stays as
+    /// long as a remaining call may have read it, because removing it would create a false anomaly.
     fn counterexample(&mut self, mut calls: Vec<Call>) -> Cycle {
         let mut size = calls.len().next_power_of_two();
         while self.spend(0).is_some() {
@@ -349,13 +353,13 @@ impl Search {
             while end > 0 && self.spend(calls.len() * 32).is_some() {
                 let chunk = end.saturating_sub(size)..end;
                 let mut rest = calls.clone();
-                for place in chunk.clone().rev() {
-                    let is_seen = |write: Held| {
-                        let mut others = rest.iter().filter(|other| other.id != rest[place].id);
+                for position in chunk.clone().rev() {
+                    let is_seen = |write: Assignment| {
+                        let mut others = rest.iter().filter(|other| other.id != rest[position].id);
                         others.any(|other| other.can_see(write))
                     };
-                    if !rest[place].writes().any(is_seen) {
-                        rest.remove(place);
+                    if !rest[position].writes().any(is_seen) {
+                        rest.remove(position);
                     }
                 }
                 if rest.len() < calls.len() && self.has_order(&rest) == Some(false) {

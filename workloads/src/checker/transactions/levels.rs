@@ -1,9 +1,9 @@
-//! Decides a level of [`crate::history::level`] by its own rule and by the other levels: if a weaker level
-//! is refuted, so is every stronger one, and if a stronger level is proven, so is every weaker one.
+//! Decides a consistency level by its own rule or by implication: refuting a level refutes every
+//! stronger one, and proving a level proves every weaker one.
 
 use super::graph::Dependency;
-use super::objects::Proof;
-use super::{Cycle, Kept, Read, STRICT, client_order, commit_order, interleavings};
+use super::objects::TxnEvidence;
+use super::{Analysis, Cycle, Holds, STRICT, client_order, commit_order, interleavings};
 use crate::checker::search::is_time_over;
 use crate::checker::sessions;
 use crate::checker::support::findings::Candidate;
@@ -12,7 +12,7 @@ use crate::history::{History, OperationId};
 use crate::names::counted;
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
-/// The weakest level that forbids what a single read shows.
+/// Returns the weakest level that forbids an anomaly of a single read.
 pub(in crate::checker) fn forbidden_by(kind: AnomalyKind) -> &'static LevelSpec {
     match kind {
         AnomalyKind::Phantom | AnomalyKind::Duplicate => &level::READ_UNCOMMITTED,
@@ -21,7 +21,7 @@ pub(in crate::checker) fn forbidden_by(kind: AnomalyKind) -> &'static LevelSpec 
     }
 }
 
-/// Whether a level forbids what a single read shows.
+/// Whether a level forbids an anomaly of a single read.
 pub(in crate::checker) fn forbids(row: &LevelSpec, kind: AnomalyKind) -> bool {
     match row.rule {
         // Clients may have seen independent writes in different orders.
@@ -37,19 +37,20 @@ pub(in crate::checker) fn forbids(row: &LevelSpec, kind: AnomalyKind) -> bool {
     }
 }
 
-fn forbids_read(row: &LevelSpec, single: &Candidate<Proof>) -> bool {
+fn forbids_read(row: &LevelSpec, single: &Candidate<TxnEvidence>) -> bool {
     // Read committed allows reads that do not repeat, but not to miss an own write.
-    let misses_own_write = matches!(single.proof, Proof::Internal { misses_own_write: true, .. });
+    let misses_own_write =
+        matches!(single.proof, TxnEvidence::Internal { misses_own_write: true, .. });
     forbids(row, single.kind) || misses_own_write && row.implies(&level::READ_COMMITTED)
 }
 
-/// Whether a violation of a level may be none: a transaction that reads rows by a condition may miss some
-/// of them, and those reads cannot be told from others here.
+/// Whether a violation of the level may be spurious: repeatable read allows predicate reads to miss
+/// rows, and this checker cannot tell them from other reads.
 pub(in crate::checker) fn misses_rows(history: &History, row: &LevelSpec) -> bool {
     history.header.reads_by_condition && *row == level::REPEATABLE_READ
 }
 
-/// Which definition a pass is about, for the names that have several in the literature.
+/// Returns a note on the definition used, for level names that have several in the literature.
 fn definition(row: &LevelSpec) -> &'static str {
     match row {
         _ if *row == level::READ_COMMITTED => {
@@ -66,15 +67,15 @@ fn is_searched(row: &LevelSpec) -> bool {
     matches!(row.rule, Rule::Cycles(_) | Rule::Linearizable)
 }
 
-impl Read<'_> {
-    /// Judges by one level.
+impl Analysis<'_> {
+    /// Judges the history by one level.
     pub(in crate::checker) fn judge_level(&mut self, row: &'static LevelSpec) -> Judgement {
         let cycles = self.counterexamples(row);
         let definition = match row.rule {
-            Rule::Causal if self.known.get(level::CAUSAL_CONVERGENCE.name) == Some(&Kept::Yes) => {
+            Rule::Causal if self.known.get(level::CAUSAL_CONVERGENCE.name) == Some(&Holds::Yes) => {
                 " (causal convergence; causal-memory is a level of its own)"
             }
-            Rule::Causal if self.known.get(level::CAUSAL_MEMORY.name) == Some(&Kept::Yes) => {
+            Rule::Causal if self.known.get(level::CAUSAL_MEMORY.name) == Some(&Holds::Yes) => {
                 " (causal memory; causal-convergence is a level of its own)"
             }
             _ => definition(row),
@@ -83,44 +84,41 @@ impl Read<'_> {
         self.judge(row.name, cycles, |single| !forbids_read(row, single), &proven)
     }
 
-    /// What refutes a level beside single reads: nothing if it is kept.
-    ///
-    /// # Errors
-    ///
-    /// Why it is neither proven nor refuted by a cycle.
+    /// Returns the cycles that refute a level; none if it holds apart from single reads. The error
+    /// explains why the level is undecided.
     pub(super) fn counterexamples(
         &mut self,
         row: &'static LevelSpec,
     ) -> Result<Vec<Cycle>, String> {
-        let (kept, cycles) = match row.rule {
+        let (holds, cycles) = match row.rule {
             Rule::Cycles(cycles) => self.search_all(row, cycles),
             Rule::Linearizable => self.search_all(row, STRICT),
-            // Cycles are worth reporting beside what single reads show.
+            // Report cycles in addition to the anomalies of single reads.
             Rule::WriteOrder | Rule::CommitOrder { .. } if self.forbidden_read(row).is_some() => {
                 (self.by_rule(row), Vec::new())
             }
-            _ => (self.kept(row), Vec::new()),
+            _ => (self.holds(row), Vec::new()),
         };
-        match kept {
+        match holds {
             _ if !cycles.is_empty() => Ok(cycles),
-            Kept::Yes => Ok(Vec::new()),
-            Kept::No(cycle) if !cycle.operations().is_empty() => Ok(vec![cycle]),
-            Kept::No(_) | Kept::Open => Err(self.why_open(row)),
+            Holds::Yes => Ok(Vec::new()),
+            Holds::No(cycle) if !cycle.operations().is_empty() => Ok(vec![cycle]),
+            Holds::No(_) | Holds::Unknown => Err(self.why_unknown(row)),
         }
     }
 
-    /// Decides a level that needs a search, with every cycle that the search finds.
-    fn search_all(&mut self, row: &'static LevelSpec, forbidden: Cycles) -> (Kept, Vec<Cycle>) {
+    /// Decides a level that needs a search, and returns every cycle found.
+    fn search_all(&mut self, row: &'static LevelSpec, forbidden: Cycles) -> (Holds, Vec<Cycle>) {
         if self.cannot_search(row) {
-            return (self.kept(row), Vec::new());
+            return (self.holds(row), Vec::new());
         }
         if self.refuted_without_search(row).is_some() {
-            self.hurry();
+            self.lower_budget();
         }
         let own = match self.cycles(forbidden) {
-            Some(cycles) if !cycles.is_empty() => return (Kept::Open, cycles),
-            Some(_) => self.unless_in_doubt(Kept::Yes),
-            None => Kept::Open,
+            Some(cycles) if !cycles.is_empty() => return (Holds::Unknown, cycles),
+            Some(_) => self.unless_incomplete(Holds::Yes),
+            None => Holds::Unknown,
         };
         (self.by_other_levels(row, own), Vec::new())
     }
@@ -133,9 +131,9 @@ impl Read<'_> {
         self.transactions.history.header.lacks_real_time && row.needs_real_time()
     }
 
-    fn why_open(&self, row: &LevelSpec) -> String {
+    fn why_unknown(&self, row: &LevelSpec) -> String {
         let transactions = counted(self.transactions.answered, "transaction");
-        match (self.doubt(), row.rule) {
+        match (self.no_pass_reason(), row.rule) {
             _ if self.lacks_real_time(row) => format!(
                 "the file does not say which transaction ended before another one began, so it cannot \
                  show that it keeps {}; help: ask for a level without real time, such as --consistency \
@@ -143,7 +141,7 @@ impl Read<'_> {
                 row.name
             ),
             _ if is_time_over() => format!("the time was over before {transactions} were judged"),
-            (Some(doubt), _) => doubt,
+            (Some(no_pass_reason), _) => no_pass_reason,
             (None, Rule::WriteOrder) => "transactions wrote over uncommitted values that they had read \
                 of each other, which is a dirty write only if the store writes in place; read-committed \
                 is broken either way"
@@ -155,66 +153,70 @@ impl Read<'_> {
         }
     }
 
-    /// Whether the history keeps a level.
-    pub(in crate::checker) fn kept(&mut self, row: &'static LevelSpec) -> Kept {
+    /// Decides whether a level holds.
+    pub(in crate::checker) fn holds(&mut self, row: &'static LevelSpec) -> Holds {
         let is_known = self.known.contains_key(row.name) || self.forbidden_read(row).is_some();
-        let kept = match (!is_known).then(|| self.refuted_without_search(row)).flatten() {
-            Some(cycle) => Kept::No(cycle),
+        let holds = match (!is_known).then(|| self.refuted_without_search(row)).flatten() {
+            Some(cycle) => Holds::No(cycle),
             None => self.own(row),
         };
-        match self.by_other_levels(row, kept) {
-            Kept::No(_) if misses_rows(self.transactions.history, row) => Kept::Open,
-            kept => kept,
+        match self.by_other_levels(row, holds) {
+            Holds::No(_) if misses_rows(self.transactions.history, row) => Holds::Unknown,
+            holds => holds,
         }
     }
 
-    /// A search without real time may use up the time limit, so the fast algorithms go before it.
+    /// Tries the fast algorithms of weaker levels first, because a search without real time may use
+    /// up the time limit.
     fn refuted_without_search(&mut self, row: &LevelSpec) -> Option<Cycle> {
         let is_slow = is_searched(row) && !row.needs_real_time() && !self.is_serial();
         is_slow.then(|| self.refuted_below(row, false))?
     }
 
-    /// What single reads and the rule of a level say, or the proof of a stronger level that is at hand.
-    fn own(&mut self, row: &'static LevelSpec) -> Kept {
-        if let Some(kept) = self.known.get(row.name) {
-            return kept.clone();
+    /// Decides a level by single reads and its own rule, and caches the result. A proof also covers
+    /// all weaker levels.
+    fn own(&mut self, row: &'static LevelSpec) -> Holds {
+        if let Some(holds) = self.known.get(row.name) {
+            return holds.clone();
         }
-        let kept = self.forbidden_read(row).map_or_else(|| self.by_rule(row), Kept::named);
-        if kept == Kept::Yes {
+        let holds = self.forbidden_read(row).map_or_else(|| self.by_rule(row), Holds::named);
+        if holds == Holds::Yes {
             let weaker = LEVELS.iter().copied().filter(|other| row.implies(other));
-            self.known.extend(weaker.map(|other| (other.name, Kept::Yes)));
+            self.known.extend(weaker.map(|other| (other.name, Holds::Yes)));
         }
-        self.known.insert(row.name, kept.clone());
-        kept
+        self.known.insert(row.name, holds.clone());
+        holds
     }
 
-    /// Decides what the rule of a level left open by the weaker and the stronger levels.
-    fn by_other_levels(&mut self, row: &'static LevelSpec, own: Kept) -> Kept {
-        if own != Kept::Open {
+    /// Uses weaker and stronger levels to decide a level that its own rule left unknown.
+    fn by_other_levels(&mut self, row: &'static LevelSpec, own: Holds) -> Holds {
+        if own != Holds::Unknown {
             return own;
         }
         if let Some(cycle) =
             self.refuted_below(row, false).or_else(|| self.refuted_below(row, true))
         {
-            return Kept::No(cycle);
+            return Holds::No(cycle);
         }
         let mut stronger = LEVELS.iter().copied().rev().filter(|other| {
             other.name != row.name && matches!(other.rule, Rule::Cycles(_)) && other.implies(row)
         });
         let is_proven = stronger.any(|other| {
-            self.refuted_without_search(other).is_none() && self.own(other) == Kept::Yes
+            self.refuted_without_search(other).is_none() && self.own(other) == Holds::Yes
         });
-        if is_proven { Kept::Yes } else { Kept::Open }
+        if is_proven { Holds::Yes } else { Holds::Unknown }
     }
 
-    /// A cycle that refutes a weaker level: one that needs a search, or one that needs none.
+    /// Returns a cycle that refutes a weaker level, among those that need a search (`searched`) or
+    /// those that do not.
     fn refuted_below(&mut self, row: &LevelSpec, searched: bool) -> Option<Cycle> {
         let weaker =
             LEVELS.iter().copied().filter(|other| other.name != row.name && row.implies(other));
         let mut refuted: Option<(&LevelSpec, Cycle)> = None;
-        // From the strongest on, because a proof of one saves all below it. The weakest is reported.
+        // Start with the strongest level, whose proof covers all below it. Report the weakest
+        // refuted one.
         for other in weaker.filter(|other| is_searched(other) == searched) {
-            if let Kept::No(cycle) = self.own(other)
+            if let Holds::No(cycle) = self.own(other)
                 && !cycle.operations().is_empty()
                 && refuted.as_ref().is_none_or(|(last, _)| last.implies(other))
             {
@@ -232,25 +234,26 @@ impl Read<'_> {
         forbidden.map(|single| single.kind).min()
     }
 
-    /// What was left out of the history may refute a level, so the rest proves none.
-    fn unless_in_doubt(&self, kept: Kept) -> Kept {
-        if kept == Kept::Yes && self.doubt().is_some() { Kept::Open } else { kept }
+    /// Downgrades a proof to unknown if parts of the history were left out, since these may refute
+    /// it.
+    fn unless_incomplete(&self, holds: Holds) -> Holds {
+        if holds == Holds::Yes && self.no_pass_reason().is_some() { Holds::Unknown } else { holds }
     }
 
-    /// Decides a level by its own rule, without what single reads show.
-    fn by_rule(&mut self, row: &'static LevelSpec) -> Kept {
+    /// Decides a level by its own rule, ignoring the anomalies of single reads.
+    fn by_rule(&mut self, row: &'static LevelSpec) -> Holds {
         let history = self.transactions.history;
         let is_ambiguous = self.ambiguity().is_some();
-        let is_hurried = self.transactions.is_hurried;
-        let kept = match row.rule {
+        let is_budget_low = self.transactions.is_budget_low;
+        let holds = match row.rule {
             Rule::Cycles(Cycles { missed: Missed::Any, order: Order::Sessions, .. })
                 if is_ambiguous =>
             {
-                return interleavings::check(history, is_hurried);
+                return interleavings::check(history, is_budget_low);
             }
-            Rule::Cycles(_) | Rule::Linearizable if self.cannot_search(row) => Kept::Open,
+            Rule::Cycles(_) | Rule::Linearizable if self.cannot_search(row) => Holds::Unknown,
             Rule::Cycles(cycles) => self.keeps(cycles),
-            // All objects together are one, on which transactions are the operations.
+            // Treat all objects as one, whose operations are the transactions.
             Rule::Linearizable => self.keeps(STRICT),
             Rule::WriteOrder => commit_order::check_writes(&self.transactions),
             Rule::CommitOrder { visible, sessions } => {
@@ -258,98 +261,98 @@ impl Read<'_> {
             }
             Rule::CausalMemory | Rule::Pram | Rule::Session(_) | Rule::Implied
                 if !history.header.lacks_real_time
-                    && self.doubt().is_none()
+                    && self.no_pass_reason().is_none()
                     && self.findings.is_empty()
                     && self.is_serial() =>
             {
-                Kept::Yes
+                Holds::Yes
             }
             Rule::CausalMemory => client_order::check(&self.transactions, true),
             Rule::Pram => client_order::check(&self.transactions, false),
             Rule::Causal => self.is_causal(),
             Rule::LostUpdates => match self.loses_no_update() {
-                Kept::Yes => self.own(&level::READ_COMMITTED),
-                kept => kept,
+                Holds::Yes => self.own(&level::READ_COMMITTED),
+                holds => holds,
             },
             Rule::Session(guarantee) => {
                 let kind = guarantee.into();
                 let judgement = sessions::check_one(history, kind);
-                match (judgement.verdict, self.keeps_promise(kind)) {
-                    (Verdict::Pass, _) => Kept::Yes,
-                    (_, Kept::No(cycle)) => Kept::No(cycle),
-                    (Verdict::Fail, _) => Kept::named(judgement.anomalies[0].kind),
-                    (_, Kept::Yes) if !self.findings.is_empty() => Kept::Open,
-                    (_, kept) => kept,
+                match (judgement.verdict, self.check_guarantee(kind)) {
+                    (Verdict::Pass, _) => Holds::Yes,
+                    (_, Holds::No(cycle)) => Holds::No(cycle),
+                    (Verdict::Fail, _) => Holds::named(judgement.anomalies[0].kind),
+                    (_, Holds::Yes) if !self.findings.is_empty() => Holds::Unknown,
+                    (_, holds) => holds,
                 }
             }
             Rule::Implied => match self.own(&level::CAUSAL) {
-                Kept::No(cycle) if !cycle.breaks_writes_follow_reads() => Kept::Open,
-                Kept::No(cycle) => Kept::No(Cycle { conclusion: None, also: None, ..cycle }),
-                kept => kept,
+                Holds::No(cycle) if !cycle.breaks_writes_follow_reads() => Holds::Unknown,
+                Holds::No(cycle) => Holds::No(Cycle { conclusion: None, also: None, ..cycle }),
+                holds => holds,
             },
-            Rule::Stale | Rule::Atomicity => Kept::Open,
+            Rule::Stale | Rule::Atomicity => Holds::Unknown,
         };
-        match self.unless_in_doubt(kept) {
-            Kept::Open if is_ambiguous => self.by_one_client(row),
-            kept => kept,
+        match self.unless_incomplete(holds) {
+            Holds::Unknown if is_ambiguous => self.by_one_client(row),
+            holds => holds,
         }
     }
 
-    /// Decides a level that the reads of one client can refute although values repeat.
-    fn by_one_client(&mut self, row: &LevelSpec) -> Kept {
-        let (history, is_hurried) = (self.transactions.history, self.transactions.is_hurried);
+    /// Decides a level that the reads of one client can refute even if values repeat.
+    fn by_one_client(&mut self, row: &LevelSpec) -> Holds {
+        let (history, is_budget_low) = (self.transactions.history, self.transactions.is_budget_low);
         let is_monotonic_reads =
             matches!(row.rule, Rule::Session(level::Guarantee::MonotonicReads));
         if !is_monotonic_reads && !matches!(row.rule, Rule::Causal | Rule::Pram) {
-            return Kept::Open;
+            return Holds::Unknown;
         }
         // One order for all clients is found faster than one for each.
-        if self.own(&level::SEQUENTIAL) == Kept::Yes {
-            return Kept::Yes;
+        if self.own(&level::SEQUENTIAL) == Holds::Yes {
+            return Holds::Yes;
         }
-        let Some(cycle) = interleavings::refute_one_client(history, is_hurried) else {
-            return Kept::Open;
+        let Some(cycle) = interleavings::refute_one_client(history, is_budget_low) else {
+            return Holds::Unknown;
         };
-        // If the client wrote as well, it may be another guarantee than monotonic reads that is broken.
+        // If the client also wrote, the violated guarantee may be another one than monotonic reads.
         let client = cycle.reader.map(|node| history.operation(OperationId(node)).client);
         let mut proof = cycle.witnesses.iter().map(|id| history.operation(*id));
         let has_written = proof.any(|one| Some(one.client) == client && !one.op.is_read());
         match (is_monotonic_reads, has_written) {
-            (false, _) => Kept::No(cycle),
-            (true, false) => Kept::No(Cycle { kind: AnomalyKind::MonotonicReads, ..cycle }),
-            (true, true) => Kept::Open,
+            (false, _) => Holds::No(cycle),
+            (true, false) => Holds::No(Cycle { kind: AnomalyKind::MonotonicReads, ..cycle }),
+            (true, true) => Holds::Unknown,
         }
     }
 
-    /// Whether the history keeps causal convergence or causal memory.
-    fn is_causal(&mut self) -> Kept {
+    /// Checks whether causal convergence or causal memory holds.
+    fn is_causal(&mut self) -> Holds {
         let both = || Some("This breaks both causal convergence and causal memory.".to_string());
         let convergence = match self.own(&level::CAUSAL_CONVERGENCE) {
-            Kept::Yes => return Kept::Yes,
-            Kept::No(cycle) if self.is_of_one_client(&cycle) => {
-                return Kept::No(Cycle { conclusion: both(), ..cycle });
+            Holds::Yes => return Holds::Yes,
+            Holds::No(cycle) if self.is_of_one_client(&cycle) => {
+                return Holds::No(Cycle { conclusion: both(), ..cycle });
             }
             other => other,
         };
         match (convergence, self.own(&level::CAUSAL_MEMORY)) {
-            (_, Kept::Yes) => Kept::Yes,
+            (_, Holds::Yes) => Holds::Yes,
             // Without reasons, the cycle uses nothing but the causal order.
-            (_, Kept::No(cycle)) if cycle.reasons.is_empty() && self.is_of_one_client(&cycle) => {
-                Kept::No(Cycle { conclusion: both(), ..cycle })
+            (_, Holds::No(cycle)) if cycle.reasons.is_empty() && self.is_of_one_client(&cycle) => {
+                Holds::No(Cycle { conclusion: both(), ..cycle })
             }
-            (Kept::No(first), Kept::No(second)) if !first.steps.is_empty() => {
+            (Holds::No(first), Holds::No(second)) if !first.steps.is_empty() => {
                 let conclusion = Some("This breaks causal memory.".to_string());
                 let also = Some(Box::new(Cycle { conclusion, ..second }));
                 let text =
                     "This breaks causal convergence. The following breaks the other causal level.";
-                Kept::No(Cycle { conclusion: Some(text.to_string()), also, ..first })
+                Holds::No(Cycle { conclusion: Some(text.to_string()), also, ..first })
             }
-            _ => Kept::Open,
+            _ => Holds::Unknown,
         }
     }
 
-    /// Whether a cycle of causal convergence needs the reads of only one client beside the causal order, so
-    /// that it is a cycle in the order of this client, too.
+    /// Whether a cycle of causal convergence needs only the causal order and one client's reads. It
+    /// then refutes causal memory too.
     fn is_of_one_client(&self, cycle: &Cycle) -> bool {
         let client = |node| self.transactions.history.operation(OperationId(node)).client;
         !cycle.steps.is_empty()

@@ -12,42 +12,42 @@ use crate::checker::support::rows::Rows;
 use crate::history::OperationId;
 use crate::operation::ClientId;
 
-/// A shorter cycle is looked for from at most so many transactions.
+/// The maximum number of start nodes tried for a shorter cycle.
 const STARTS_MAX: usize = 16;
 
-/// The transactions by sessions.
+/// The transactions grouped by session.
 pub(super) struct Sessions {
-    /// All transactions, by their beginnings.
+    /// All transactions, ordered by invocation.
     pub(super) nodes: Vec<Node>,
-    /// Of each transaction its session, and how many come before it there.
-    pub(super) places: Vec<(u32, u32)>,
-    /// Of each session its transactions, in their order.
+    /// For each transaction: its session and its index in that session.
+    pub(super) positions: Vec<(u32, u32)>,
+    /// The transactions of each session, in order.
     pub(super) members: Rows<Node>,
 }
 
 impl Sessions {
     pub(super) fn of(transactions: &Transactions<'_>) -> Sessions {
-        let count = transactions.takes_part.len();
-        let nodes = (0..count as Node).filter(|node| transactions.takes_part[*node as usize]);
+        let count = transactions.is_included.len();
+        let nodes = (0..count as Node).filter(|node| transactions.is_included[*node as usize]);
         let nodes: Vec<Node> = nodes.collect();
         let mut next: FxHashMap<ClientId, (u32, u32)> = FxHashMap::default();
-        let mut places = vec![(0, 0); count];
+        let mut positions = vec![(0, 0); count];
         for node in &nodes {
             let new = (next.len() as u32, 0);
             let client = transactions.history.operations[*node as usize].client;
-            let place = next.entry(client).or_insert(new);
-            places[*node as usize] = *place;
-            place.1 += 1;
+            let position = next.entry(client).or_insert(new);
+            positions[*node as usize] = *position;
+            position.1 += 1;
         }
-        let members = nodes.iter().map(|node| (places[*node as usize].0, *node));
-        Sessions { members: Rows::collect(next.len(), members), nodes, places }
+        let members = nodes.iter().map(|node| (positions[*node as usize].0, *node));
+        Sessions { members: Rows::collect(next.len(), members), nodes, positions }
     }
 
     pub(super) fn count(&self) -> u32 {
         self.members.len() as u32
     }
 
-    /// From each transaction to the next one of its session.
+    /// Returns the dependency from each transaction to the next one of its session.
     pub(super) fn steps(&self) -> impl Iterator<Item = Step> {
         let pairs = (0..self.count()).flat_map(|session| self.members.get(session).windows(2));
         pairs.map(|pair| Step { from: pair[0], to: pair[1], how: Dependency::Session })
@@ -63,28 +63,28 @@ impl<'h> Transactions<'h> {
         &self.objects[self.versions[version as usize].object as usize]
     }
 
-    /// The versions that a read shows: of a list, those of all its elements. `places` is
-    /// [`Transactions::places`].
-    pub(super) fn shown_by(&self, read: Version, places: &[usize]) -> &[Version] {
-        let (object, place) = (self.object_of(read), places[read as usize]);
-        &object.order[if object.is_list { 0 } else { place }..=place]
+    /// Returns the versions that a read contains: one for a register, one per element for a list.
+    pub(super) fn shown_by(&self, read: Version, positions: &[usize]) -> &[Version] {
+        let (object, position) = (self.object_of(read), positions[read as usize]);
+        &object.order[if object.is_list { 0 } else { position }..=position]
     }
 
-    /// From the writer of a version to a transaction that read it, if that is another one.
+    /// Returns the wr dependency of a read, unless the reader wrote the version itself or it is
+    /// initial.
     pub(super) fn read_step(&self, version: Version, reader: Node) -> Option<Step> {
         let from = self.writer(version);
         let step = Step { from, to: reader, how: Dependency::Wr(version) };
         (from != NO_TRANSACTION && from != reader).then_some(step)
     }
 
-    /// From writers to the readers of one session. An element of a list leads only to the first
-    /// transaction that saw it: the order of the session gives the rest.
-    pub(super) fn reads_of_session(&self, members: &[Node], places: &[usize]) -> Vec<Step> {
+    /// Returns the wr dependencies of one session. A list element gets one only to its first
+    /// reader, because session order implies the rest.
+    pub(super) fn reads_of_session(&self, members: &[Node], positions: &[usize]) -> Vec<Step> {
         let mut steps = Vec::new();
         let mut seen: FxHashMap<u32, usize> = FxHashMap::default();
         for reader in members {
             for read in self.reads.get(*reader) {
-                let mut shown = self.shown_by(*read, places);
+                let mut shown = self.shown_by(*read, positions);
                 if self.object_of(*read).is_list {
                     let seen = seen.entry(self.versions[*read as usize].object).or_default();
                     let known = std::mem::replace(seen, shown.len().max(*seen));
@@ -96,7 +96,7 @@ impl<'h> Transactions<'h> {
         steps
     }
 
-    /// The reads that show the order of the elements of lists that some steps rely on.
+    /// Returns the reads that prove the order of the list elements in these steps.
     pub(super) fn readers_of_lists(&self, steps: &[Step]) -> Vec<OperationId> {
         let reader = |step: &Step| match step.how {
             Dependency::Ww(version) => self.object_of(version).read_by(),
@@ -105,7 +105,7 @@ impl<'h> Transactions<'h> {
         steps.iter().filter_map(reader).collect()
     }
 
-    /// From the writer of one version to that of a later one, if these are two transactions.
+    /// Returns the ww dependency between two versions, if two different transactions wrote them.
     pub(super) fn write_step(&self, earlier: Version, later: Version) -> Option<Step> {
         let (from, to) = (self.writer(earlier), self.writer(later));
         (from != NO_TRANSACTION && from != to).then_some(Step {
@@ -116,27 +116,27 @@ impl<'h> Transactions<'h> {
     }
 }
 
-/// A graph in which paths are looked for.
+/// A graph for path searches, given by a successor function.
 pub(super) struct Paths<'a> {
-    /// If given, each transaction also leads to all later ones of its session, in one step.
+    /// If set, each transaction also has an edge to every later one of its session.
     pub(super) sessions: Option<&'a Sessions>,
-    /// Adds the steps that begin at a transaction.
+    /// Appends the outgoing edges of a transaction.
     pub(super) steps_from: &'a dyn Fn(Node, &mut Vec<Step>),
 }
 
 impl Paths<'_> {
-    /// A shortest path of at least one step, by a breadth-first search.
+    /// Finds a shortest non-empty path by breadth-first search.
     pub(super) fn shortest(&self, from: Node, to: Node) -> Option<Vec<Step>> {
         let mut reached: FxHashMap<Node, Step> = FxHashMap::default();
-        // Of each session, the place from which on all its transactions are reached.
+        // For each session, the index from which all its transactions are already reached.
         let mut reached_from: FxHashMap<u32, usize> = FxHashMap::default();
         let (mut queue, mut steps) = (VecDeque::from([from]), Vec::new());
         while !reached.contains_key(&to) {
             let node = queue.pop_front()?;
             (self.steps_from)(node, &mut steps);
             if let Some(sessions) = self.sessions {
-                let (session, place) = sessions.places[node as usize];
-                let (members, next) = (sessions.members.get(session), place as usize + 1);
+                let (session, position) = sessions.positions[node as usize];
+                let (members, next) = (sessions.members.get(session), position as usize + 1);
                 let end = reached_from.entry(session).or_insert(members.len());
                 let later = members.get(next..*end).unwrap_or_default().iter();
                 steps.extend(later.map(|to| Step {
@@ -159,8 +159,8 @@ impl Paths<'_> {
         Some(path)
     }
 
-    /// A short cycle, given a transaction that is on one. In a long history one wrong read is on all
-    /// cycles, so the search begins again at the transactions of the first cycle that it finds.
+    /// Finds a short cycle, given a transaction on some cycle. Usually one wrong read is on all
+    /// cycles, so the search is repeated from each transaction of the first cycle found.
     pub(super) fn short_cycle(&self, start: Node) -> Vec<Step> {
         let mut best = self.shortest(start, start).expect("the transaction is on a cycle");
         for step in best.clone().iter().skip(1).take(STARTS_MAX) {
@@ -170,7 +170,7 @@ impl Paths<'_> {
             let cycle = self.shortest(step.from, step.from);
             best = cycle.filter(|cycle| cycle.len() < best.len()).unwrap_or(best);
         }
-        let first = (0..best.len()).min_by_key(|place| best[*place].from);
+        let first = (0..best.len()).min_by_key(|position| best[*position].from);
         best.rotate_left(first.unwrap_or(0));
         best
     }

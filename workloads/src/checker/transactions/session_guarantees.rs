@@ -1,9 +1,9 @@
-//! The promises to sessions, of transactions on lists and registers (D. Terry and others, "Session guarantees
-//! for weakly consistent replicated data", 1994).
+//! Session guarantees for transactions on lists and registers (D. Terry and others, "Session
+//! guarantees for weakly consistent replicated data", 1994).
 //!
-//! A list shows the order of its elements. Of the values of a register it is known that the first one is
-//! older than all others, that each client wrote its own one after the other, and that who reads a value
-//! again that it had seen replaced reads something old.
+//! A list shows the order of its elements. For a register, three things are known: the initial
+//! value is the oldest, each client's writes are ordered, and a value that a session saw replaced
+//! is old.
 //!
 //! [`crate::checker::sessions`] does the same for single operations of which each key has one writer.
 
@@ -17,86 +17,86 @@ use crate::checker::support::time::NEVER;
 use crate::operation::ClientId;
 use crate::verdict::AnomalyKind;
 
-/// So many pairs of a read and a writing session are compared for monotonic writes: some seconds.
-const LOOKS_MAX: usize = 50_000_000;
+/// The limit of (read, writing session) pairs compared for monotonic writes: a few seconds.
+const COMPARISONS_MAX: usize = 50_000_000;
 
-/// Whether the sessions keep a promise.
-pub(super) enum Promise {
-    Kept,
-    /// Why the read is older than it may be.
-    Broken(Vec<Step>),
-    Open,
+/// The result of checking one session guarantee.
+pub(super) enum GuaranteeResult {
+    Holds,
+    /// The dependencies that show why a read was too old.
+    Violated(Vec<Step>),
+    Unknown,
 }
 
-pub(super) fn check(it: &Transactions<'_>, promise: AnomalyKind) -> Promise {
-    let operations = it.history.operations.iter();
-    let initial = operations.take_while(|it| it.client == ClientId::INITIAL).count() as Node;
-    let sessions = Sessions::of(it);
-    // Of each session and object, what its last compare-and-set had found.
+pub(super) fn check(txns: &Transactions<'_>, guarantee: AnomalyKind) -> GuaranteeResult {
+    let operations = txns.history.operations.iter();
+    let initial = operations.take_while(|op| op.client == ClientId::INITIAL).count() as Node;
+    let sessions = Sessions::of(txns);
+    // For each session and object, the version that its last compare-and-set replaced.
     let mut found: FxHashMap<(u32, u32), Version> = FxHashMap::default();
     let mut replaced: FxHashMap<Version, Version> = FxHashMap::default();
     for node in &sessions.nodes {
-        let session = sessions.places[*node as usize].0;
-        for version in it.writes.get(*node) {
-            let object = (session, it.versions[*version as usize].object);
-            if let Some(read) = it.reads.get(*node).first().filter(|_| it.is_swap(*node)) {
+        let session = sessions.positions[*node as usize].0;
+        for version in txns.writes.get(*node) {
+            let object = (session, txns.versions[*version as usize].object);
+            if let Some(read) = txns.reads.get(*node).first().filter(|_| txns.is_cas(*node)) {
                 found.insert(object, *read);
             }
-            // What the session wrote after that is newer, too.
+            // Later writes of the session are also newer than that version.
             replaced.extend(found.get(&object).map(|found| (*version, *found)));
         }
     }
-    let sessions = &Known { it, sessions, order: it.places(), initial, replaced };
-    match promise {
-        AnomalyKind::ReadYourWrites => sessions.read_their_writes(),
-        AnomalyKind::MonotonicReads => sessions.never_go_back(),
-        AnomalyKind::MonotonicWrites => sessions.see_writes_in_order(),
-        _ => Promise::Open,
+    let sessions = &SessionChecker { txns, sessions, order: txns.positions(), initial, replaced };
+    match guarantee {
+        AnomalyKind::ReadYourWrites => sessions.read_your_writes(),
+        AnomalyKind::MonotonicReads => sessions.monotonic_reads(),
+        AnomalyKind::MonotonicWrites => sessions.monotonic_writes(),
+        _ => GuaranteeResult::Unknown,
     }
 }
 
-struct Known<'a, 'h> {
-    it: &'a Transactions<'h>,
+struct SessionChecker<'a, 'h> {
+    txns: &'a Transactions<'h>,
     sessions: Sessions,
-    /// The place of each version among those of its object.
+    /// The index of each version in its object's version order.
     order: Vec<usize>,
-    /// How many operations say what was there at first.
+    /// The number of operations that set the initial state.
     initial: Node,
-    /// Of what came of a compare-and-set, or was written by its client later, what that had found.
+    /// Maps the result of a compare-and-set, and its client's later writes, to the version that it
+    /// replaced.
     replaced: FxHashMap<Version, Version>,
 }
 
-/// So many compare-and-sets are followed back from a version to an older one.
+/// The maximum length of a chain of compare-and-sets that is followed.
 const SWAPS_MAX: usize = 100;
 
-/// What a session has seen of the writes of another one: the last of them, by whom it was read, and of which
-/// object.
+/// The latest write of another session that a session has read.
 #[derive(Clone, Copy)]
-struct Seen {
-    place: u32,
+struct ObservedWrite {
+    position: u32,
     version: Version,
     reader: Node,
     object: u32,
 }
 
-impl Known<'_, '_> {
+impl SessionChecker<'_, '_> {
     fn object(&self, version: Version) -> u32 {
-        self.it.versions[version as usize].object
+        self.txns.versions[version as usize].object
     }
 
     fn is_list(&self, version: Version) -> bool {
-        self.it.objects[self.object(version) as usize].is_list
+        self.txns.objects[self.object(version) as usize].is_list
     }
 
     fn is_first(&self, version: Version) -> bool {
-        let by = self.it.versions[version as usize].by;
+        let by = self.txns.versions[version as usize].by;
         by == NO_TRANSACTION || by < self.initial
     }
 
-    /// Who wrote a version: the session and the place in it.
+    /// Returns the session that wrote a version, and the index of the write in it.
     fn writer(&self, version: Version) -> Option<(u32, u32)> {
-        let by = self.it.versions[version as usize].by;
-        (!self.is_first(version)).then(|| self.sessions.places[by as usize])
+        let by = self.txns.versions[version as usize].by;
+        (!self.is_first(version)).then(|| self.sessions.positions[by as usize])
     }
 
     /// Whether one version is certainly older than another one of the same object.
@@ -113,7 +113,7 @@ impl Known<'_, '_> {
                 }
                 _ => {}
             }
-            // A compare-and-set puts its value behind the one that it found.
+            // A compare-and-set orders its value after the one that it replaced.
             let Some(found) = self.replaced.get(&at) else { return false };
             if *found == one {
                 return true;
@@ -123,33 +123,34 @@ impl Known<'_, '_> {
         false
     }
 
-    /// What was certainly written: one of unknown outcome may have come at any later time.
+    /// Returns the writes of a transaction that succeeded. One of unknown outcome may take effect
+    /// at any later time.
     fn writes(&self, node: Node) -> &[Version] {
-        match self.it.ends[node as usize] {
+        match self.txns.ends[node as usize] {
             NEVER => &[],
-            _ => self.it.writes.get(node),
+            _ => self.txns.writes.get(node),
         }
     }
 
-    fn read_their_writes(&self) -> Promise {
-        let it = self.it;
-        // Of each session and object the last write, what was read before it, and what was read last.
+    fn read_your_writes(&self) -> GuaranteeResult {
+        let txns = self.txns;
+        // For each session and object: the last write with the read before it, and the last read.
         let mut own: FxHashMap<(u32, u32), (Version, Option<Version>)> = FxHashMap::default();
         let mut last: FxHashMap<(u32, u32), Version> = FxHashMap::default();
         let mut is_open = false;
         for node in &self.sessions.nodes {
-            let session = self.sessions.places[*node as usize].0;
-            for version in it.reads.get(*node) {
+            let session = self.sessions.positions[*node as usize].0;
+            for version in txns.reads.get(*node) {
                 let key = (session, self.object(*version));
                 if let Some((missed, replaced)) = own.get(&key) {
                     if self.is_older(*version, *missed) {
-                        let by = it.versions[*missed as usize].by;
-                        return Promise::Broken(vec![
+                        let by = txns.versions[*missed as usize].by;
+                        return GuaranteeResult::Violated(vec![
                             Step { from: *node, to: by, how: Dependency::Rw(*missed) },
                             Step { from: by, to: *node, how: Dependency::Session },
                         ]);
                     }
-                    // It may have been written again, as far as this promise goes.
+                    // This guarantee alone does not rule out that the value was written again.
                     is_open |= !self.is_list(*version) && *replaced == Some(*version);
                 }
                 last.insert(key, *version);
@@ -162,28 +163,28 @@ impl Known<'_, '_> {
                 }
             }
         }
-        if is_open { Promise::Open } else { Promise::Kept }
+        if is_open { GuaranteeResult::Unknown } else { GuaranteeResult::Holds }
     }
 
-    fn never_go_back(&self) -> Promise {
-        let it = self.it;
-        // Of each session and object the last read, and of each session the values that it saw replaced.
+    fn monotonic_reads(&self) -> GuaranteeResult {
+        let txns = self.txns;
+        // For each session: the last read of each object, and the values that it saw replaced.
         let mut last: FxHashMap<(u32, u32), (Version, Node)> = FxHashMap::default();
         let mut replaced: FxHashSet<(u32, Version)> = FxHashSet::default();
-        // Of each session and object the last value of each writer.
+        // For each session and object, the last value read from each writer.
         let mut newest: FxHashMap<(u32, u32, u32), (Version, Node)> = FxHashMap::default();
         for node in &self.sessions.nodes {
-            let session = self.sessions.places[*node as usize].0;
-            for version in it.reads.get(*node) {
+            let session = self.sessions.positions[*node as usize].0;
+            for version in txns.reads.get(*node) {
                 let object = self.object(*version);
                 let of_writer = self.writer(*version).map(|(by, _)| (session, object, by));
                 let before = last.get(&(session, object)).copied();
                 let is_old = |(newer, _): &(Version, Node)| self.is_older(*version, *newer);
                 let newer = of_writer.and_then(|key| newest.get(&key).copied()).filter(is_old);
                 let is_again = replaced.contains(&(session, *version));
-                let newer = newer.or(before.filter(|it| is_again || is_old(it)));
+                let newer = newer.or(before.filter(|earlier| is_again || is_old(earlier)));
                 if let Some((newer, reader)) = newer.filter(|(newer, _)| newer != version) {
-                    return Promise::Broken(self.missed(*node, newer, newer, reader));
+                    return GuaranteeResult::Violated(self.missed(*node, newer, newer, reader));
                 }
                 if let Some((before, _)) = before.filter(|(before, _)| before != version)
                     && !self.is_list(before)
@@ -196,48 +197,49 @@ impl Known<'_, '_> {
                 }
             }
         }
-        Promise::Kept
+        GuaranteeResult::Holds
     }
 
-    fn see_writes_in_order(&self) -> Promise {
-        let it = self.it;
+    fn monotonic_writes(&self) -> GuaranteeResult {
+        let txns = self.txns;
         if let Some(steps) = self.swapped() {
-            return Promise::Broken(steps);
+            return GuaranteeResult::Violated(steps);
         }
-        // Who sees an old value after a newer one of the same object breaks monotonic reads.
-        if it.objects.len() == 1 {
-            return Promise::Kept;
+        // With one object, an old value after a newer one violates monotonic reads instead.
+        if txns.objects.len() == 1 {
+            return GuaranteeResult::Holds;
         }
         let mut writes: FxHashMap<u32, FxHashMap<u32, Vec<(u32, Version)>>> = FxHashMap::default();
         for node in &self.sessions.nodes {
-            let (session, place) = self.sessions.places[*node as usize];
+            let (session, position) = self.sessions.positions[*node as usize];
             for version in self.writes(*node) {
                 let of_object = writes.entry(self.object(*version)).or_default();
-                of_object.entry(session).or_default().push((place, *version));
+                of_object.entry(session).or_default().push((position, *version));
             }
         }
-        // Of each session and writer the last write that was seen, and the last one of another object.
-        let mut seen: FxHashMap<(u32, u32), [Option<Seen>; 2]> = FxHashMap::default();
+        // For each session and writer: the last write seen, and the last one seen of another
+        // object.
+        let mut seen: FxHashMap<(u32, u32), [Option<ObservedWrite>; 2]> = FxHashMap::default();
         let mut looked: FxHashMap<(u32, u32), usize> = FxHashMap::default();
-        let mut looks = LOOKS_MAX;
+        let mut looks = COMPARISONS_MAX;
         for node in &self.sessions.nodes {
-            let session = self.sessions.places[*node as usize].0;
+            let session = self.sessions.positions[*node as usize].0;
             // A transaction reads everything at once.
-            for version in it.reads.get(*node) {
+            for version in txns.reads.get(*node) {
                 let object = self.object(*version);
-                let place = self.order[*version as usize];
+                let position = self.order[*version as usize];
                 let from = match self.is_list(*version) {
-                    true => looked.insert((session, object), place).unwrap_or(0).min(place),
-                    false => place,
+                    true => looked.insert((session, object), position).unwrap_or(0).min(position),
+                    false => position,
                 };
-                for version in &it.objects[object as usize].order[from..=place] {
-                    let Some((writer, place)) = self.writer(*version) else { continue };
-                    let new = Seen { place, version: *version, reader: *node, object };
+                for version in &txns.objects[object as usize].order[from..=position] {
+                    let Some((writer, position)) = self.writer(*version) else { continue };
+                    let new = ObservedWrite { position, version: *version, reader: *node, object };
                     let [first, second] = seen.entry((session, writer)).or_default();
                     match first {
-                        Some(old) if old.place >= place => {
+                        Some(old) if old.position >= position => {
                             let is_new = old.object != object;
-                            if is_new && second.is_none_or(|second| second.place < place) {
+                            if is_new && second.is_none_or(|second| second.position < position) {
                                 *second = Some(new);
                             }
                         }
@@ -246,26 +248,26 @@ impl Known<'_, '_> {
                     }
                 }
             }
-            for version in it.reads.get(*node) {
+            for version in txns.reads.get(*node) {
                 let object = self.object(*version);
                 let theirs = writes.get(&object);
                 looks = looks.saturating_sub(1 + theirs.map_or(0, FxHashMap::len));
                 if looks == 0 || is_time_over() {
-                    return Promise::Open;
+                    return GuaranteeResult::Unknown;
                 }
                 for (writer, theirs) in theirs.into_iter().flatten() {
                     let seen = seen.get(&(session, *writer)).into_iter().flatten().flatten();
                     let Some(seen) =
-                        seen.filter(|seen| seen.object != object).max_by_key(|it| it.place)
+                        seen.filter(|seen| seen.object != object).max_by_key(|seen| seen.position)
                     else {
                         continue;
                     };
-                    let earlier = theirs.partition_point(|(place, _)| *place < seen.place);
+                    let earlier = theirs.partition_point(|(position, _)| *position < seen.position);
                     let Some((_, missed)) = earlier.checked_sub(1).map(|last| theirs[last]) else {
                         continue;
                     };
                     if self.is_older(*version, missed) {
-                        return Promise::Broken(self.missed(
+                        return GuaranteeResult::Violated(self.missed(
                             *node,
                             missed,
                             seen.version,
@@ -275,17 +277,20 @@ impl Known<'_, '_> {
                 }
             }
         }
-        Promise::Kept
+        GuaranteeResult::Holds
     }
 
-    /// Two elements that one client appended to a list in another order than the one that was read.
+    /// Finds two elements of one client that a list has in the opposite order.
     fn swapped(&self) -> Option<Vec<Step>> {
-        for object in self.it.objects.iter().filter(|object| object.is_list && !object.is_torn) {
+        for object in
+            self.txns.objects.iter().filter(|object| object.is_list && !object.is_incompatible)
+        {
             let mut newest: FxHashMap<u32, (u32, Node)> = FxHashMap::default();
             for (at, version) in object.order.iter().enumerate() {
-                let by = self.it.versions[*version as usize].by;
-                let Some((writer, place)) = self.writer(*version) else { continue };
-                if let Some((_, later)) = newest.get(&writer).filter(|(newest, _)| *newest > place)
+                let by = self.txns.versions[*version as usize].by;
+                let Some((writer, position)) = self.writer(*version) else { continue };
+                if let Some((_, later)) =
+                    newest.get(&writer).filter(|(newest, _)| *newest > position)
                     && self.writes(by).contains(version)
                 {
                     return Some(vec![
@@ -293,20 +298,21 @@ impl Known<'_, '_> {
                         Step { from: *later, to: by, how: Dependency::Ww(*version) },
                     ]);
                 }
-                // Nobody saw what comes behind the longest read.
+                // Elements beyond the longest read were never seen, so their order is unknown.
                 if at < object.known
-                    && newest.get(&writer).is_none_or(|(newest, _)| *newest < place)
+                    && newest.get(&writer).is_none_or(|(newest, _)| *newest < position)
                 {
-                    newest.insert(writer, (place, by));
+                    newest.insert(writer, (position, by));
                 }
             }
         }
         None
     }
 
-    /// That a read missed a write, although its session had seen that or a later one before.
+    /// Builds the cycle of a read that missed a write, although its session had seen that write or
+    /// a later one.
     fn missed(&self, node: Node, missed: Version, seen: Version, reader: Node) -> Vec<Step> {
-        let by = |version: Version| self.it.versions[version as usize].by;
+        let by = |version: Version| self.txns.versions[version as usize].by;
         let (missed_by, seen_by) = (by(missed), by(seen));
         let steps = [
             Step { from: node, to: missed_by, how: Dependency::Rw(missed) },

@@ -1,18 +1,19 @@
-//! What each transaction read and wrote, as versions of objects (A. Adya, "Weak Consistency", 1999).
+//! Parses a history into the versions that each transaction read and wrote (A. Adya, "Weak
+//! Consistency", 1999).
 //!
-//! A register has a version for each value that a transaction left in it, a list one for each element.
-//! Values are unique, so whoever read one names its writer:
+//! A register has a version for each value that a transaction installed, and a list has one for
+//! each element. Values are unique, so a read identifies its writer:
 //!
 //! ```text
 //!   T1 appended 7 to x, T2 appended 3, T3 read x=[7 3]      versions of x: [] 7 3     T3 read "3"
 //!   T1 wrote y=1, T2 wrote y=2, T3 read y=1                 versions of y: absent {1 2}
 //! ```
 //!
-//! The longest read of a list has its versions in their order. The order of a register's versions
-//! is not written anywhere: [`super::schedule`] guesses it and [`super::orders`] finds out.
+//! The longest read of a list gives its version order. The version order of a register is not
+//! recorded: [`super::schedule`] guesses it and [`super::orders`] searches for it.
 //!
-//! On the way it finds what single reads show, whatever the order: values from nowhere, of failed
-//! and of unfinished transactions, and answers that contradict the transaction's own steps.
+//! Parsing also finds the anomalies that need no order: reads of values that were never written,
+//! aborted and intermediate reads, and internal inconsistencies.
 
 mod reads;
 
@@ -26,25 +27,25 @@ use crate::checker::support::rows::Rows;
 use crate::checker::support::time::{LogicalTime, begin, end};
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{ClientId, Condition, Key, Op, Outcome, Reason, Reply, StepReply, Value};
-use crate::operation::{Step as Asked, Transaction};
+use crate::operation::{Step, Transaction};
 use crate::verdict::AnomalyKind;
 
 /// A transaction: the index of its operation.
 pub(super) type Node = u32;
 
-/// Index of a version of any object. The first ones are what the objects held at first.
+/// The index of a version among those of all objects.
 pub(super) type Version = u32;
 
-/// The writer of what was there at first.
+/// The writer of an object's initial version.
 pub(super) const NO_TRANSACTION: Node = Node::MAX;
 
 /// A version and its writer.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Written {
+pub(super) struct VersionInfo {
     /// Index of the object.
     pub(super) object: u32,
     pub(super) by: Node,
-    /// What the register held, or the last element of the list.
+    /// The value of the register, or the last element of the list.
     pub(super) value: Option<Value>,
 }
 
@@ -52,119 +53,120 @@ pub(super) struct Written {
 #[derive(Clone)]
 pub(super) struct Object<'h> {
     pub(super) key: &'h Key,
-    /// Its versions, in the order that is taken for theirs.
+    /// Its versions, in the currently assumed order.
     pub(super) order: Vec<Version>,
-    /// So many of them are known to stand in this order, and before all others.
+    /// The length of the prefix of `order` that is certain.
     pub(super) known: usize,
-    /// Whether its reads have no order in common, so that it says nothing of what came before what.
-    pub(super) is_torn: bool,
-    /// Whether a read of it has elements of failed transactions. They are no versions.
+    /// Whether its reads have incompatible orders. It then gives no dependencies.
+    pub(super) is_incompatible: bool,
+    /// Whether a read contains elements of failed transactions, which are not versions.
     pub(super) has_aborted: bool,
     pub(super) is_list: bool,
-    /// Whether it was deleted, so that a read which finds it absent names no version.
+    /// Whether it was deleted. A read of an absent key then identifies no version.
     is_deleted: bool,
-    /// The longest read of a list, of several the first, and who read it.
+    /// The first longest read of a list, and its reader.
     longest: Option<(Node, &'h [Value])>,
 }
 
 impl Object<'_> {
-    /// Who read the order of a list.
+    /// Returns the transaction whose read gives the order of this list.
     pub(super) fn read_by(&self) -> Option<OperationId> {
         self.longest.map(|(by, _)| OperationId(by))
     }
 }
 
-/// The transactions of a history: those that were done, and those of unknown outcome of which
-/// somebody saw something.
+/// The committed transactions of a history, including those of unknown outcome whose writes were
+/// read.
 pub(super) struct Transactions<'h> {
     pub(super) history: &'h History,
     pub(super) objects: Vec<Object<'h>>,
-    pub(super) versions: Vec<Written>,
-    /// What each transaction read that was not its own.
+    pub(super) versions: Vec<VersionInfo>,
+    /// The versions that each transaction read from other transactions.
     pub(super) reads: Rows<Version>,
     pub(super) writes: Rows<Version>,
-    /// Who read each version.
+    /// The readers of each version.
     pub(super) readers: Rows<Node>,
     /// Whether an operation is one of the transactions.
-    pub(super) takes_part: Vec<bool>,
+    pub(super) is_included: Vec<bool>,
     pub(super) begins: Vec<LogicalTime>,
     pub(super) ends: Vec<LogicalTime>,
-    /// The order in which [`super::schedule`] did them, and when it did each.
+    /// The trial schedule of [`super::schedule`], and the index of each transaction in it.
     pub(super) done: Vec<Node>,
-    pub(super) done_at: Vec<u32>,
-    /// Objects whose versions may stand in another order than that.
-    pub(super) turned: Vec<u32>,
-    /// How many dependencies begin to lead back over each place of that order, or cease to, once somebody has
-    /// asked.
+    pub(super) schedule_index: Vec<u32>,
+    /// The objects whose version order may differ from that of the schedule.
+    pub(super) reordered: Vec<u32>,
+    /// Difference array over the schedule: +1 where a backward edge begins, -1 after its end.
+    /// Computed on first use.
     pub(super) back: OnceCell<Vec<i32>>,
-    /// What further searches for orders of the versions may cost.
+    /// The remaining budget of all searches for version orders.
     pub(super) nodes_left: usize,
-    /// Whether a level may stay undecided without any search.
-    pub(super) is_hurried: bool,
-    /// Who may be part of a cycle, once somebody has asked, and until the order of versions changes.
+    /// Whether a level may stay undecided without a search.
+    pub(super) is_budget_low: bool,
+    /// The dependency graph. Computed on first use, and reset when a version order changes.
     pub(super) dependencies: OnceCell<Dependencies>,
-    /// A transaction, another one and a register: after its last write of the register, the first one
-    /// read a value of the second. Sorted.
+    /// (reader, writer, register), sorted: after its own last write of the register, the reader
+    /// read a value of the writer.
     pub(super) overwritten: Vec<(Node, Node, u32)>,
-    /// Why some reads name no writer. They are left out, so only a violation can be proven from the rest.
+    /// Why some reads do not identify their writer. They are left out, so the rest can prove only a
+    /// violation.
     pub(super) ambiguity: Option<String>,
-    /// Why some answers were left out, so that no order is a proof.
-    pub(super) doubt: Option<String>,
-    /// How many were answered.
+    /// Why some answers were left out, so that no pass is possible.
+    pub(super) no_pass_reason: Option<String>,
+    /// The number of transactions that succeeded.
     pub(super) answered: u64,
-    /// How many answers say what an object held.
+    /// The number of reads in them.
     pub(super) answers: u64,
 }
 
-/// What single reads show.
+/// The evidence for an anomaly: a cycle, or a single read.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::checker) enum Proof {
+pub(in crate::checker) enum TxnEvidence {
     /// Index of the cycle.
     Cycle(usize),
-    /// A read of what nobody wrote.
+    /// A read of a value that was never written.
     Phantom { object: u32, value: Value },
     /// A list that holds an element twice.
     Twice { object: u32, value: Value, by: OperationId },
-    /// Two reads of a list that go on differently.
+    /// Two reads of a list, neither of which is a prefix of the other.
     Forked { object: u32, other: OperationId, values: [Value; 2] },
-    /// A read of what failed.
+    /// A read of a failed transaction's write (G1a).
     Aborted { object: u32, value: Value, by: OperationId },
-    /// A read of what its writer had not finished.
+    /// A read of a value that its writer later replaced in the same transaction (G1b).
     Intermediate { object: u32, value: Value, then: Value, by: OperationId },
-    /// A read that contradicts what its own transaction saw or did before.
+    /// A read that contradicts the earlier steps of its own transaction.
     Internal { object: u32, between: [Option<OperationId>; 2], misses_own_write: bool },
-    /// Two elements of one transaction, against the order of its steps.
+    /// Two elements that one transaction appended, read in the opposite order.
     Swapped { object: u32, values: [Value; 2], by: OperationId, read: OperationId },
-    /// A read of what its own transaction wrote only after it.
+    /// A read of a value that its own transaction wrote only later.
     Ahead { object: u32, value: Value },
 }
 
-/// One step of a transaction, as far as it is known to have been done.
+/// One read or write within a transaction.
 #[derive(Clone, Copy)]
-enum Step<'h> {
+enum MicroOp<'h> {
     Append(Value),
     List(&'h [Value]),
     Write(Value),
     Read(Option<Value>),
 }
 
-/// Who wrote a value.
+/// The transaction that wrote a value.
 struct Writer {
     by: Node,
     failed: bool,
-    /// Whether another one wrote the same value.
+    /// Whether another transaction wrote the same value.
     is_repeated: bool,
-    /// What the same transaction wrote next to the same object.
+    /// The next value that the same transaction wrote to the same object.
     then: Option<Value>,
     version: Option<Version>,
 }
 
-/// What the steps so far of one transaction did to one object. A transaction can have a million steps, so
-/// they are not searched.
+/// The effect of the current transaction's steps on one object. It is kept up to date because a
+/// transaction can have a million steps.
 #[derive(Clone, Copy)]
 struct OwnSteps {
     node: Node,
-    /// What it last read or wrote.
+    /// The value that the transaction last read or wrote.
     held: Option<Option<Value>>,
     wrote: Option<Value>,
 }
@@ -172,7 +174,7 @@ struct OwnSteps {
 impl OwnSteps {
     const NONE: OwnSteps = OwnSteps { node: NO_TRANSACTION, held: None, wrote: None };
 
-    /// The entry of an object, emptied if it is of another transaction.
+    /// Returns the entry of an object, reset if it belongs to another transaction.
     fn of(entry: &mut OwnSteps, node: Node) -> &mut OwnSteps {
         if entry.node != node {
             *entry = OwnSteps { node, ..OwnSteps::NONE };
@@ -187,18 +189,18 @@ impl OwnSteps {
     }
 }
 
-/// What is known while a history is read.
+/// The state while a history is parsed.
 #[derive(Default)]
 struct Reader<'h> {
     index: FxHashMap<&'h str, u32>,
     objects: Vec<Object<'h>>,
-    steps: Vec<(u32, Step<'h>)>,
-    /// Where the steps of each operation begin.
+    steps: Vec<(u32, MicroOp<'h>)>,
+    /// The index in `steps` at which each operation begins.
     starts: Vec<usize>,
-    /// Of each object, by value: those of one object are used together.
+    /// For each object, the writer of each value.
     written: Vec<FxHashMap<Value, Writer>>,
-    versions: Vec<Written>,
-    takes_part: Vec<bool>,
+    versions: Vec<VersionInfo>,
+    is_included: Vec<bool>,
     /// By object.
     own: Vec<OwnSteps>,
     overwritten: Vec<(Node, Node, u32)>,
@@ -207,16 +209,13 @@ struct Reader<'h> {
     has_repeated: bool,
     /// The lists to which an element was appended twice.
     repeated: FxHashSet<u32>,
-    doubt: Option<String>,
+    no_pass_reason: Option<String>,
     deleted: Vec<&'h Key>,
 }
 
-/// Reads a history. The findings are of single reads.
-///
-/// # Errors
-///
-/// Why the history is not one of registers and of lists that only grow.
-pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proof>), String> {
+/// Parses a history into transactions, and returns the anomalies of single reads. Fails if the
+/// history has anything but registers and append-only lists.
+pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<TxnEvidence>), String> {
     let mut reader = Reader::default();
     for operation in &history.operations {
         reader.take(operation)?;
@@ -239,26 +238,28 @@ pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proo
     reader.find_effective();
     reader.own.fill(OwnSteps::NONE);
     let writes = reader.number_versions();
-    let initial = history.operations.iter().take_while(|it| it.client == ClientId::INITIAL);
+    let initial = history.operations.iter().take_while(|op| op.client == ClientId::INITIAL);
     reader.begin_with(initial.count() as Node);
     let mut reads = Vec::new();
     let (mut answered, mut answers) = (0, 0);
     for operation in &history.operations {
         let node = operation.id.0;
-        if !reader.takes_part[node as usize] {
+        if !reader.is_included[node as usize] {
             continue;
         }
         answered += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
         for at in reader.starts[node as usize]..reader.starts[node as usize + 1] {
             let (object, step) = reader.steps[at];
             let version = match step {
-                Step::List(values) => reader.list(operation, at, object, values, &mut findings),
-                Step::Read(value) => reader.register(operation, at, object, value, &mut findings),
-                Step::Write(value) => {
+                MicroOp::List(values) => reader.list(operation, at, object, values, &mut findings),
+                MicroOp::Read(value) => {
+                    reader.register(operation, at, object, value, &mut findings)
+                }
+                MicroOp::Write(value) => {
                     OwnSteps::of(&mut reader.own[object as usize], node).write(value);
                     continue;
                 }
-                Step::Append(_) => continue,
+                MicroOp::Append(_) => continue,
             };
             answers += 1;
             reads.extend(version.map(|version| (node, version)));
@@ -268,8 +269,9 @@ pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proo
     reader.overwritten.sort_unstable();
     let count = history.operations.len();
     let readers = reads.iter().map(|(node, version)| (*version, *node));
-    let Reader { objects, versions, takes_part, doubt, overwritten, ambiguity, .. } = reader;
-    let doubt = doubt.or_else(|| history.header.no_pass_reason.clone());
+    let Reader { objects, versions, is_included, no_pass_reason, overwritten, ambiguity, .. } =
+        reader;
+    let no_pass_reason = no_pass_reason.or_else(|| history.header.no_pass_reason.clone());
     let transactions = Transactions {
         history,
         reads: Rows::of(count, &reads),
@@ -278,18 +280,18 @@ pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proo
         begins: history.operations.iter().map(begin).collect(),
         ends: history.operations.iter().map(end).collect(),
         done: Vec::new(),
-        done_at: Vec::new(),
-        turned: Vec::new(),
+        schedule_index: Vec::new(),
+        reordered: Vec::new(),
         back: OnceCell::new(),
         nodes_left: super::orders::NODES_IN_ALL,
-        is_hurried: false,
+        is_budget_low: false,
         dependencies: OnceCell::new(),
         objects,
         versions,
-        takes_part,
+        is_included,
         overwritten,
         ambiguity,
-        doubt,
+        no_pass_reason,
         answered,
         answers,
     };
@@ -297,23 +299,24 @@ pub(super) fn read(history: &History) -> Result<(Transactions<'_>, Findings<Proo
 }
 
 impl<'h> Reader<'h> {
-    /// Takes in the steps of an operation and what it wrote.
+    /// Records the steps and writes of an operation.
     fn take(&mut self, operation: &'h Operation) -> Result<(), String> {
         let first = self.steps.len();
         self.starts.push(first);
         let is_done = matches!(operation.outcome, Outcome::Ok(_));
-        self.takes_part.push(false);
+        self.is_included.push(false);
         if operation.op.is_local() {
             return Ok(());
         }
         self.steps(&operation.op, &operation.outcome)?;
         let failed = matches!(operation.outcome, Outcome::Fail(_));
         for at in first..self.steps.len() {
-            let (object, Step::Append(value) | Step::Write(value)) = self.steps[at] else {
+            let (object, MicroOp::Append(value) | MicroOp::Write(value)) = self.steps[at] else {
                 continue;
             };
             let by = operation.id.0;
-            // What the transaction wrote before it to the same object was never left there.
+            // An earlier write of this transaction to the same object is only an intermediate
+            // value.
             let before = OwnSteps::of(&mut self.own[object as usize], by).write(value);
             if let Some(before) = before
                 && let Some(writer) = self.written[object as usize].get_mut(&before)
@@ -326,17 +329,17 @@ impl<'h> Reader<'h> {
                 None => {
                     self.written[object as usize].insert(value, new);
                 }
-                // A failed write left nothing that another one could be taken for.
+                // A read of this value cannot have come from the failed write.
                 Some(old) if old.failed => *old = new,
                 Some(_) if failed => {}
                 Some(_) if self.objects[object as usize].is_list => {
-                    // Nobody knows which of them a read saw, but of other objects that says nothing.
+                    // Reads of this list are ambiguous, but other objects are not affected.
                     self.repeated.insert(object);
-                    let it = &self.objects[object as usize];
-                    let why = format!("{value} was appended to {} twice: undecided", it.key);
-                    self.doubt(why);
+                    let list = &self.objects[object as usize];
+                    let why = format!("{value} was appended to {} twice: undecided", list.key);
+                    self.no_pass_reason(why);
                 }
-                // What one transaction wrote twice is left there after all.
+                // A transaction that writes an earlier value again installs it after all.
                 Some(old) if old.by == by => old.then = None,
                 Some(old) => (old.is_repeated, self.has_repeated) = (true, true),
             }
@@ -344,11 +347,11 @@ impl<'h> Reader<'h> {
         if failed {
             self.steps.truncate(first);
         }
-        self.takes_part[operation.id.0 as usize] = is_done && self.steps.len() > first;
+        self.is_included[operation.id.0 as usize] = is_done && self.steps.len() > first;
         Ok(())
     }
 
-    /// The steps of an operation that was done, or of one that may have been as if it was.
+    /// Records the steps of an operation. One of unknown outcome is treated as successful.
     fn steps(&mut self, op: &'h Op, outcome: &'h Outcome) -> Result<(), String> {
         let reply = match outcome {
             Outcome::Ok(reply) => Some(reply),
@@ -356,28 +359,32 @@ impl<'h> Reader<'h> {
         };
         match (op, reply) {
             (Op::Once { op, .. }, _) => self.steps(op, outcome),
-            (Op::Append { key, value }, _) => self.push(key, Step::Append(*value)),
+            (Op::Append { key, value }, _) => self.push(key, MicroOp::Append(*value)),
             (Op::ReadList { key, .. }, Some(Reply::Listed(values))) => {
-                self.push(key, Step::List(values))
+                self.push(key, MicroOp::List(values))
             }
-            (Op::Write { key, value }, _) => self.push(key, Step::Write(*value)),
-            (Op::Read { key, .. }, Some(Reply::Read(value))) => self.push(key, Step::Read(*value)),
+            (Op::Write { key, value }, _) => self.push(key, MicroOp::Write(*value)),
+            (Op::Read { key, .. }, Some(Reply::Read(value))) => {
+                self.push(key, MicroOp::Read(*value))
+            }
             (Op::Read { .. } | Op::ReadList { .. }, _) => Ok(()),
             (Op::CompareAndSet { key, .. }, Some(Reply::Compared { swapped: false, observed })) => {
-                self.push(key, Step::Read(*observed))
+                self.push(key, MicroOp::Read(*observed))
             }
             (Op::CompareAndSet { key, expect, value }, reply) => {
                 let is_silent =
                     matches!(outcome, Outcome::Fail(reason) if &*reason.0 == Reason::MISMATCH);
                 if is_silent {
-                    self.doubt("a compare-and-set failed without saying what it saw".to_string());
+                    self.no_pass_reason(
+                        "a compare-and-set failed without saying what it saw".to_string(),
+                    );
                 }
                 let seen = match reply {
                     Some(Reply::Compared { observed, .. }) => observed,
                     _ => expect,
                 };
-                self.push(key, Step::Read(*seen))?;
-                self.push(key, Step::Write(*value))
+                self.push(key, MicroOp::Read(*seen))?;
+                self.push(key, MicroOp::Write(*value))
             }
             (Op::Transaction(transaction), reply) => self.transaction(transaction, reply, outcome),
             (Op::Delete { key }, _) => self.deleted(key, outcome),
@@ -400,24 +407,26 @@ impl<'h> Reader<'h> {
         };
         if succeeded {
             for Condition(key, value) in &transaction.conditions {
-                self.push(key, Step::Read(*value))?;
+                self.push(key, MicroOp::Read(*value))?;
             }
         } else {
-            self.doubt("a transaction did not say which of its conditions was false".to_string());
+            self.no_pass_reason(
+                "a transaction did not say which of its conditions was false".to_string(),
+            );
         }
         for (at, step) in transaction.side(succeeded).iter().enumerate() {
             match (step, results.get(at)) {
-                (Asked::Append(key, value), _) => self.push(key, Step::Append(*value))?,
-                (Asked::Write(key, value), _) => self.push(key, Step::Write(*value))?,
-                (Asked::ReadList(key), Some(StepReply::Listed(values))) => {
-                    self.push(key, Step::List(values))?;
+                (Step::Append(key, value), _) => self.push(key, MicroOp::Append(*value))?,
+                (Step::Write(key, value), _) => self.push(key, MicroOp::Write(*value))?,
+                (Step::ReadList(key), Some(StepReply::Listed(values))) => {
+                    self.push(key, MicroOp::List(values))?;
                 }
-                (Asked::Read(key), Some(StepReply::Read(value))) => {
-                    self.push(key, Step::Read(*value))?;
+                (Step::Read(key), Some(StepReply::Read(value))) => {
+                    self.push(key, MicroOp::Read(*value))?;
                 }
-                (Asked::Read(_) | Asked::ReadList(_), _) => {}
-                (Asked::Delete(key), _) => self.deleted(key, outcome)?,
-                (Asked::Increment(..), _) => {
+                (Step::Read(_) | Step::ReadList(_), _) => {}
+                (Step::Delete(key), _) => self.deleted(key, outcome)?,
+                (Step::Increment(..), _) => {
                     if !matches!(outcome, Outcome::Fail(_)) {
                         let why = "is neither a read nor a write of a register or a list";
                         return Err(format!("\"{step}\" {why}"));
@@ -428,7 +437,7 @@ impl<'h> Reader<'h> {
         Ok(())
     }
 
-    /// Whoever finds a key absent that was deleted does not say since when.
+    /// Records a delete, after which a read of an absent key is ambiguous.
     fn deleted(&mut self, key: &'h Key, outcome: &Outcome) -> Result<(), String> {
         if !matches!(outcome, Outcome::Fail(_)) {
             self.deleted.push(key);
@@ -436,22 +445,22 @@ impl<'h> Reader<'h> {
         Ok(())
     }
 
-    fn doubt(&mut self, why: String) {
-        self.doubt.get_or_insert(why);
+    fn no_pass_reason(&mut self, why: String) {
+        self.no_pass_reason.get_or_insert(why);
     }
 
-    fn push(&mut self, key: &'h Key, step: Step<'h>) -> Result<(), String> {
-        let is_list = matches!(step, Step::Append(_) | Step::List(_));
+    fn push(&mut self, key: &'h Key, step: MicroOp<'h>) -> Result<(), String> {
+        let is_list = matches!(step, MicroOp::Append(_) | MicroOp::List(_));
         let object = *self.index.entry(key.as_str()).or_insert_with(|| {
             let object = self.objects.len() as u32;
-            self.versions.push(Written { object, by: NO_TRANSACTION, value: None });
+            self.versions.push(VersionInfo { object, by: NO_TRANSACTION, value: None });
             self.written.push(FxHashMap::default());
             self.own.push(OwnSteps::NONE);
             self.objects.push(Object {
                 key,
                 order: vec![object],
                 known: 1,
-                is_torn: false,
+                is_incompatible: false,
                 has_aborted: false,
                 is_list,
                 is_deleted: false,
@@ -466,15 +475,15 @@ impl<'h> Reader<'h> {
         Ok(())
     }
 
-    /// Finds reads of them that contradict their own transaction, whoever appended what.
-    fn contradictions_of_repeated(&self, findings: &mut Findings<Proof>) {
+    /// Finds internal inconsistencies in the lists with repeated elements.
+    fn contradictions_of_repeated(&self, findings: &mut Findings<TxnEvidence>) {
         if self.repeated.is_empty() {
             return;
         }
-        for node in 0..self.takes_part.len() {
+        for node in 0..self.is_included.len() {
             let own = &self.steps[self.starts[node]..self.starts[node + 1]];
             for (at, (object, step)) in own.iter().enumerate() {
-                let Step::List(values) = step else { continue };
+                let MicroOp::List(values) = step else { continue };
                 let before = &own[..at];
                 let is_first = before.iter().all(|(other, _)| other != object);
                 if !is_first
@@ -482,7 +491,7 @@ impl<'h> Reader<'h> {
                     && reads::difference(before, *object, values).is_some()
                 {
                     let (object, between) = (*object, [None, None]);
-                    let proof = Proof::Internal { object, between, misses_own_write: false };
+                    let proof = TxnEvidence::Internal { object, between, misses_own_write: false };
                     let culprit = OperationId(node as u32);
                     findings.push(reads::found(AnomalyKind::Internal, culprit, 1, proof));
                 }
@@ -490,32 +499,32 @@ impl<'h> Reader<'h> {
         }
     }
 
-    /// Forgets the lists to which an element was appended twice: nobody knows which of them a read saw.
+    /// Drops the lists to which an element was appended twice, because their reads are ambiguous.
     fn leave_out_repeated(&mut self) {
         if self.repeated.is_empty() {
             return;
         }
         let steps = std::mem::take(&mut self.steps);
-        for node in 0..self.takes_part.len() {
+        for node in 0..self.is_included.len() {
             let own = &steps[self.starts[node]..self.starts[node + 1]];
             self.starts[node] = self.steps.len();
             self.steps.extend(own.iter().filter(|(object, _)| !self.repeated.contains(object)));
-            self.takes_part[node] &= self.steps.len() > self.starts[node];
+            self.is_included[node] &= self.steps.len() > self.starts[node];
         }
         *self.starts.last_mut().expect("the end of the last operation") = self.steps.len();
     }
 
-    fn of(&self, node: Node) -> &[(u32, Step<'h>)] {
+    fn of(&self, node: Node) -> &[(u32, MicroOp<'h>)] {
         &self.steps[self.starts[node as usize]..self.starts[node as usize + 1]]
     }
 
     fn find_longest(&mut self) {
-        for node in 0..self.takes_part.len() {
-            if !self.takes_part[node] {
+        for node in 0..self.is_included.len() {
+            if !self.is_included[node] {
                 continue;
             }
             for (object, step) in &self.steps[self.starts[node]..self.starts[node + 1]] {
-                let Step::List(values) = step else { continue };
+                let MicroOp::List(values) = step else { continue };
                 let longest = &mut self.objects[*object as usize].longest;
                 if longest.is_none_or(|(_, other)| other.len() < values.len()) {
                     *longest = Some((node as Node, values));
@@ -524,20 +533,22 @@ impl<'h> Reader<'h> {
         }
     }
 
-    /// Lets those of unknown outcome take part of which somebody saw something.
+    /// Includes the transactions of unknown outcome whose writes were read.
     fn find_effective(&mut self) {
         // Most histories have nothing to find, and looking up every read takes long.
-        let is_unknown = |node: usize| !self.takes_part[node] && !self.of(node as Node).is_empty();
-        if !self.has_repeated && !(0..self.takes_part.len()).any(is_unknown) {
+        let is_unknown = |node: usize| !self.is_included[node] && !self.of(node as Node).is_empty();
+        if !self.has_repeated && !(0..self.is_included.len()).any(is_unknown) {
             return;
         }
         let mut seen: Vec<(u32, Value)> = Vec::new();
-        for (object, longest) in self.objects.iter().zip(0..).map(|(it, at)| (at, it.longest)) {
+        for (object, longest) in
+            self.objects.iter().zip(0..).map(|(object, at)| (at, object.longest))
+        {
             let (_, values) = longest.unwrap_or((NO_TRANSACTION, &[]));
             seen.extend(values.iter().map(|value| (object, *value)));
         }
-        for node in 0..self.takes_part.len() {
-            if self.takes_part[node] {
+        for node in 0..self.is_included.len() {
+            if self.is_included[node] {
                 self.saw(node as Node, &mut seen);
             }
         }
@@ -554,18 +565,18 @@ impl<'h> Reader<'h> {
                 continue;
             }
             let by = writer.by;
-            if !writer.failed && !std::mem::replace(&mut self.takes_part[by as usize], true) {
+            if !writer.failed && !std::mem::replace(&mut self.is_included[by as usize], true) {
                 self.saw(by, &mut seen);
             }
         }
     }
 
-    /// What a transaction saw that is not in the longest read of a list.
+    /// Collects the values that a transaction read, except those in the longest read of a list.
     fn saw(&self, node: Node, seen: &mut Vec<(u32, Value)>) {
         for (object, step) in self.of(node) {
             match step {
-                Step::Read(Some(value)) => seen.push((*object, *value)),
-                Step::List(values) if !self.is_prefix(*object, values) => {
+                MicroOp::Read(Some(value)) => seen.push((*object, *value)),
+                MicroOp::List(values) if !self.is_prefix(*object, values) => {
                     seen.extend(values.iter().map(|value| (*object, *value)));
                 }
                 _ => {}
@@ -573,22 +584,23 @@ impl<'h> Reader<'h> {
         }
     }
 
-    /// The elements of a read that did not come from a failed transaction.
+    /// Returns the elements of a read that did not come from a failed transaction.
     fn committed<'v>(&self, object: u32, values: &'v [Value]) -> impl Iterator<Item = &'v Value> {
         let written = &self.written[object as usize];
-        values.iter().filter(|value| !written.get(value).is_some_and(|it| it.failed))
+        values.iter().filter(|value| !written.get(value).is_some_and(|writer| writer.failed))
     }
 
     fn is_prefix(&self, object: u32, values: &[Value]) -> bool {
         self.objects[object as usize].longest.is_some_and(|(_, all)| all.starts_with(values))
     }
 
-    /// Gives each value that was left somewhere a version, and says who wrote which, by their steps.
+    /// Assigns a version to each installed value, and returns the writes of each transaction in
+    /// step order.
     fn number_versions(&mut self) -> Vec<(Node, Version)> {
         let mut number = |object: &mut Object<'_>, writer: &mut Writer, value: Value| {
             let version = self.versions.len() as Version;
             let at = self.versions[object.order[0] as usize].object;
-            self.versions.push(Written { object: at, by: writer.by, value: Some(value) });
+            self.versions.push(VersionInfo { object: at, by: writer.by, value: Some(value) });
             writer.version = Some(version);
             object.order.push(version);
             version
@@ -601,51 +613,51 @@ impl<'h> Reader<'h> {
                         number(object, writer, *value);
                     }
                     Some(writer) if writer.failed => {}
-                    // From nowhere or there twice.
-                    _ => object.is_torn = true,
+                    // The element was never written, or occurs twice.
+                    _ => object.is_incompatible = true,
                 }
             }
             object.known = object.order.len();
         }
         let mut writes = Vec::new();
-        for node in 0..self.takes_part.len() {
-            if !self.takes_part[node] {
+        for node in 0..self.is_included.len() {
+            if !self.is_included[node] {
                 continue;
             }
             let steps = &self.steps[self.starts[node]..self.starts[node + 1]];
             for (at, (object, step)) in steps.iter().enumerate() {
                 let (value, is_left) = match step {
-                    Step::Append(value) => (*value, true),
-                    Step::Write(value) => (*value, false),
+                    MicroOp::Append(value) => (*value, true),
+                    MicroOp::Write(value) => (*value, false),
                     _ => continue,
                 };
                 let writer = self.written[*object as usize].get_mut(&value);
                 let writer = writer.expect("every write has been taken in");
-                let it = &mut self.objects[*object as usize];
+                let entry = &mut self.objects[*object as usize];
                 let by = node as Node;
                 let version = if writer.by != by {
                     // Another transaction wrote the same value before.
-                    let is_write = |(other, step): &(u32, Step<'_>)| {
-                        other == object && matches!(step, Step::Write(_))
+                    let is_write = |(other, step): &(u32, MicroOp<'_>)| {
+                        other == object && matches!(step, MicroOp::Write(_))
                     };
                     let mut own = Writer { by, version: None, ..*writer };
-                    (!steps[at + 1..].iter().any(is_write)).then(|| number(it, &mut own, value))
+                    (!steps[at + 1..].iter().any(is_write)).then(|| number(entry, &mut own, value))
                 } else if writer.version.is_none() && (is_left || writer.then.is_none()) {
-                    Some(number(it, writer, value))
+                    Some(number(entry, writer, value))
                 } else {
                     writer.version.filter(|_| is_left)
                 };
-                writes.extend(version.map(|it| (by, it)));
+                writes.extend(version.map(|version| (by, version)));
             }
         }
         writes
     }
 
-    /// Puts what the first transactions wrote to registers before what all others wrote.
+    /// Orders the writes of the first `count` transactions, the initial state, before all others.
     fn begin_with(&mut self, count: Node) {
         for object in self.objects.iter_mut().filter(|object| !object.is_list) {
-            let is_of_it = |version: &Version| self.versions[*version as usize].by < count;
-            if object.order.get(1).is_some_and(is_of_it) {
+            let is_initial = |version: &Version| self.versions[*version as usize].by < count;
+            if object.order.get(1).is_some_and(is_initial) {
                 object.known = 2;
             }
         }

@@ -1,20 +1,20 @@
-//! Things in order, of which some are taken and put back: both in constant time, if they are put back in
-//! the reverse order (D. Knuth, "Dancing links", 2000).
+//! Doubly linked lists whose items can be removed and restored in constant time, if they are
+//! restored in reverse order (D. Knuth, "Dancing links", 2000).
 
-/// Rings of items, each ring with a head.
-pub(super) struct Links {
-    /// Of each item and, behind them, of each head.
+/// Several circular lists over one set of numbered items.
+pub(super) struct DancingLinks {
+    /// Indexed by item; the list heads follow after the last item.
     next: Vec<u32>,
     previous: Vec<u32>,
-    /// How many items there are.
+    /// The number of items.
     items: u32,
 }
 
-impl Links {
-    /// Puts the items into rings, each behind those that came before it: pairs of a ring and an item.
-    pub(super) fn of(rings: usize, items: usize, pairs: &[(u32, u32)]) -> Links {
+impl DancingLinks {
+    /// Builds the lists by appending each (list, item) pair in order.
+    pub(super) fn of(rings: usize, items: usize, pairs: &[(u32, u32)]) -> DancingLinks {
         let alone: Vec<u32> = (0..(items + rings) as u32).collect();
-        let mut links = Links { next: alone.clone(), previous: alone, items: items as u32 };
+        let mut links = DancingLinks { next: alone.clone(), previous: alone, items: items as u32 };
         for (ring, item) in pairs {
             let head = links.items + ring;
             let last = std::mem::replace(&mut links.previous[head as usize], *item);
@@ -37,7 +37,7 @@ impl Links {
         (self.next[previous as usize], self.previous[next as usize]) = (next, previous);
     }
 
-    /// Puts back what was taken last of all that is not there.
+    /// Restores the most recently removed item.
     pub(super) fn put_back(&mut self, item: u32) {
         let [previous, next] = [self.previous[item as usize], self.next[item as usize]];
         (self.next[previous as usize], self.previous[next as usize]) = (item, item);
@@ -49,9 +49,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_taken_comes_back_to_its_place() {
-        let mut links = Links::of(2, 5, &[(0, 3), (1, 0), (0, 1), (0, 4), (1, 2)]);
-        let all = |links: &Links, ring| {
+    fn removed_items_are_restored_in_place() {
+        let mut links = DancingLinks::of(2, 5, &[(0, 3), (1, 0), (0, 1), (0, 4), (1, 2)]);
+        let all = |links: &DancingLinks, ring| {
             let items = std::iter::successors(links.first(ring), |item| links.after(*item));
             items.collect::<Vec<u32>>()
         };
