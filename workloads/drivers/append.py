@@ -4,25 +4,25 @@ import http.client, json, queue, sys, threading
 output = threading.Lock()
 
 def step(step):  # {"append": ["x", 5]} or {"read-list": "x"}
-    (kind, it), = step.items()
+    (kind, args), = step.items()
     if kind == "append":
-        return {"append": {"key": it[0], "value": str(it[1])}}
-    return {"get": {"key": it}}
+        return {"append": {"key": args[0], "value": str(args[1])}}
+    return {"get": {"key": args}}
 
-def elements(result):  # the store keeps a list as the text of one, and nothing for an empty one
+def elements(result):  # a list is stored as JSON text, and an empty one as null
     return json.loads(result["value"] or "[]") if "value" in result else None
 
-def carry_out(connection, op, it):
+def execute(connection, op, args):
     if op == "transaction":
-        body = {"compare": [], "success": [step(one) for one in it["then"]], "failure": []}
+        body = {"compare": [], "success": [step(one) for one in args["then"]], "failure": []}
         method, path = "POST", "/transaction"
     elif op == "append":
-        method, path, body = "POST", "/append/" + it["key"], {"value": str(it["value"])}
+        method, path, body = "POST", "/append/" + args["key"], {"value": str(args["value"])}
     elif op != "read-list":
         return {"failed": f"this driver does not know {op}"}
     else:
-        consistency = it.get("consistency", "linearizable")
-        method, path, body = "GET", f"/kv/{it['key']}?consistency={consistency}", None
+        consistency = args.get("consistency", "linearizable")
+        method, path, body = "GET", f"/kv/{args['key']}?consistency={consistency}", None
     connection.request(method, path, json.dumps(body))
     answer = json.loads(connection.getresponse().read())
     if "error" in answer:
@@ -31,12 +31,12 @@ def carry_out(connection, op, it):
         return {"ok": True, "done": True, "results": [elements(one) for one in answer["results"]]}
     return {"ok": True, "values": elements(answer)} if op == "read-list" else {"ok": True}
 
-def serve(node, seconds, requests):  # a thread for each address, whose client waits for its answer
+def serve(node, seconds, requests):  # one thread per address; each client has one request in flight
     connection = http.client.HTTPConnection(node, timeout=seconds)
     while request := requests.get():
         op = next(name for name in request if name not in ("id", "node", "timeout_ms"))
         try:
-            answer = carry_out(connection, op, request[op])
+            answer = execute(connection, op, request[op])
         except json.JSONDecodeError as error:
             answer = {"malformed": error.doc}
         except (OSError, http.client.HTTPException, ValueError) as error:

@@ -1,30 +1,30 @@
-"""A driver for registers: the built-in store, by its HTTP API. docs/drivers.md explains the lines."""
+"""A driver for registers: the built-in store, by its HTTP API. docs/drivers.md explains the protocol."""
 import http.client, json, queue, sys, threading
 
 output = threading.Lock()
 
-def carry_out(connection, op, it):
+def execute(connection, op, args):
     if op not in ("read", "write", "compare-and-set"):
         return {"failed": "unsupported"}
     method, path, body = {
         "read": ("GET", "/kv/", None),
-        "write": ("PUT", "/kv/", {"value": str(it.get("value"))}),
+        "write": ("PUT", "/kv/", {"value": str(args.get("value"))}),
         "compare-and-set": ("POST", "/compare-and-set/",
-                            {"expect": it.get("expect") and str(it["expect"]), "value": str(it.get("value"))}),
+                            {"expect": args.get("expect") and str(args["expect"]), "value": str(args.get("value"))}),
     }[op]
-    connection.request(method, path + it["key"], json.dumps(body))
+    connection.request(method, path + args["key"], json.dumps(body))
     answer = json.loads(connection.getresponse().read())
     if "error" in answer:
         return {"failed" if answer["definite"] else "unknown": answer["error"]}
     return {"ok": True, "done": answer.get("swapped", True),
             "value": answer.get("observed" if op == "compare-and-set" else "value")}
 
-def serve(node, seconds, requests):  # a thread for each address, whose client waits for its answer
+def serve(node, seconds, requests):  # one thread per address; each client has one request in flight
     connection = http.client.HTTPConnection(node, timeout=seconds)
     while request := requests.get():
         op = next(name for name in request if name not in ("id", "node", "timeout_ms"))
         try:
-            answer = carry_out(connection, op, request[op])
+            answer = execute(connection, op, request[op])
         except json.JSONDecodeError as error:
             answer = {"malformed": error.doc}
         except (OSError, http.client.HTTPException, ValueError) as error:

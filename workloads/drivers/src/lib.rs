@@ -1,8 +1,7 @@
-//! What all drivers have in common: they read operations and write answers, a JSON object a line, as
-//! docs/drivers.md explains.
+//! The common part of all drivers: the JSON lines protocol of docs/drivers.md.
 //!
-//! A driver implements [`Store`] and calls [`serve`]. Every address has a connection of its own, which
-//! carries out one operation after the other. Nothing is ever tried twice.
+//! A driver implements [`Store`] and calls [`serve`]. Each address has its own connection, which
+//! executes one operation at a time. Nothing is retried.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -16,7 +15,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
-/// What clients ask for.
+/// A request from splitbrain.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Operation {
@@ -40,7 +39,7 @@ pub enum Operation {
     Delete {
         key: String,
     },
-    /// The values of all keys with a prefix, in the order of the keys.
+    /// Reads the values of all keys with a prefix, in key order.
     List {
         prefix: String,
         #[serde(default)]
@@ -64,15 +63,15 @@ pub enum Operation {
         is_final: bool,
     },
     Transaction(Transaction),
-    /// What the node says about itself. The target's description names the parts of the answer.
+    /// Reads the node's status. The target description has pointers into the answer.
     Status {},
-    /// What must be made once before the first operation, such as a table.
+    /// Performs one-time setup before the first operation, such as creating a table.
     Prepare {},
 }
 
 impl Operation {
-    /// Whether this is one of the last reads of a run. They decide what was lost, so they need the newest value,
-    /// whatever the settings of the driver say.
+    /// Returns whether this is a final read. Final reads decide what was lost, so they need the
+    /// newest value regardless of the driver's settings.
     pub fn is_final(&self) -> bool {
         match self {
             Operation::Read { is_final, .. }
@@ -83,20 +82,20 @@ impl Operation {
     }
 }
 
-/// What a read promises.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Consistency {
     /// The newest value.
     #[default]
     Linearizable,
-    /// What the asked node itself has.
+    /// The node's local state.
     Local,
-    /// The same, if it is at most so many milliseconds old.
+    /// The local state, if it is at most this many milliseconds old.
     Bounded(u32),
 }
 
-/// Steps that are done together or not at all: `then` if all conditions hold, and else `otherwise`.
+/// An atomic transaction: runs `then` if all conditions hold, and `otherwise` if not.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Transaction {
     #[serde(default, rename = "if")]
@@ -118,18 +117,19 @@ pub enum Step {
     Append(String, i64),
 }
 
-/// Ends the program because its arguments are wrong.
+/// Prints the usage and exits with code 2.
 pub fn usage(expected: &str) -> ! {
     eprintln!("usage: {expected}");
     std::process::exit(2);
 }
 
-/// The password of the store: `{cluster.password}` of its description, if that uses one.
+/// Returns `{cluster.password}`, if the description uses it.
 pub fn password() -> Option<String> {
     std::env::var("SPLITBRAIN_PASSWORD").ok()
 }
 
-/// The result of a step in a transaction: what the same operation would have answered alone, without its name.
+/// Converts an operation's answer, such as `{"value": 3}`, to the bare result of a transaction
+/// step.
 pub fn result(answer: Json) -> Json {
     match answer {
         Json::Object(named) => named.into_values().next().unwrap_or_default(),
@@ -137,46 +137,46 @@ pub fn result(answer: Json) -> Json {
     }
 }
 
-/// The integer that a store returned as decimal text. Anything else is [`Trouble::Malformed`].
-pub fn integer(bytes: &[u8]) -> Result<i64, Trouble> {
+/// Parses a decimal integer. Anything else is [`OpError::Malformed`].
+pub fn integer(bytes: &[u8]) -> Result<i64, OpError> {
     let text = String::from_utf8_lossy(bytes);
-    text.parse().map_err(|_| Trouble::Malformed(text.into_owned()))
+    text.parse().map_err(|_| OpError::Malformed(text.into_owned()))
 }
 
-/// Why there is no answer.
+/// The reason why an operation has no result.
 #[derive(Debug)]
-pub enum Trouble {
-    /// The operation was certainly not done, and never will be.
+pub enum OpError {
+    /// The operation did not take effect, and never will.
     Failed(String),
-    /// The store answered with this text, which is not what the operation returns.
+    /// The store returned this text, which is not a valid result of the operation.
     Malformed(String),
-    /// Everything else. The connection is closed.
+    /// The outcome is unknown. The connection will be closed.
     Unknown(String),
 }
 
-/// `?` makes every error unknown. Only what a driver calls a failure is one.
-impl<E: Error> From<E> for Trouble {
-    fn from(error: E) -> Trouble {
-        Trouble::Unknown(error.to_string())
+/// `?` makes the outcome unknown. A driver must report definite failures explicitly.
+impl<E: Error> From<E> for OpError {
+    fn from(error: E) -> OpError {
+        OpError::Unknown(error.to_string())
     }
 }
 
-/// A protocol that a driver speaks.
+/// The client protocol of a store.
 pub trait Store: Send + Sync + 'static {
     /// A connection to one node.
     type Connection: Send;
 
-    /// Connects to an address. If this fails, no operation was sent, so it was certainly not done.
+    /// Connects to a node. An error counts as a definite failure, because nothing was sent.
     fn connect(&self, node: &str)
-    -> impl Future<Output = Result<Self::Connection, Trouble>> + Send;
+    -> impl Future<Output = Result<Self::Connection, OpError>> + Send;
 
-    /// Carries out an operation and says what docs/drivers.md wants to know, such as
-    /// `{"value": 3}`; `{}` if that is nothing.
-    fn carry_out(
+    /// Executes an operation and returns the result fields of docs/drivers.md, such as `{"value":
+    /// 3}` or `{}`.
+    fn execute(
         &self,
         connection: &mut Self::Connection,
         operation: Operation,
-    ) -> impl Future<Output = Result<Json, Trouble>> + Send;
+    ) -> impl Future<Output = Result<Json, OpError>> + Send;
 }
 
 #[derive(Deserialize)]
@@ -188,14 +188,14 @@ struct Request {
     operation: Operation,
 }
 
-/// Answers all requests on the standard input, until that ends.
+/// Serves requests from standard input until it closes.
 pub async fn serve(store: impl Store) {
     let store = Arc::new(store);
     let mut clients = HashMap::new();
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         let request: Request = serde_json::from_str(&line)
-            .unwrap_or_else(|error| panic!("cannot carry out {line}: {error}"));
+            .unwrap_or_else(|error| panic!("cannot parse {line}: {error}"));
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
         let client = clients.entry(request.node.clone()).or_insert_with(|| {
             let (client, requests) = mpsc::unbounded_channel();
@@ -214,46 +214,47 @@ async fn answer<S: Store>(
 ) {
     let mut connection = None;
     while let Some((id, operation, deadline)) = requests.recv().await {
-        let mut answer = match ask(&*store, &node, &mut connection, operation, deadline).await {
-            Ok(answer) => answer,
-            Err(Trouble::Failed(why)) => json!({ "failed": why }),
-            Err(Trouble::Malformed(said)) => json!({ "malformed": said }),
-            Err(Trouble::Unknown(why)) => {
-                // Its answer may still come, and would be taken for that of the next operation.
-                connection = None;
-                json!({ "unknown": why })
-            }
-        };
+        let mut answer =
+            match connect_and_execute(&*store, &node, &mut connection, operation, deadline).await {
+                Ok(answer) => answer,
+                Err(OpError::Failed(why)) => json!({ "failed": why }),
+                Err(OpError::Malformed(text)) => json!({ "malformed": text }),
+                Err(OpError::Unknown(why)) => {
+                    // A late answer would be mistaken for that of the next operation.
+                    connection = None;
+                    json!({ "unknown": why })
+                }
+            };
         answer["id"] = id.into();
         println!("{answer}");
     }
 }
 
-/// Carries out one operation, and connects before that if need be.
-async fn ask<S: Store>(
+/// Executes one operation, connecting first if necessary.
+async fn connect_and_execute<S: Store>(
     store: &S,
     node: &str,
     connection: &mut Option<S::Connection>,
     operation: Operation,
     deadline: Instant,
-) -> Result<Json, Trouble> {
+) -> Result<Json, OpError> {
     if connection.is_none() {
         let connected = timeout_at(deadline, store.connect(node)).await;
-        let late = |_| Err(Trouble::Failed("timeout".to_string()));
-        let connected = connected.unwrap_or_else(late).map_err(|trouble| {
-            let (Trouble::Failed(why) | Trouble::Unknown(why) | Trouble::Malformed(why)) = trouble;
-            Trouble::Failed(match operation {
+        let late = |_| Err(OpError::Failed("timeout".to_string()));
+        let connected = connected.unwrap_or_else(late).map_err(|error| {
+            let (OpError::Failed(why) | OpError::Unknown(why) | OpError::Malformed(why)) = error;
+            OpError::Failed(match operation {
                 // The user reads this when a cluster does not start.
                 Operation::Status {} | Operation::Prepare {} => format!("cannot connect: {why}"),
-                // The word that splitbrain has for this.
+                // The reason that splitbrain itself uses for this case.
                 _ => "not-sent".to_string(),
             })
         })?;
         *connection = Some(connected);
     }
     let connected = connection.as_mut().expect("it is connected");
-    let done = timeout_at(deadline, store.carry_out(connected, operation)).await;
-    let late = |_| Err(Trouble::Unknown("timeout".to_string()));
+    let done = timeout_at(deadline, store.execute(connected, operation)).await;
+    let late = |_| Err(OpError::Unknown("timeout".to_string()));
     let mut answer = done.unwrap_or_else(late)?;
     answer["ok"] = true.into();
     Ok(answer)

@@ -1,7 +1,7 @@
-//! Histories in Jepsen's EDN, of a right store under busy clients, for `scripts/bench/checker.sh`.
+//! Generates EDN histories of a correct store under busy clients, for `scripts/bench/checker.sh`.
 //!
-//! Every operation takes effect at one moment between its two events. Of those that write, some are
-//! never answered, and half of these never happen. One read may be altered, so that no order explains it.
+//! Every operation takes effect between its two events. Some writes are never answered, and half of
+//! those never take effect. One read can be altered to make the history invalid.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -12,18 +12,18 @@ use clap::{Args, ValueEnum};
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
-/// What is written.
+/// The parameters of a generated history.
 #[derive(Args, Clone, Copy, Debug)]
-pub(crate) struct Shape {
+pub(crate) struct Parameters {
     kind: Kind,
     #[arg(long)]
     ops: u64,
     #[arg(long, default_value_t = 10)]
     clients: u64,
-    /// Of a hundred operations that write, so many are never answered.
+    /// The percentage of writes that are never answered.
     #[arg(long, default_value_t = 0.0)]
     unanswered: f64,
-    /// Other seeds give other histories, whose keys have other names.
+    /// The random seed. It also changes the names of the keys.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Alter one read in the last tenth.
@@ -47,7 +47,7 @@ enum Kind {
     Counter,
 }
 
-/// After so many writes a key of transactions is given up for a new one.
+/// Writes after which a transaction key is replaced by a new one.
 const WRITES_OF_KEY: i64 = 32;
 /// How many keys transactions use at a time.
 const KEYS: usize = 10;
@@ -65,7 +65,7 @@ enum Ask {
 /// A step of a transaction: a key, and the value that is written there.
 type Step = (u64, Option<i64>);
 
-/// An operation that is open.
+/// An operation in progress.
 struct Open {
     process: u64,
     function: &'static str,
@@ -76,7 +76,7 @@ struct Open {
     is_answered: bool,
 }
 
-/// What the store holds.
+/// The state of the simulated store.
 #[derive(Default)]
 struct Store {
     value: Option<i64>,
@@ -86,7 +86,7 @@ struct Store {
 }
 
 struct Writer<W> {
-    shape: Shape,
+    parameters: Parameters,
     random: Xoshiro256PlusPlus,
     store: Store,
     /// The keys that transactions use, with the number of writes.
@@ -98,10 +98,10 @@ struct Writer<W> {
 }
 
 /// Writes a history.
-pub(crate) fn write(shape: Shape, out: impl Write) -> io::Result<()> {
+pub(crate) fn write(parameters: Parameters, out: impl Write) -> io::Result<()> {
     let mut writer = Writer {
-        shape,
-        random: Xoshiro256PlusPlus::seed_from_u64(shape.seed),
+        parameters,
+        random: Xoshiro256PlusPlus::seed_from_u64(parameters.seed),
         store: Store { balances: [10; ACCOUNTS], ..Store::default() },
         keys: (0..KEYS as u64).map(|key| (key, 0)).collect(),
         next: 0,
@@ -111,25 +111,25 @@ pub(crate) fn write(shape: Shape, out: impl Write) -> io::Result<()> {
     };
     // Times, clients, and whether the operation begins, takes effect or ends.
     let mut queue: BinaryHeap<Reverse<(u64, u64, u8)>> = BinaryHeap::new();
-    queue.extend((0..shape.clients).map(|client| Reverse((client * 997, client, 0))));
-    let mut processes: Vec<u64> = (0..shape.clients).collect();
-    let mut open: Vec<Option<Open>> = (0..shape.clients).map(|_| None).collect();
+    queue.extend((0..parameters.clients).map(|client| Reverse((client * 997, client, 0))));
+    let mut processes: Vec<u64> = (0..parameters.clients).collect();
+    let mut open: Vec<Option<Open>> = (0..parameters.clients).map(|_| None).collect();
     let mut begun = 0;
     while let Some(Reverse((time, client, phase))) = queue.pop() {
         let at = client as usize;
         match (phase, &mut open[at]) {
-            (0, _) if begun == shape.ops => continue,
+            (0, _) if begun == parameters.ops => continue,
             (0, slot) => {
                 begun += 1;
-                writer.is_due |= shape.altered && begun == shape.ops / 10 * 9;
+                writer.is_due |= parameters.altered && begun == parameters.ops / 10 * 9;
                 *slot = Some(writer.invoke(processes[at], time)?);
             }
             (1, Some(open)) => writer.effect(open),
             (_, slot) => {
                 let Some(done) = slot.take() else { continue };
                 writer.complete(&done, time)?;
-                // Its process may still be waiting.
-                processes[at] += if done.is_answered { 0 } else { shape.clients };
+                // The client continues as a new process, because the old one is still waiting.
+                processes[at] += if done.is_answered { 0 } else { parameters.clients };
             }
         }
         let pause = writer.random.random_range(1..if phase == 2 { 200_000 } else { 2_000_000 });
@@ -146,7 +146,7 @@ impl<W: Write> Writer<W> {
     fn invoke(&mut self, process: u64, time: u64) -> io::Result<Open> {
         let (is_read, is_write) = (self.below(2) == 0, self.below(2) == 0);
         let mut steps = Vec::new();
-        let (function, ask) = match self.shape.kind {
+        let (function, ask) = match self.parameters.kind {
             Kind::Append | Kind::Wr => {
                 for _ in 0..=self.below(4) {
                     let at = self.below(KEYS);
@@ -178,14 +178,15 @@ impl<W: Write> Writer<W> {
         };
         let writes_key = steps.iter().any(|(_, value): &Step| value.is_some());
         let writes = function != "read" && (steps.is_empty() || writes_key);
-        let is_answered = !writes || self.random.random::<f64>() * 100.0 >= self.shape.unanswered;
+        let is_answered =
+            !writes || self.random.random::<f64>() * 100.0 >= self.parameters.unanswered;
         let open = Open { process, function, ask, steps, answer: None, is_answered };
         let asked = self.asked(&open);
         self.event("invoke", &open, &asked, time)?;
         Ok(open)
     }
 
-    /// The value of an invocation.
+    /// Formats the value of an invocation.
     fn asked(&self, open: &Open) -> String {
         match open.ask {
             _ if open.function == "txn" => self.steps(&open.steps, |_, _| "nil".to_string()),
@@ -199,14 +200,14 @@ impl<W: Write> Writer<W> {
         }
     }
 
-    /// Steps with what each read saw.
+    /// Formats the steps of a transaction, with the result of each read.
     fn steps(&self, steps: &[Step], mut seen: impl FnMut(usize, u64) -> String) -> String {
-        let name = if self.shape.kind == Kind::Wr { "w" } else { "append" };
+        let name = if self.parameters.kind == Kind::Wr { "w" } else { "append" };
         let mut text = String::from("[");
         for (index, (key, value)) in steps.iter().enumerate() {
             let space = if index == 0 { "" } else { " " };
             // The names of keys are in another order for each seed.
-            let shown = key ^ (self.shape.seed & 0xff);
+            let shown = key ^ (self.parameters.seed & 0xff);
             let _ = match value {
                 Some(value) => write!(text, "{space}[:{name} {shown} {value}]"),
                 None => write!(text, "{space}[:r {shown} {}]", seen(index, *key)),
@@ -216,7 +217,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn effect(&mut self, open: &mut Open) {
-        // Half of what is never answered never happens.
+        // Half of the unanswered operations never take effect.
         if !open.is_answered && self.below(2) == 0 {
             return;
         }
@@ -226,7 +227,7 @@ impl<W: Write> Writer<W> {
         self.is_due &= !is_altered;
         let asked = self.asked(open);
         let store = &mut self.store;
-        let answer = match (self.shape.kind, open.ask) {
+        let answer = match (self.parameters.kind, open.ask) {
             (Kind::Append | Kind::Wr, _) => {
                 let mut seen = Vec::new();
                 for (key, value) in &open.steps {
@@ -234,14 +235,15 @@ impl<W: Write> Writer<W> {
                     list.extend(*value);
                     seen.push(list.clone());
                 }
-                // Long ago there was only the first value.
-                let mut reads = open.steps.iter().zip(&mut seen).filter(|(step, _)| step.1.is_none());
+                // Return only the first value, which is long out of date.
+                let mut reads =
+                    open.steps.iter().zip(&mut seen).filter(|(step, _)| step.1.is_none());
                 let old = reads.find(|(_, seen)| is_due && seen.len() as i64 > WRITES_OF_KEY / 2);
                 if let Some((_, seen)) = old {
                     seen.truncate(1);
                     self.is_due = false;
                 }
-                let is_list = self.shape.kind == Kind::Append;
+                let is_list = self.parameters.kind == Kind::Append;
                 self.steps(&open.steps, |index, _| match (&seen[index], seen[index].last()) {
                     (_, None) => "nil".to_string(),
                     (list, _) if is_list => format!("{list:?}").replace(',', ""),
@@ -251,12 +253,14 @@ impl<W: Write> Writer<W> {
             (Kind::Bank, Ask::Read) => {
                 let mut seen = store.balances;
                 seen[0] += i64::from(is_altered);
-                let balances = seen.iter().enumerate().map(|(at, it)| format!("{at} {it}"));
+                let balances =
+                    seen.iter().enumerate().map(|(at, balance)| format!("{at} {balance}"));
                 format!("{{{}}}", balances.collect::<Vec<_>>().join(", "))
             }
             (Kind::Counter, Ask::Read) if is_altered => (store.total / 2).to_string(),
             (Kind::Counter, Ask::Read) => store.total.to_string(),
-            // Long overwritten in the one, never written in the other.
+            // The altered value is long overwritten in a register, and was never written with
+            // `Cas`.
             (Kind::Register, Ask::Read) if is_altered => "1".to_string(),
             (_, Ask::Read) if is_altered => "7".to_string(),
             (_, Ask::Read) => store.value.map_or("nil".to_string(), |value| value.to_string()),

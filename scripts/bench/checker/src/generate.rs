@@ -1,9 +1,9 @@
-//! Histories of a right register under many busy clients.
+//! Generates in-memory histories of a correct register under many busy clients.
 //!
-//! Every operation takes effect at one moment between its invocation and its completion, so the
-//! history is linearizable. A client has one operation open and begins the next one soon after; half
-//! of all operations read, a tenth compare and set what their client read last, the rest write. Of
-//! those that write, some are never answered: half of them never happen, the others late or in time.
+//! Every operation takes effect between its invocation and its completion, so the history is
+//! linearizable. Half of the operations read, a tenth compare-and-set the value that their client
+//! read last, and the rest write. Some writes are never answered; half of those never take effect,
+//! and the others do so at any time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -18,19 +18,19 @@ use splitbrain_workloads::operation::{
     ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Value,
 };
 
-/// What is made.
+/// The parameters of a generated history.
 #[derive(Args, Clone, Copy, Debug)]
-pub(crate) struct Shape {
-    /// Operations.
+pub(crate) struct Parameters {
+    /// The number of operations.
     #[arg(long, default_value_t = 1_000_000)]
     pub(crate) ops: u32,
-    /// Clients that are always busy.
+    /// The number of concurrent clients.
     #[arg(long, default_value_t = 20)]
     pub(crate) clients: u32,
-    /// Of a hundred operations that write, so many are never answered.
+    /// The percentage of writes that are never answered.
     #[arg(long, default_value_t = 1.0)]
     pub(crate) indeterminate: f64,
-    /// Answer one read in the last tenth with the value before, long overwritten.
+    /// Make one read in the last tenth return a stale value.
     #[arg(long)]
     pub(crate) stale: bool,
 }
@@ -42,12 +42,12 @@ enum What {
     Return(u32),
 }
 
-/// Microseconds that an operation takes at least, and on average beyond that.
+/// The minimum latency of an operation, and the mean of its additional latency, in microseconds.
 const SHORTEST: f64 = 200.0;
 const BEYOND: f64 = 1000.0;
 
-/// Makes operations and gives each away once nothing more will become of it, in no certain order.
-pub(crate) fn generate(shape: Shape, mut give: impl FnMut(Operation)) {
+/// Generates operations, and passes each to `give` once it is final, in no particular order.
+pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(20_261_121);
     let mut unit = move || random.random::<f64>();
     let key = Key::new("r");
@@ -56,19 +56,19 @@ pub(crate) fn generate(shape: Shape, mut give: impl FnMut(Operation)) {
     let mut open: Vec<Option<Operation>> = Vec::new();
     let mut free: Vec<u32> = Vec::new();
     let (mut held, mut before, mut next_value) = (None, None, 0);
-    // What each client read last.
-    let mut last_read: Vec<Option<Value>> = vec![None; shape.clients as usize];
-    let (mut seq, mut started, mut client_count) = (0, 0, shape.clients);
+    // The value that each client read last.
+    let mut last_read: Vec<Option<Value>> = vec![None; parameters.clients as usize];
+    let (mut seq, mut started, mut client_count) = (0, 0, parameters.clients);
     // The client number of each busy client, which changes after an unanswered operation.
-    let mut number: Vec<u32> = (0..shape.clients).collect();
-    let mut is_stale_due = shape.stale;
-    for client in 0..shape.clients {
+    let mut number: Vec<u32> = (0..parameters.clients).collect();
+    let mut is_stale_due = parameters.stale;
+    for client in 0..parameters.clients {
         queue.push(Reverse(((unit() * 100.0) as u64, client, What::Invoke)));
     }
     while let Some(Reverse((time, client, what))) = queue.pop() {
         let stamp = Stamp { seq, at: Micros(time) };
         match what {
-            What::Invoke if started == shape.ops => {}
+            What::Invoke if started == parameters.ops => {}
             What::Invoke => {
                 seq += 1;
                 let draw = unit() * 100.0;
@@ -84,7 +84,7 @@ pub(crate) fn generate(shape: Shape, mut give: impl FnMut(Operation)) {
                 } else {
                     Op::Write { key: key.clone(), value: value() }
                 };
-                let is_unanswered = !op.is_read() && unit() * 100.0 < shape.indeterminate;
+                let is_unanswered = !op.is_read() && unit() * 100.0 < parameters.indeterminate;
                 let operation = Operation {
                     id: OperationId(started),
                     client: ClientId(number[client as usize]),
@@ -118,7 +118,7 @@ pub(crate) fn generate(shape: Shape, mut give: impl FnMut(Operation)) {
                     }
                 } else {
                     open[slot as usize] = Some(Operation {
-                        // Its answer comes with its effect.
+                        // The real outcome is set when it takes effect.
                         outcome: Outcome::Ok(Reply::Written),
                         ..operation
                     });
@@ -129,7 +129,10 @@ pub(crate) fn generate(shape: Shape, mut give: impl FnMut(Operation)) {
             What::Effect(slot) => {
                 let Some(operation) = &mut open[slot as usize] else { continue };
                 let mut seen = held;
-                if is_stale_due && operation.op.is_read() && operation.id.0 > shape.ops / 10 * 9 {
+                if is_stale_due
+                    && operation.op.is_read()
+                    && operation.id.0 > parameters.ops / 10 * 9
+                {
                     is_stale_due = false;
                     seen = before.take();
                 }
@@ -172,10 +175,10 @@ pub(crate) fn generate(shape: Shape, mut give: impl FnMut(Operation)) {
     }
 }
 
-/// A whole history, by order of invocation.
-pub(crate) fn history(shape: Shape) -> History {
-    let mut operations = Vec::with_capacity(shape.ops as usize);
-    generate(shape, |operation| operations.push(operation));
+/// Returns a whole history, in invocation order.
+pub(crate) fn history(parameters: Parameters) -> History {
+    let mut operations = Vec::with_capacity(parameters.ops as usize);
+    generate(parameters, |operation| operations.push(operation));
     operations.sort_by_key(|operation| operation.id);
     let header = Header::new("register", 0);
     let operations = Operations::new(operations).expect("a generated history is in order");

@@ -1,5 +1,5 @@
-//! How fast the judge is. Each command prints one line of numbers; `scripts/bench/checker.sh` runs
-//! them all and holds them against the bars.
+//! Benchmarks of the checkers. Each command prints one line of numbers, which
+//! `scripts/bench/checker.sh` compares with its limits.
 
 mod events;
 mod generate;
@@ -17,46 +17,46 @@ use clap::Parser;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::{TimeVal, TimeValLike};
 use serde::Deserialize;
-use splitbrain_workloads::judge::{Options, Subject, judge};
 use splitbrain_workloads::checker::linearizable::{self, Screen};
 use splitbrain_workloads::history::{Micros, jsonl};
+use splitbrain_workloads::import::ParsedHistory;
 use splitbrain_workloads::import::{self, ReadOptions};
+use splitbrain_workloads::judge::{Options, Subject, judge};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Reason, Reply};
-use splitbrain_workloads::import::{ParsedHistory};
 use splitbrain_workloads::verdict::Verdict;
 
-use generate::Shape;
+use generate::Parameters;
 
 #[derive(Parser)]
 enum Command {
-    /// Judges a history in memory: rounds, best millions of operations a second of its core (and not
-    /// of the clock, which counts what other programs take), verdict.
+    /// Checks a history in memory. Prints rounds, the best rate in millions of operations per CPU
+    /// second, and the verdict.
     Memory {
         #[command(flatten)]
-        shape: Shape,
+        parameters: Parameters,
         #[arg(long, default_value_t = 3)]
         rounds: u32,
     },
-    /// Judges operations while they are made, keeping none: seconds with and without judging, peak
-    /// megabytes, verdict.
+    /// Checks operations as they are generated, without storing them. Prints seconds with and
+    /// without checking, peak megabytes, and the verdict.
     Stream {
         #[command(flatten)]
-        shape: Shape,
+        parameters: Parameters,
     },
-    /// From a file of JSON lines to the verdict, and a bare typed parse of it: milliseconds of each,
-    /// and their ratio, best of the rounds.
+    /// Checks a JSON lines file. Prints the best milliseconds for that and for a bare typed parse,
+    /// and their ratio.
     File {
         #[command(flatten)]
-        shape: Shape,
+        parameters: Parameters,
         #[arg(long)]
         path: PathBuf,
         #[arg(long, default_value_t = 5)]
         rounds: u32,
     },
-    /// The same history judged by a port of Porcupine: milliseconds of ours and of it, its verdict.
+    /// Compares with a port of Porcupine. Prints our milliseconds, the port's, and its verdict.
     Porcupine {
         #[command(flatten)]
-        shape: Shape,
+        parameters: Parameters,
         /// Seconds after which it is stopped.
         #[arg(long, default_value_t = 20)]
         limit: u64,
@@ -64,38 +64,40 @@ enum Command {
     /// Writes a history in Jepsen's EDN.
     Events {
         #[command(flatten)]
-        shape: events::Shape,
+        parameters: events::Parameters,
         #[arg(long)]
         path: PathBuf,
     },
-    /// Runs a program, whose output is dropped: seconds that it was on a core, peak megabytes, exit code.
+    /// Runs a program and discards its output. Prints CPU seconds, peak megabytes and the exit
+    /// code.
     Measure {
         #[arg(trailing_var_arg = true, required = true)]
         command: Vec<String>,
     },
-    /// A file of registers judged by a port of Porcupine: seconds with the reading, its verdict.
+    /// Checks a file of register operations with a port of Porcupine. Prints seconds, including
+    /// parsing, and the verdict.
     PorcupineFile {
         path: PathBuf,
         /// Seconds after which it is stopped.
         #[arg(long, default_value_t = 20)]
         limit: u64,
     },
-    /// Recorded histories: how many, milliseconds of judging in all, and the longest. Each is judged three
-    /// times, and the best counts.
+    /// Checks recorded histories, best of three each. Prints their number, and the total and
+    /// longest milliseconds.
     Corpus {
-        /// Files or folders of files.
+        /// Files or directories of files.
         paths: Vec<PathBuf>,
     },
 }
 
 fn main() -> anyhow::Result<()> {
     match Command::parse() {
-        Command::Memory { shape, rounds } => memory(shape, rounds),
-        Command::Stream { shape } => stream(shape),
-        Command::File { shape, path, rounds } => file(shape, &path, rounds),
-        Command::Porcupine { shape, limit } => against_porcupine(shape, limit),
-        Command::Events { shape, path } => {
-            Ok(events::write(shape, BufWriter::new(File::create(path)?))?)
+        Command::Memory { parameters, rounds } => memory(parameters, rounds),
+        Command::Stream { parameters } => stream(parameters),
+        Command::File { parameters, path, rounds } => file(parameters, &path, rounds),
+        Command::Porcupine { parameters, limit } => against_porcupine(parameters, limit),
+        Command::Events { parameters, path } => {
+            Ok(events::write(parameters, BufWriter::new(File::create(path)?))?)
         }
         Command::Measure { command } => measure(&command),
         Command::PorcupineFile { path, limit } => file_by_porcupine(&path, limit),
@@ -103,8 +105,8 @@ fn main() -> anyhow::Result<()> {
     }
 }
 
-fn memory(shape: Shape, rounds: u32) -> anyhow::Result<()> {
-    let history = generate::history(shape);
+fn memory(parameters: Parameters, rounds: u32) -> anyhow::Result<()> {
+    let history = generate::history(parameters);
     let mut best = Duration::MAX;
     let mut verdict = Verdict::Unknown;
     for _ in 0..rounds {
@@ -112,20 +114,20 @@ fn memory(shape: Shape, rounds: u32) -> anyhow::Result<()> {
         verdict = linearizable::check_registers(black_box(&history)).verdict;
         best = best.min(on_core()? - began);
     }
-    let rate = f64::from(shape.ops) / best.as_secs_f64() / 1e6;
+    let rate = f64::from(parameters.ops) / best.as_secs_f64() / 1e6;
     println!("{rounds} {rate:.1} {verdict}");
     Ok(())
 }
 
-fn stream(shape: Shape) -> anyhow::Result<()> {
+fn stream(parameters: Parameters) -> anyhow::Result<()> {
     let began = Instant::now();
-    generate::generate(shape, |operation| {
+    generate::generate(parameters, |operation| {
         black_box(operation);
     });
     let alone = began.elapsed();
     let began = Instant::now();
     let mut screen = Screen::default();
-    generate::generate(shape, |operation| screen.take(&operation));
+    generate::generate(parameters, |operation| screen.take(&operation));
     let is_right = screen.finish().all(|(_, is_right)| is_right);
     let judged = began.elapsed();
     let verdict = if is_right { "pass" } else { "not proven" };
@@ -133,14 +135,14 @@ fn stream(shape: Shape) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// How long this thread has run on a core, in the kernel as well.
+/// Returns the user and system CPU time of this thread.
 fn on_core() -> anyhow::Result<Duration> {
     let text = fs::read_to_string("/proc/thread-self/schedstat")?;
     let first = text.split_whitespace().next().context("an empty schedstat")?;
     Ok(Duration::from_nanos(first.parse()?))
 }
 
-/// The most memory that this process held at once.
+/// Returns the peak resident memory of this process.
 fn peak_mb() -> anyhow::Result<u64> {
     let status = fs::read_to_string("/proc/self/status")?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -148,7 +150,7 @@ fn peak_mb() -> anyhow::Result<u64> {
     Ok(kilobytes.trim().parse::<u64>()? / 1024)
 }
 
-/// A line of a history with the fields of all kinds, as the reader has it.
+/// A history line with the fields of all operation kinds, as the real reader parses it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 #[expect(dead_code, reason = "parsed, and nothing else")]
@@ -166,8 +168,8 @@ struct Line {
     end: Option<serde_json::Value>,
 }
 
-fn file(shape: Shape, path: &Path, rounds: u32) -> anyhow::Result<()> {
-    jsonl::write(&generate::history(shape), BufWriter::new(File::create(path)?))?;
+fn file(parameters: Parameters, path: &Path, rounds: u32) -> anyhow::Result<()> {
+    jsonl::write(&generate::history(parameters), BufWriter::new(File::create(path)?))?;
     let (mut parse, mut judge) = (Duration::MAX, Duration::MAX);
     for _ in 0..rounds {
         let began = Instant::now();
@@ -186,7 +188,9 @@ fn file(shape: Shape, path: &Path, rounds: u32) -> anyhow::Result<()> {
         let began = Instant::now();
         let mut input = BufReader::with_capacity(1 << 16, File::open(path)?);
         let recording = import::read(&mut input, &ReadOptions::default())?.history;
-        let ParsedHistory::Operations(history) = &recording else { bail!("no history of registers") };
+        let ParsedHistory::Operations(history) = &recording else {
+            bail!("no history of registers")
+        };
         let verdict = linearizable::check_registers(history).verdict;
         judge = judge.min(began.elapsed());
         anyhow::ensure!(verdict == Verdict::Pass, "judged {verdict}");
@@ -197,8 +201,8 @@ fn file(shape: Shape, path: &Path, rounds: u32) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn against_porcupine(shape: Shape, limit: u64) -> anyhow::Result<()> {
-    let history = generate::history(shape);
+fn against_porcupine(parameters: Parameters, limit: u64) -> anyhow::Result<()> {
+    let history = generate::history(parameters);
     let began = Instant::now();
     black_box(linearizable::check_registers(&history).verdict);
     let ours = began.elapsed().as_secs_f64() * 1e3;
@@ -213,7 +217,7 @@ fn measure(command: &[String]) -> anyhow::Result<()> {
     let mut program = std::process::Command::new(&command[0]);
     let program = program.args(&command[1..]).stdout(Stdio::null()).stderr(Stdio::null());
     let status = program.status().with_context(|| command[0].clone())?;
-    // Of all children that have ended, which is this one.
+    // This covers all exited children, and there is only one.
     let used = getrusage(UsageWho::RUSAGE_CHILDREN)?;
     let seconds = |time: TimeVal| time.num_microseconds() as f64 / 1e6;
     let on_core = seconds(used.user_time()) + seconds(used.system_time());
@@ -249,7 +253,8 @@ fn corpus(paths: &[PathBuf]) -> anyhow::Result<()> {
     for path in &files {
         let mut input = BufReader::new(File::open(path)?);
         let recording = import::read(&mut input, &ReadOptions::default())
-            .with_context(|| format!("{}", path.display()))?.history;
+            .with_context(|| format!("{}", path.display()))?
+            .history;
         let rounds = (0..3).map(|_| {
             let began = Instant::now();
             black_box(judge(Subject::Imported(&recording, None), Options::default()));

@@ -42,7 +42,8 @@ impl Model for Register {
     }
 }
 
-/// Judges with a limit of time. Unanswered operations return at the end of time, as its authors say.
+/// Checks a history within a time limit. As Porcupine's authors recommend, unanswered operations
+/// complete at the end of time.
 pub(crate) fn judge(history: &History, limit: Duration) -> &'static str {
     let operations: Vec<Operation<Register>> = history
         .operations

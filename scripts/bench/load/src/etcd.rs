@@ -62,7 +62,7 @@ impl Connection {
     }
 }
 
-/// A field of bytes: its key, its length as a varint, the bytes.
+/// Encodes a length-delimited protobuf field.
 fn field(message: &mut BytesMut, number: u8, text: &str) {
     message.put_u8(number << 3 | 2);
     let mut length = text.len();

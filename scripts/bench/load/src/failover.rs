@@ -1,10 +1,8 @@
-//! One failover: strikes the leader and measures how long it takes until a write is acknowledged
-//! again, by clients that try the survivors.
+//! One failover trial: signals the leader and measures the time until the next acknowledged write.
 //!
-//! Each survivor has a client that sends one write after the other and waits a little after a
-//! refusal. The clock starts before the signal is sent. No client asks anything before the kernel
-//! shows the victim stopped or dead, so that no answer can be one that the victim had given. The
-//! first acknowledgement of any client ends the trial. Started by `scripts/bench/failover.sh`.
+//! Each survivor has a client that writes in a loop. The clock starts before the signal is sent.
+//! Clients begin only when the kernel shows the victim stopped or dead, so that no answer can come
+//! from the victim. The first acknowledgement ends the trial. The output is:
 //!
 //! ```text
 //! milliseconds, load of other programs in percent of the machine
@@ -24,17 +22,17 @@ use tokio::time::{sleep, timeout};
 use crate::http1::Connection;
 use crate::{foreign, store};
 
-/// After a refusal.
+/// The pause after a rejected write.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// A survivor that does not answer waits for the victim's answer to a write it passed on. A client
-/// gives up and asks again sooner than any target that is measured.
+/// The client timeout. A survivor may be waiting for the victim to answer a forwarded write, so
+/// clients retry sooner than any failover target.
 const PATIENCE: Duration = Duration::from_millis(50);
 
-/// Without an acknowledgement for so long there was no failover.
+/// The time after which the failover counts as failed.
 const AT_MOST: Duration = Duration::from_secs(30);
 
-/// How long the machine is watched before the signal; a failover alone is too short to tell.
+/// How long background load is measured before the signal. A failover alone is too short for that.
 const WATCH: Duration = Duration::from_millis(700);
 
 #[derive(Args)]
@@ -42,13 +40,13 @@ pub struct Trial {
     /// The process of the leader
     #[arg(long)]
     victim: u32,
-    /// How it is struck
+    /// The signal to send
     #[arg(long)]
     signal: Strike,
     /// The client address of a survivor; once for each
     #[arg(long = "survivor", required = true)]
     survivors: Vec<SocketAddr>,
-    /// The process of a survivor, whose load is not that of others; once for each
+    /// The PID of a survivor, whose CPU time is not background load; once for each
     #[arg(long = "pid")]
     pids: Vec<u32>,
 }
@@ -57,14 +55,11 @@ pub struct Trial {
 enum Strike {
     /// SIGKILL: the kernel closes its connections.
     Kill,
-    /// SIGSTOP: nothing tells the others.
+    /// SIGSTOP: the other nodes can detect it only by a timeout.
     Stop,
 }
 
-/// Runs one trial and prints its line.
-///
-/// # Errors
-/// When the victim cannot be struck, or nothing is acknowledged within half a minute.
+/// Runs one trial and prints its result.
 pub async fn run(trial: Trial) -> Result<()> {
     let Trial { victim, signal, survivors, mut pids } = trial;
     pids.push(std::process::id());
@@ -77,7 +72,7 @@ pub async fn run(trial: Trial) -> Result<()> {
             .context("expected a healthy cluster")?;
         connections.push((*address, connection));
     }
-    // A victim that has died is no longer in the kernel's table, so there are two spans to watch.
+    // A killed victim disappears from /proc, so the load is measured in two intervals.
     let watched_from = foreign::sample(&with_victim)?;
     sleep(WATCH).await;
     let calm = foreign::sample(&with_victim)?.load_since(watched_from);
@@ -102,7 +97,7 @@ pub async fn run(trial: Trial) -> Result<()> {
     Ok(())
 }
 
-/// Sends the signal and waits until the kernel shows that it took hold.
+/// Sends the signal and waits until the kernel shows its effect.
 fn strike(victim: u32, strike: Strike) -> Result<()> {
     let (signal, states) = match strike {
         Strike::Kill => (Signal::SIGKILL, "ZX"),
@@ -122,7 +117,7 @@ fn strike(victim: u32, strike: Strike) -> Result<()> {
     }
 }
 
-/// The state of a process, as proc_pid_stat(5) names it; `None` if there is none.
+/// Returns the state letter of proc_pid_stat(5); `None` if the process does not exist.
 fn state(pid: u32) -> Option<char> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.rsplit_once(')')?.1.trim_start().chars().next()
@@ -142,7 +137,7 @@ async fn write_until_acknowledged(address: SocketAddr, connection: Connection) {
         if let Ok(Ok(())) = timeout(PATIENCE, attempt).await {
             return;
         }
-        // The connection is given up with the attempt: its answer may still come.
+        // Drop the connection too, because a late answer may still arrive.
         sleep(PAUSE).await;
     }
 }

@@ -1,4 +1,5 @@
-//! What other programs take of the machine meanwhile, from `/proc`: a busy machine measures itself.
+//! Measures the CPU load of other programs, from `/proc`, so that disturbed measurements can be
+//! discarded.
 
 use std::fs;
 
@@ -7,15 +8,15 @@ use anyhow::{Context, Result};
 /// Clock ticks since the machine started.
 #[derive(Clone, Copy)]
 pub struct Sample {
-    /// Of all processors, idle or not.
+    /// All ticks of all cores, including idle ones.
     total: u64,
-    /// Of them spent on something.
+    /// The ticks that were not idle.
     busy: u64,
-    /// Of them spent on the measurement.
+    /// The ticks used by the processes of the benchmark.
     ours: u64,
 }
 
-/// Looks at the machine and at some processes.
+/// Samples the CPU time of the machine and of the given processes.
 pub fn sample(pids: &[u32]) -> Result<Sample> {
     let stat = fs::read_to_string("/proc/stat").context("cannot read /proc/stat")?;
     let first = stat.lines().next().unwrap_or_default();
@@ -29,7 +30,7 @@ pub fn sample(pids: &[u32]) -> Result<Sample> {
     Ok(Sample { total, busy, ours })
 }
 
-/// User and system time of a process; `None` if it has ended.
+/// Returns the user and system time of a process; `None` if it has exited.
 fn process(pid: u32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The name may hold spaces; it ends with the last parenthesis.
@@ -38,12 +39,12 @@ fn process(pid: u32) -> Option<u64> {
 }
 
 impl Sample {
-    /// The load of other programs since an earlier sample, in percent of all processors.
+    /// Returns the load of other programs since an earlier sample, in percent of all cores.
     pub fn since(self, before: Sample) -> f64 {
         self.load_since(before).percent()
     }
 
-    /// The same as a part of the time in between, to be added up.
+    /// Returns that load in a form that can be summed over intervals.
     pub fn load_since(self, before: Sample) -> Load {
         let busy = self.busy - before.busy;
         let others = busy.saturating_sub(self.ours.saturating_sub(before.ours));
@@ -54,14 +55,14 @@ impl Sample {
 /// The load of other programs over some time. Interrupts count as theirs, although some are ours.
 #[derive(Clone, Copy)]
 pub struct Load {
-    /// Clock ticks that they took.
+    /// The clock ticks that other programs used.
     others: u64,
-    /// Of so many.
+    /// All clock ticks of the interval.
     total: u64,
 }
 
 impl Load {
-    /// In percent of all processors.
+    /// Returns the load in percent of all cores.
     pub fn percent(self) -> f64 {
         100.0 * self.others as f64 / self.total.max(1) as f64
     }

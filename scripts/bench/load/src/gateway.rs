@@ -1,5 +1,5 @@
-//! etcd's JSON gateway: HTTP/JSON with keys and values in base64. It translates to gRPC inside the
-//! server, so it is slower than `etcd.rs`; it is here because it is what the store's API is like.
+//! A client of etcd's JSON gateway. The gateway is slower than gRPC, but resembles the built-in
+//! store's API.
 
 use anyhow::Result;
 use base64::Engine;

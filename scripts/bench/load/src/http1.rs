@@ -1,4 +1,4 @@
-//! The least of HTTP/1.1 that a client of one kept-alive connection needs, so that it costs little.
+//! A minimal, cheap HTTP/1.1 client for one keep-alive connection.
 
 use std::net::SocketAddr;
 
@@ -19,7 +19,7 @@ impl Connection {
         Ok(Connection { stream, buffer: Vec::new() })
     }
 
-    /// Sends a request and waits for the whole of an answer that says 200.
+    /// Sends a request and waits for a complete response with status 200.
     pub async fn ask(&mut self, request: &str) -> Result<()> {
         self.stream.write_all(request.as_bytes()).await?;
         self.buffer.clear();
@@ -40,7 +40,7 @@ impl Connection {
     }
 }
 
-/// Where the answer ends, once its head is there.
+/// Returns the length of the response, once its header has arrived.
 fn answer_end(bytes: &[u8]) -> Result<Option<usize>> {
     const NAME: &str = "content-length: ";
     let Some(head) = bytes.windows(4).position(|four| four == b"\r\n\r\n") else { return Ok(None) };

@@ -1,9 +1,8 @@
-//! Drives one node, or several, with many clients for a while and prints one line of numbers
-//! (`load`), or strikes a leader and waits for the next acknowledged write ([`failover`]).
+//! The load generator of the benchmarks. `load` measures throughput and latency, and [`failover`]
+//! measures one failover.
 //!
-//! Every client has a connection of its own and sends its next request when the last one was
-//! answered. An answer that is not a success ends the run: errors are not throughput. It is started
-//! by `scripts/bench/store.sh`, once for every cell of its table, and by `footprint.sh`.
+//! Each client has its own connection and one request in flight. Any error ends the run, so that
+//! errors are not counted as throughput. `load` prints:
 //!
 //! ```text
 //! requests per second, p50 ms, p99 ms, load of other programs in percent of the machine
@@ -35,33 +34,33 @@ const VALUE_BYTES: usize = 256;
 /// Measurements for the benchmarks in `scripts/`.
 #[derive(Parser)]
 enum Mode {
-    /// Many clients of one node, for a while.
+    /// Runs many clients for a fixed time.
     Load(Arguments),
-    /// The leader is struck, once.
+    /// Runs one failover trial.
     Failover(failover::Trial),
 }
 
 #[derive(Args)]
 struct Arguments {
-    /// Whom to ask, and in which language
+    /// The store and its protocol
     #[arg(long)]
     target: Target,
     /// The client address of the leader; with more, clients are spread over all of them in turn
     #[arg(long = "address", required = true)]
     addresses: Vec<SocketAddr>,
-    /// What to ask for
+    /// The operation to send
     #[arg(long)]
     operation: Operation,
     /// How many clients, each with a connection
     #[arg(long)]
     clients: u64,
-    /// Write every key in turn, so many writes in all, instead of for a time; prints nothing
+    /// Perform this many writes, cycling through the keys, instead of measuring; prints nothing
     #[arg(long, conflicts_with_all = ["warm", "seconds"])]
     count: Option<u64>,
-    /// Seconds before anything is counted
+    /// Seconds of warm-up
     #[arg(long, default_value_t = 1.0)]
     warm: f64,
-    /// Seconds that are counted
+    /// Seconds of measurement
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
     /// Processes that belong to the measurement, besides this one
@@ -79,14 +78,14 @@ enum Target {
     EtcdJson,
 }
 
-/// What a client asks for.
+/// The operation that clients send.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Operation {
     /// A write of 256 bytes to one of 10 000 keys.
     Put,
     /// A linearizable read of one of them.
     Get,
-    /// A read of what the asked node itself holds; of the store only.
+    /// A read of the node's local state; for the built-in store only.
     GetLocal,
 }
 
@@ -189,7 +188,7 @@ async fn run(arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Writes all keys in turn until there were so many writes.
+/// Performs the given number of writes, cycling through the keys.
 async fn fill(
     target: Target,
     address: SocketAddr,

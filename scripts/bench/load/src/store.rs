@@ -1,4 +1,4 @@
-//! The store's HTTP/JSON.
+//! The requests of the built-in store's HTTP API.
 
 use anyhow::Result;
 

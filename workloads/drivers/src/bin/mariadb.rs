@@ -1,18 +1,18 @@
-//! A driver for MariaDB. workloads/stores/mariadb/target.yaml makes the tables `pairs`, `lists` and `promotions`.
-//! Transactions have the isolation level of the server.
+//! A driver for MariaDB. The store's SQL files create the tables `pairs`, `lists` and `promotions`.
+//! Transactions use the server's isolation level.
 
 use mysql_async::prelude::{FromRow, Queryable, StatementLike};
 use mysql_async::{Conn, Error, OptsBuilder, Params, TxOpts, params};
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{
-    Consistency, Operation, Step, Store, Transaction, Trouble, result, serve, usage,
+    Consistency, OpError, Operation, Step, Store, Transaction, result, serve, usage,
 };
 
-/// The server says these before it changes anything, or after it has taken everything back: too many
-/// connections, duplicate key, record changed, deadlock, read-only.
-const REFUSALS: [u16; 5] = [1040, 1062, 1020, 1213, 1290];
+/// Errors that the server returns before any change, or after a rollback: too many connections,
+/// duplicate key, record changed, deadlock, read-only.
+const DEFINITE_ERRORS: [u16; 5] = [1040, 1062, 1020, 1213, 1290];
 
-/// One row for each pair, or one without a value.
+/// Returns one row per key, or a single row without a value.
 const LIST: &str = "SELECT @@read_only, value FROM (SELECT 1) AS one
     LEFT JOIN pairs ON LEFT(name, CHAR_LENGTH(:name)) = :name ORDER BY name";
 
@@ -33,18 +33,18 @@ const DELETE: &str = "DELETE FROM pairs WHERE name = :name";
 
 const HOLD: &str = "SELECT value FROM pairs WHERE name = :name FOR UPDATE";
 
-/// Every promotion adds a row, which is replicated like all others.
+/// Every promotion adds a replicated row to `promotions`, which serves as the epoch.
 const STATUS: &str = "SELECT @@read_only, (SELECT MAX(number) FROM promotions), @@gtid_current_pos";
 
 struct MariaDb {
-    /// What stands behind the reads of a transaction: nothing, or `FOR UPDATE`.
+    /// The suffix of reads in a transaction: empty, or `FOR UPDATE`.
     locks: &'static str,
 }
 
 impl Store for MariaDb {
     type Connection = Conn;
 
-    async fn connect(&self, node: &str) -> Result<Conn, Trouble> {
+    async fn connect(&self, node: &str) -> Result<Conn, OpError> {
         let (host, port) = node.split_once(':').expect("an address has a port");
         let options = OptsBuilder::default()
             .ip_or_hostname(host)
@@ -56,9 +56,9 @@ impl Store for MariaDb {
         Ok(Conn::new(options).await?)
     }
 
-    async fn carry_out(&self, server: &mut Conn, operation: Operation) -> Result<Json, Trouble> {
+    async fn execute(&self, server: &mut Conn, operation: Operation) -> Result<Json, OpError> {
         if operation.is_final() {
-            // A server of Galera may be behind. Others need not know this variable.
+            // A Galera node may lag. Other servers may not have this variable.
             server.query_drop("SET wsrep_sync_wait = 1").await.ok();
         }
         Ok(match operation {
@@ -79,14 +79,15 @@ impl Store for MariaDb {
             Operation::Delete { key } => self.step(server, Step::Delete(key)).await?,
             Operation::Increment { key, by } => self.step(server, Step::Increment(key, by)).await?,
             Operation::CompareAndSet { key, expect, value } => {
-                let mut all = server.start_transaction(TxOpts::default()).await.map_err(trouble)?;
-                let held = all.exec_first(HOLD, params! { "name" => &key }).await;
-                let held: Option<i64> = held.map_err(trouble)?;
-                if held == expect {
-                    change(&mut all, WRITE, params! { "name" => key, "value" => value }).await?;
+                let mut txn =
+                    server.start_transaction(TxOpts::default()).await.map_err(classify)?;
+                let current = txn.exec_first(HOLD, params! { "name" => &key }).await;
+                let current: Option<i64> = current.map_err(classify)?;
+                if current == expect {
+                    change(&mut txn, WRITE, params! { "name" => key, "value" => value }).await?;
                 }
-                all.commit().await.map_err(trouble)?;
-                json!({ "done": held == expect, "value": held })
+                txn.commit().await.map_err(classify)?;
+                json!({ "done": current == expect, "value": current })
             }
             Operation::Transaction(transaction) => self.transact(server, transaction).await?,
             Operation::Status {} => status(server).await?,
@@ -96,38 +97,38 @@ impl Store for MariaDb {
 }
 
 impl MariaDb {
-    async fn transact(&self, server: &mut Conn, asked: Transaction) -> Result<Json, Trouble> {
-        let mut all = server.start_transaction(TxOpts::default()).await.map_err(trouble)?;
+    async fn transact(&self, server: &mut Conn, request: Transaction) -> Result<Json, OpError> {
+        let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
         // Another node may have newer values.
-        let read_only: Option<bool> = all.query_first("SELECT @@read_only").await?;
+        let read_only: Option<bool> = txn.query_first("SELECT @@read_only").await?;
         if read_only == Some(true) {
-            return Err(Trouble::Failed("this node is read-only".to_string()));
+            return Err(OpError::Failed("this node is read-only".to_string()));
         }
         let mut done = true;
-        for (key, expected) in asked.conditions {
-            done &= self.step(&mut all, Step::Read(key)).await? == json!({ "value": expected });
+        for (key, expected) in request.conditions {
+            done &= self.step(&mut txn, Step::Read(key)).await? == json!({ "value": expected });
         }
         let mut results = Vec::new();
-        for one in if done { asked.then } else { asked.otherwise } {
-            results.push(result(self.step(&mut all, one).await?));
+        for one in if done { request.then } else { request.otherwise } {
+            results.push(result(self.step(&mut txn, one).await?));
         }
-        all.commit().await.map_err(trouble)?;
+        txn.commit().await.map_err(classify)?;
         Ok(json!({ "done": done, "results": results }))
     }
 
-    async fn step(&self, server: &mut impl Queryable, step: Step) -> Result<Json, Trouble> {
+    async fn step(&self, server: &mut impl Queryable, step: Step) -> Result<Json, OpError> {
         let locks = self.locks;
         match step {
             Step::Read(key) => {
                 let statement = format!("SELECT value FROM pairs WHERE name = :name {locks}");
                 let value = server.exec_first(statement, params! { "name" => key }).await;
-                let value: Option<i64> = value.map_err(trouble)?;
+                let value: Option<i64> = value.map_err(classify)?;
                 Ok(json!({ "value": value }))
             }
             Step::ReadList(key) => {
                 let statement = format!("SELECT items FROM lists WHERE name = :name {locks}");
                 let items = server.exec_first(statement, params! { "name" => key }).await;
-                list(items.map_err(trouble)?)
+                list(items.map_err(classify)?)
             }
             Step::Write(key, value) => {
                 change(server, WRITE, params! { "name" => key, "value" => value }).await
@@ -138,15 +139,15 @@ impl MariaDb {
             Step::Delete(key) => change(server, DELETE, params! { "name" => key }).await,
             Step::Increment(key, by) => {
                 let sum = server.exec_first(INCREMENT, params! { "name" => key, "value" => by });
-                let sum: Option<i64> = sum.await.map_err(trouble)?;
+                let sum: Option<i64> = sum.await.map_err(classify)?;
                 Ok(json!({ "value": sum }))
             }
         }
     }
 }
 
-/// A list as its table has it: numbers with commas.
-fn list(items: Option<String>) -> Result<Json, Trouble> {
+/// Parses a list, which is stored as comma-separated numbers.
+fn list(items: Option<String>) -> Result<Json, OpError> {
     Ok(serde_json::from_str(&format!("{{\"values\":[{}]}}", items.unwrap_or_default()))?)
 }
 
@@ -154,37 +155,37 @@ async fn change(
     server: &mut impl Queryable,
     statement: impl StatementLike + '_,
     parameters: Params,
-) -> Result<Json, Trouble> {
-    server.exec_drop(statement, parameters).await.map_err(trouble)?;
+) -> Result<Json, OpError> {
+    server.exec_drop(statement, parameters).await.map_err(classify)?;
     Ok(json!({}))
 }
 
-/// Reads the second column of all rows. Only a primary, which is not read-only, has the newest values.
+/// Returns the second column of all rows. A linearizable read fails on a read-only server.
 async fn read<T>(
     server: &mut Conn,
     statement: &str,
     name: String,
     consistency: Consistency,
-) -> Result<Vec<Option<T>>, Trouble>
+) -> Result<Vec<Option<T>>, OpError>
 where
     (bool, Option<T>): FromRow + Send + 'static,
 {
     let rows: Vec<(bool, Option<T>)> =
-        server.exec(statement, params! { "name" => name }).await.map_err(trouble)?;
+        server.exec(statement, params! { "name" => name }).await.map_err(classify)?;
     if consistency == Consistency::Linearizable && rows.iter().any(|(read_only, _)| *read_only) {
-        return Err(Trouble::Failed("this node is read-only".to_string()));
+        return Err(OpError::Failed("this node is read-only".to_string()));
     }
     Ok(rows.into_iter().map(|(_, value)| value).collect())
 }
 
-async fn status(server: &mut Conn) -> Result<Json, Trouble> {
-    let asked: Option<(bool, Option<u64>, String)> = server.query_first(STATUS).await?;
-    let (read_only, promotions, position) = asked.expect("there is always one row");
+async fn status(server: &mut Conn) -> Result<Json, OpError> {
+    let row: Option<(bool, Option<u64>, String)> = server.query_first(STATUS).await?;
+    let (read_only, promotions, position) = row.expect("there is always one row");
     let replica: Option<mysql_async::Row> = server.query_first("SHOW SLAVE STATUS").await?;
     let column = |name: &str| replica.as_ref()?.get::<Option<String>, _>(name)?;
     // A position is `domain-server-number`.
     let number =
-        |position: String| position.rsplit('-').next().and_then(|it| it.parse::<u64>().ok());
+        |position: String| position.rsplit('-').next().and_then(|last| last.parse::<u64>().ok());
     let applied = number(position);
     let role = match (read_only, column("Slave_IO_Running").as_deref()) {
         (false, _) => "primary",
@@ -200,10 +201,10 @@ async fn status(server: &mut Conn) -> Result<Json, Trouble> {
     }))
 }
 
-fn trouble(error: Error) -> Trouble {
+fn classify(error: Error) -> OpError {
     match &error {
-        Error::Server(refusal) if REFUSALS.contains(&refusal.code) => {
-            Trouble::Failed(refusal.message.clone())
+        Error::Server(refusal) if DEFINITE_ERRORS.contains(&refusal.code) => {
+            OpError::Failed(refusal.message.clone())
         }
         _ => error.into(),
     }
@@ -211,9 +212,9 @@ fn trouble(error: Error) -> Trouble {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let locks = match words[..] {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let locks = match args[..] {
         [] | ["--transaction-reads", "plain"] => "",
         ["--transaction-reads", "for-update"] => "FOR UPDATE",
         _ => usage("splitbrain-mariadb [--transaction-reads plain|for-update]"),

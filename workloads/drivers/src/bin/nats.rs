@@ -1,15 +1,15 @@
 //! A driver for the key-value buckets of NATS JetStream.
 //!
-//! By default any replica answers reads, as in every bucket that the client libraries make. With
-//! `--reads leader` only the leader of the bucket does. It always answers the last reads of a run: a replica
-//! that is behind says that keys are absent.
+//! By default any replica serves reads, as in buckets that the client libraries create. With
+//! `--reads leader` only the bucket's leader does. Final reads always go to the leader, because a
+//! lagging replica reports keys as absent.
 
 use async_nats::ConnectOptions;
 use async_nats::jetstream::kv::{Operation as Change, Store as Bucket, UpdateErrorKind};
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, LastRawMessageErrorKind};
 use async_nats::jetstream::{self, Context};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{Operation, Store, Trouble, integer, serve, usage};
+use splitbrain_drivers::{OpError, Operation, Store, integer, serve, usage};
 
 const BUCKET: &str = "splitbrain";
 
@@ -19,29 +19,29 @@ struct Nats {
 }
 
 struct Connection {
-    /// The name of the server at the other end.
+    /// The name of the connected server.
     server: String,
     jetstream: Context,
-    /// Not before the first operation: a node also answers when there is no bucket yet.
+    /// Opened at the first operation, because the driver connects before the bucket exists.
     bucket: Option<Bucket>,
 }
 
 impl Store for Nats {
     type Connection = Connection;
 
-    async fn connect(&self, node: &str) -> Result<Connection, Trouble> {
+    async fn connect(&self, node: &str) -> Result<Connection, OpError> {
         let options = splitbrain_drivers::password().map(ConnectOptions::with_token);
-        // Other servers would be reached past the proxies.
+        // Discovered servers would be reached without the proxies.
         let client = options.unwrap_or_default().ignore_discovered_servers().connect(node).await?;
         let server = client.server_info().server_name;
         Ok(Connection { server, jetstream: jetstream::new(client), bucket: None })
     }
 
-    async fn carry_out(
+    async fn execute(
         &self,
         connection: &mut Connection,
         operation: Operation,
-    ) -> Result<Json, Trouble> {
+    ) -> Result<Json, OpError> {
         let Connection { server, jetstream, bucket } = connection;
         match operation {
             Operation::Prepare {} => return self.prepare(jetstream).await,
@@ -57,11 +57,11 @@ impl Store for Nats {
         };
         Ok(match operation {
             Operation::Read { key, is_final, .. } => {
-                let held = match is_final {
+                let current = match is_final {
                     true => read_at_leader(bucket, &key).await?,
                     false => read(bucket, &key).await?.0,
                 };
-                json!({ "value": held })
+                json!({ "value": current })
             }
             Operation::Write { key, value } => {
                 bucket.put(key, value.to_string().into()).await?;
@@ -73,9 +73,9 @@ impl Store for Nats {
             }
             // A bucket compares revisions and not values.
             Operation::CompareAndSet { key, expect, value } => {
-                let (held, revision) = read(bucket, &key).await?;
-                if held != expect {
-                    return Ok(json!({ "done": false, "value": held }));
+                let (current, revision) = read(bucket, &key).await?;
+                if current != expect {
+                    return Ok(json!({ "done": false, "value": current }));
                 }
                 match bucket.update(key, value.to_string().into(), revision).await {
                     Ok(_) => json!({ "done": true }),
@@ -85,12 +85,12 @@ impl Store for Nats {
                     Err(error) => return Err(error.into()),
                 }
             }
-            other => return Err(Trouble::Failed(format!("this driver does not know {other:?}"))),
+            other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
         })
     }
 }
 
-/// What the leader of the bucket says of it and of a server.
+/// Returns the status of a server, as the bucket's leader reports it.
 fn status(bucket: &Info, server: &str) -> Json {
     let last = bucket.state.last_sequence;
     let cluster = bucket.cluster.as_ref();
@@ -104,8 +104,8 @@ fn status(bucket: &Info, server: &str) -> Json {
 }
 
 impl Nats {
-    /// Makes the bucket, as a client library does, on all three nodes.
-    async fn prepare(&self, jetstream: &Context) -> Result<Json, Trouble> {
+    /// Creates the bucket with three replicas, configured as a client library would.
+    async fn prepare(&self, jetstream: &Context) -> Result<Json, OpError> {
         let config = Config {
             name: format!("KV_{BUCKET}"),
             subjects: vec![format!("$KV.{BUCKET}.>")],
@@ -122,8 +122,8 @@ impl Nats {
     }
 }
 
-/// What a key holds, and its revision; 0 if there was never anything.
-async fn read(bucket: &Bucket, key: &str) -> Result<(Option<i64>, u64), Trouble> {
+/// Returns a key's value and revision. The revision is 0 if the key never existed.
+async fn read(bucket: &Bucket, key: &str) -> Result<(Option<i64>, u64), OpError> {
     let Some(entry) = bucket.entry(key).await? else { return Ok((None, 0)) };
     match entry.operation {
         Change::Put => Ok((Some(integer(&entry.value)?), entry.revision)),
@@ -131,14 +131,14 @@ async fn read(bucket: &Bucket, key: &str) -> Result<(Option<i64>, u64), Trouble>
     }
 }
 
-/// What the leader says that a key holds, also where any replica may answer.
-async fn read_at_leader(bucket: &Bucket, key: &str) -> Result<Option<i64>, Trouble> {
+/// Reads a key at the leader, even if the bucket allows reads at any replica.
+async fn read_at_leader(bucket: &Bucket, key: &str) -> Result<Option<i64>, OpError> {
     let subject = format!("{}{key}", bucket.prefix);
     let message = match bucket.stream.get_last_raw_message_by_subject(&subject).await {
         Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => return Ok(None),
         message => message?,
     };
-    // Only a mark of a deletion has this header.
+    // Only delete markers have this header.
     if message.headers.get("KV-Operation").is_some() {
         return Ok(None);
     }
@@ -147,9 +147,9 @@ async fn read_at_leader(bucket: &Bucket, key: &str) -> Result<Option<i64>, Troub
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let direct = match words[..] {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let direct = match args[..] {
         [] | ["--reads", "any"] => true,
         ["--reads", "leader"] => false,
         _ => usage("splitbrain-nats [--reads any|leader]"),

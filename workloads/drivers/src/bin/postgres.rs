@@ -1,4 +1,4 @@
-//! A driver for PostgreSQL. Its tables are `pairs` and `lists`; workloads/stores/postgres/target.yaml makes them.
+//! A driver for PostgreSQL. The store's setup script creates the tables `pairs` and `lists`.
 
 use std::future::poll_fn;
 use std::mem::take;
@@ -6,22 +6,22 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{
-    Consistency, Operation, Step, Store, Transaction, Trouble, result, serve, usage,
+    Consistency, OpError, Operation, Step, Store, Transaction, result, serve, usage,
 };
 use tokio::task::JoinSet;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{AsyncMessage, Client, Config, GenericClient, IsolationLevel, NoTls, Row};
 
-/// PostgreSQL says these before it changes anything, or after it has taken everything back.
-const REFUSALS: [SqlState; 7] = [
+/// Errors that PostgreSQL returns before any change, or after a rollback.
+const DEFINITE_ERRORS: [SqlState; 7] = [
     SqlState::READ_ONLY_SQL_TRANSACTION,
     SqlState::CANNOT_CONNECT_NOW,
     SqlState::T_R_SERIALIZATION_FAILURE,
     SqlState::T_R_DEADLOCK_DETECTED,
     SqlState::UNIQUE_VIOLATION,
     SqlState::TOO_MANY_CONNECTIONS,
-    // A standby knows no serializable transactions.
+    // A standby does not support serializable transactions.
     SqlState::FEATURE_NOT_SUPPORTED,
 ];
 
@@ -50,10 +50,10 @@ const SWAP: &str = "WITH
     new AS (UPDATE pairs SET value = $2 FROM old WHERE key = $1 AND old.value = $3 RETURNING 1)
     SELECT EXISTS (SELECT FROM new), (SELECT value FROM old)";
 
-/// The timeline grows with every promotion. A standby only has one while it receives from a primary.
-/// `behind` is the usual question for the lag in seconds. A primary that acknowledges before it has
-/// flushed is as far as it has inserted. Where a page of the log is full, that is behind the header of the
-/// next one, and standbys call it the end of the full one.
+/// The status query. The timeline increases with every promotion, and a standby reports one only
+/// while it streams. `behind` is the usual query for the lag in seconds. A primary's position is
+/// its insert position, because it may acknowledge before it flushes. At a page boundary that
+/// position lies after the next page's header, while standbys report the end of the full page.
 const STATUS: &str = "SELECT CASE
     WHEN pg_is_in_recovery() THEN json_build_object(
         'role', 'standby',
@@ -76,18 +76,18 @@ const STATUS: &str = "SELECT CASE
     END::text";
 
 struct Postgres {
-    /// That of transactions with several steps.
+    /// The isolation level of multi-step transactions.
     isolation: IsolationLevel,
-    /// The `replay_lag` of each standby in seconds, by its name, as a primary said it last.
+    /// The `replay_lag` in seconds that a primary last reported, by standby name.
     replay_lags: Mutex<Json>,
 }
 
 impl Postgres {
-    /// The status of a server. The lag of a standby is the longer of two: the one that it says itself, and
-    /// the one in `pg_stat_replication` at the primary.
-    async fn status(&self, client: &Client) -> Result<Json, Trouble> {
-        let mut status: Json = serde_json::from_str(ask(client, STATUS, &[]).await?[0].get(0))?;
-        let mut lags = self.replay_lags.lock().expect("nobody panics");
+    /// Returns the status of a server. A standby's lag is the larger of its own value and the one
+    /// in the primary's `pg_stat_replication`.
+    async fn status(&self, client: &Client) -> Result<Json, OpError> {
+        let mut status: Json = serde_json::from_str(query(client, STATUS, &[]).await?[0].get(0))?;
+        let mut lags = self.replay_lags.lock().expect("no holder of this lock panics");
         match status["name"].as_str() {
             None => *lags = status["replay_lags"].take(),
             Some(standby) if lags[standby].as_f64() > status["behind"].as_f64() => {
@@ -101,16 +101,16 @@ impl Postgres {
 
 struct Connection {
     client: Client,
-    /// What the server has warned of since the last operation.
+    /// The server's warnings since the last operation.
     warnings: Arc<Mutex<Vec<String>>>,
-    /// Carries the messages. It ends with this connection, whatever the server still has to say.
-    _carrier: JoinSet<()>,
+    /// The connection's I/O task. Dropping it closes the connection at once.
+    _task: JoinSet<()>,
 }
 
 impl Store for Postgres {
     type Connection = Connection;
 
-    async fn connect(&self, node: &str) -> Result<Connection, Trouble> {
+    async fn connect(&self, node: &str) -> Result<Connection, OpError> {
         let (host, port) = node.split_once(':').expect("an address has a port");
         let mut config = Config::new();
         config.host(host).port(port.parse()?).user("postgres").dbname("postgres");
@@ -119,38 +119,40 @@ impl Store for Postgres {
         }
         let (client, mut messages) = config.connect(NoTls).await?;
         let warnings = Arc::new(Mutex::new(Vec::new()));
-        let (heard, mut carrier) = (warnings.clone(), JoinSet::new());
-        carrier.spawn(async move {
+        let (sink, mut task) = (warnings.clone(), JoinSet::new());
+        task.spawn(async move {
             while let Some(Ok(message)) = poll_fn(|context| messages.poll_message(context)).await {
                 if let AsyncMessage::Notice(notice) = message
                     && notice.severity() == "WARNING"
                 {
-                    heard.lock().expect("nobody panics").push(notice.message().to_string());
+                    sink.lock()
+                        .expect("no holder of this lock panics")
+                        .push(notice.message().to_string());
                 }
             }
         });
-        Ok(Connection { client, warnings, _carrier: carrier })
+        Ok(Connection { client, warnings, _task: task })
     }
 
-    async fn carry_out(
+    async fn execute(
         &self,
         connection: &mut Connection,
         operation: Operation,
-    ) -> Result<Json, Trouble> {
-        let answer = carry_out(self, &mut connection.client, operation).await?;
+    ) -> Result<Json, OpError> {
+        let answer = execute(self, &mut connection.client, operation).await?;
         // A commit whose wait for a standby was cancelled is a success with a warning.
-        match take(&mut *connection.warnings.lock().expect("nobody panics")).pop() {
-            Some(warning) => Err(Trouble::Unknown(warning)),
+        match take(&mut *connection.warnings.lock().expect("no holder of this lock panics")).pop() {
+            Some(warning) => Err(OpError::Unknown(warning)),
             None => Ok(answer),
         }
     }
 }
 
-async fn carry_out(
+async fn execute(
     postgres: &Postgres,
     client: &mut Client,
     operation: Operation,
-) -> Result<Json, Trouble> {
+) -> Result<Json, OpError> {
     Ok(match operation {
         Operation::Read { key, consistency, .. } => {
             let value: Option<i64> = read(client, READ, key, consistency).await?;
@@ -169,47 +171,47 @@ async fn carry_out(
         Operation::Increment { key, by } => step(client, Step::Increment(key, by)).await?,
         Operation::Append { key, value } => step(client, Step::Append(key, value)).await?,
         Operation::CompareAndSet { key, expect: None, value } => {
-            json!({ "done": !ask(client, CREATE, &[&key, &value]).await?.is_empty() })
+            json!({ "done": !query(client, CREATE, &[&key, &value]).await?.is_empty() })
         }
         Operation::CompareAndSet { key, expect: Some(expect), value } => {
-            let row = ask(client, SWAP, &[&key, &value, &expect]).await?.remove(0);
+            let row = query(client, SWAP, &[&key, &value, &expect]).await?.remove(0);
             json!({ "done": row.get::<_, bool>(0), "value": row.get::<_, Option<i64>>(1) })
         }
         Operation::Status {} => postgres.status(client).await?,
-        Operation::Transaction(asked) => transact(client, postgres.isolation, asked).await?,
+        Operation::Transaction(request) => transact(client, postgres.isolation, request).await?,
         Operation::Prepare {} => json!({}),
     })
 }
 
-/// Carries out a statement, in a transaction of its own if there is none.
-async fn ask(
+/// Executes a statement, in its own transaction unless one is open.
+async fn query(
     client: &impl GenericClient,
     statement: &str,
     parameters: &[&(dyn ToSql + Sync)],
-) -> Result<Vec<Row>, Trouble> {
+) -> Result<Vec<Row>, OpError> {
     // The first parameter is the key, the others are values.
     let types = [Type::TEXT, Type::INT8, Type::INT8];
     let typed: Vec<_> = parameters.iter().copied().zip(types).collect();
-    client.query_typed(statement, &typed).await.map_err(trouble)
+    client.query_typed(statement, &typed).await.map_err(classify)
 }
 
-/// Reads something. Only a primary has the newest values.
+/// Executes a read. A linearizable read fails on a standby.
 async fn read<T: for<'a> FromSql<'a>>(
     client: &impl GenericClient,
     statement: &str,
     key: String,
     consistency: Consistency,
-) -> Result<T, Trouble> {
-    let row = ask(client, statement, &[&key]).await?.remove(0);
+) -> Result<T, OpError> {
+    let row = query(client, statement, &[&key]).await?.remove(0);
     match row.get(0) {
         true if consistency == Consistency::Linearizable => {
-            Err(Trouble::Failed("this node is a standby".to_string()))
+            Err(OpError::Failed("this node is a standby".to_string()))
         }
         _ => Ok(row.get(1)),
     }
 }
 
-async fn step(client: &impl GenericClient, step: Step) -> Result<Json, Trouble> {
+async fn step(client: &impl GenericClient, step: Step) -> Result<Json, OpError> {
     const ANY: Consistency = Consistency::Local;
     Ok(match step {
         Step::Read(key) => {
@@ -221,19 +223,19 @@ async fn step(client: &impl GenericClient, step: Step) -> Result<Json, Trouble> 
             json!({ "values": values.unwrap_or_default() })
         }
         Step::Write(key, value) => {
-            ask(client, WRITE, &[&key, &value]).await?;
+            query(client, WRITE, &[&key, &value]).await?;
             json!({})
         }
         Step::Append(key, value) => {
-            ask(client, APPEND, &[&key, &value]).await?;
+            query(client, APPEND, &[&key, &value]).await?;
             json!({})
         }
         Step::Delete(key) => {
-            ask(client, DELETE, &[&key]).await?;
+            query(client, DELETE, &[&key]).await?;
             json!({})
         }
         Step::Increment(key, by) => {
-            let sum: i64 = ask(client, INCREMENT, &[&key, &by]).await?[0].get(0);
+            let sum: i64 = query(client, INCREMENT, &[&key, &by]).await?[0].get(0);
             json!({ "value": sum })
         }
     })
@@ -242,39 +244,39 @@ async fn step(client: &impl GenericClient, step: Step) -> Result<Json, Trouble> 
 async fn transact(
     client: &mut Client,
     isolation: IsolationLevel,
-    asked: Transaction,
-) -> Result<Json, Trouble> {
+    request: Transaction,
+) -> Result<Json, OpError> {
     let started = client.build_transaction().isolation_level(isolation).start();
     // It is rolled back when it is dropped.
-    let transaction = started.await.map_err(trouble)?;
+    let transaction = started.await.map_err(classify)?;
     let mut done = true;
-    for (key, expected) in asked.conditions {
+    for (key, expected) in request.conditions {
         let value: Option<i64> = read(&transaction, READ, key, Consistency::Linearizable).await?;
         done &= value == expected;
     }
     let mut results = Vec::new();
-    for one in if done { asked.then } else { asked.otherwise } {
+    for one in if done { request.then } else { request.otherwise } {
         results.push(result(step(&transaction, one).await?));
     }
-    transaction.commit().await.map_err(trouble)?;
+    transaction.commit().await.map_err(classify)?;
     Ok(json!({ "done": done, "results": results }))
 }
 
-fn trouble(error: tokio_postgres::Error) -> Trouble {
+fn classify(error: tokio_postgres::Error) -> OpError {
     match error.as_db_error() {
-        Some(refusal) if REFUSALS.contains(refusal.code()) => {
-            Trouble::Failed(refusal.message().to_string())
+        Some(refusal) if DEFINITE_ERRORS.contains(refusal.code()) => {
+            OpError::Failed(refusal.message().to_string())
         }
-        Some(other) => Trouble::Unknown(format!("{}: {}", other.code().code(), other.message())),
+        Some(other) => OpError::Unknown(format!("{}: {}", other.code().code(), other.message())),
         None => error.into(),
     }
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let isolation = match words[..] {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let isolation = match args[..] {
         [] | ["--isolation", "serializable"] => IsolationLevel::Serializable,
         ["--isolation", "repeatable-read"] => IsolationLevel::RepeatableRead,
         ["--isolation", "read-committed"] => IsolationLevel::ReadCommitted,

@@ -1,5 +1,5 @@
-//! A driver for a queue of RabbitMQ. A write publishes a message and waits for the confirm. A read takes
-//! everything out of the queue; the values are those that consumers have ever got.
+//! A driver for a RabbitMQ queue. A write publishes a message and waits for the confirm. A read
+//! drains the queue and returns all values consumed so far.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use lapin::options::{
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel, Connection as Amqp, ConnectionProperties};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{Operation, Store, Trouble, integer, serve, usage};
+use splitbrain_drivers::{OpError, Operation, Store, integer, serve, usage};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
 
 const QUEUE: &str = "splitbrain";
 
-/// How long nothing may come from a queue that says it is empty: what a lost consumer had not
-/// acknowledged comes back to the queue.
+/// How long an empty queue must stay silent. Unacknowledged messages of a lost consumer are
+/// requeued with a delay.
 const QUIET: Duration = Duration::from_millis(300);
 
 struct RabbitMq {
@@ -28,20 +28,20 @@ struct RabbitMq {
     /// 2 if a message survives a restart of the node, 1 if it may be in memory only. A quorum queue
     /// writes both to disk.
     delivery_mode: u8,
-    /// What consumers have got so far. Held while one of them is at work.
+    /// All messages consumed so far. Locked while a consumer runs.
     received: Mutex<BTreeMap<String, i64>>,
 }
 
 struct Connection {
     channel: Channel,
-    /// It is closed when it is dropped.
+    /// Closed when dropped.
     amqp: Amqp,
 }
 
 impl Store for RabbitMq {
     type Connection = Connection;
 
-    async fn connect(&self, node: &str) -> Result<Connection, Trouble> {
+    async fn connect(&self, node: &str) -> Result<Connection, OpError> {
         let login =
             splitbrain_drivers::password().map(|password| format!("splitbrain:{password}@"));
         let address = format!("amqp://{}{node}/%2f", login.unwrap_or_default());
@@ -51,11 +51,11 @@ impl Store for RabbitMq {
         Ok(Connection { channel, amqp })
     }
 
-    async fn carry_out(
+    async fn execute(
         &self,
         connection: &mut Connection,
         operation: Operation,
-    ) -> Result<Json, Trouble> {
+    ) -> Result<Json, OpError> {
         Ok(match operation {
             Operation::Write { key, value } => {
                 self.publish(&connection.channel, &format!("{key}={value}")).await?;
@@ -75,32 +75,32 @@ impl Store for RabbitMq {
                 connection.channel.queue_declare(QUEUE.into(), options, arguments).await?;
                 json!({})
             }
-            other => return Err(Trouble::Failed(format!("this driver does not know {other:?}"))),
+            other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
         })
     }
 }
 
 impl RabbitMq {
-    /// Publishes a message. It is done when the queue has confirmed it.
-    async fn publish(&self, channel: &Channel, text: &str) -> Result<(), Trouble> {
-        // A message for a queue that there is not comes back before its confirm.
+    /// Publishes a message and waits for the confirm.
+    async fn publish(&self, channel: &Channel, text: &str) -> Result<(), OpError> {
+        // With `mandatory`, a message for a missing queue is returned before its confirm.
         let options = BasicPublishOptions { mandatory: true, ..Default::default() };
         let properties = BasicProperties::default().with_delivery_mode(self.delivery_mode);
         let confirm =
             channel.basic_publish("".into(), QUEUE.into(), options, text.as_bytes(), properties);
         let confirmation = confirm.await?.await?;
         if !confirmation.is_ack() {
-            return Err(Trouble::Unknown("the broker did not confirm it".to_string()));
+            return Err(OpError::Unknown("the broker did not confirm it".to_string()));
         }
         match confirmation.take_message() {
             None => Ok(()),
-            Some(_) => Err(Trouble::Failed("there is no such queue".to_string())),
+            Some(_) => Err(OpError::Failed("there is no such queue".to_string())),
         }
     }
 }
 
-/// Takes all messages out of the queue.
-async fn consume(amqp: &Amqp, received: &mut BTreeMap<String, i64>) -> Result<(), Trouble> {
+/// Drains the queue.
+async fn consume(amqp: &Amqp, received: &mut BTreeMap<String, i64>) -> Result<(), OpError> {
     let channel = amqp.create_channel().await?;
     let consumer = channel
         .basic_consume(
@@ -132,16 +132,16 @@ async fn consume(amqp: &Amqp, received: &mut BTreeMap<String, i64>) -> Result<()
                     return Ok(());
                 }
             }
-            Ok(ended) => return Err(Trouble::Unknown(format!("the consumer ended: {ended:?}"))),
+            Ok(ended) => return Err(OpError::Unknown(format!("the consumer ended: {ended:?}"))),
         }
     }
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let ["--queue", queue_type @ ("quorum" | "classic"), "--messages", messages] = words[..] else {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let ["--queue", queue_type @ ("quorum" | "classic"), "--messages", messages] = args[..] else {
         usage("splitbrain-rabbitmq --queue quorum|classic --messages persistent|transient");
     };
     let delivery_mode = if messages == "persistent" { 2 } else { 1 };
