@@ -1,5 +1,5 @@
-//! Target descriptions do what they say and no harm: names, `like`, shell text, secrets, and the errors
-//! of a cluster that does not start.
+//! Tests of target descriptions: placeholders, `like`, `include`, shell quoting, secrets, and the
+//! errors of a cluster that does not start.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -16,7 +16,7 @@ const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 const RUNS: &str = "runs: [{ name: calm, workload: { register: { compare-and-sets: 0, keys: 2 } }, \
                     clients: 2, rate: 100, duration: 2s, timeout: 2s }]";
 
-/// The keys of a description that has nothing wrong.
+/// The keys of a minimal valid description.
 const MINIMAL: &str = "run: kv, http: { read: { GET: / }, write: { PUT: / } }";
 
 /// A directory with a suite, whose name needs quoting in a shell.
@@ -45,7 +45,7 @@ impl Project {
         fs::read_to_string(self.directory.join(name)).unwrap()
     }
 
-    /// Runs the program, which must end with this code, and returns what it printed as one line.
+    /// Runs splitbrain, asserts its exit code, and returns its output as one line.
     fn call(&self, args: &[&str], env: &[(&str, &str)], code: i32) -> String {
         let mut command = Command::new(SPLITBRAIN);
         command.current_dir(&self.directory).args(args).env_remove("USER");
@@ -83,14 +83,14 @@ impl Project {
 }
 
 #[track_caller]
-fn assert_says(text: &str, parts: &[&str]) {
+fn assert_contains(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "no {part:?} in\n{text}");
     }
 }
 
 #[test]
-fn a_name_without_a_meaning_is_refused_in_every_key() {
+fn an_unknown_placeholder_is_rejected_in_every_key() {
     let wrong = [
         ("driver: 'd {tpyo}'", "`{tpyo}` means nothing"),
         ("after: [{ POST: /join, body: { '{tpyo}': 1 } }]", "`{tpyo}` means nothing"),
@@ -98,7 +98,7 @@ fn a_name_without_a_meaning_is_refused_in_every_key() {
         ("promote: { command: 'lead {member}' }", "`{member}` means nothing"),
         ("backup: 'save {data.port}'", "`{data.port}` means nothing"),
         ("kill: 'stop {nod}'", "did you mean `{node}`?"),
-        ("version: 'kv {folder}'", "before there is a cluster"),
+        ("version: 'kv {data}'", "before there is a cluster"),
         ("consistency: { local: '{tpyo}' }", "`{tpyo}` means nothing"),
         ("headers: { token: '{login}' }", "`{login}` means nothing"),
         ("fails: [{ text: '{key}' }]", "only settings"),
@@ -110,15 +110,17 @@ fn a_name_without_a_meaning_is_refused_in_every_key() {
         ("first: '{Data}'", "write `{data}`"),
         ("first: '{node:hex}'", "write `{node}`"),
         ("files: { '{node}.conf': x }", "cannot have a name in braces"),
+        ("vars: { A: '{tpyo}' }", "`{tpyo}` means nothing"),
+        ("vars: { 'A; touch x': a }", "not the name of a shell variable"),
         ("status: /status", "docs/targets.md explains `status`"),
         ("status: { GET: /, POST: / }", "either `GET` or `POST`"),
     ];
     for (keys, expected) in wrong {
         let error = Project::with_target(&format!("{{ {MINIMAL}, {keys} }}")).parse().unwrap_err();
-        assert_says(&error, &[expected]);
+        assert_contains(&error, &[expected]);
     }
     let read = "{ run: kv, http: { read: { GET: '/{value}' }, write: { PUT: / } } }";
-    assert_says(&Project::with_target(read).parse().unwrap_err(), &["`{value}` means nothing"]);
+    assert_contains(&Project::with_target(read).parse().unwrap_err(), &["`{value}` means nothing"]);
     let right =
         "first: '${x} {print:literal} {env.A} {all.dial.port}', role: '/{a}', set: { a: 1 }";
     let project = Project::with_target(&format!("{{ {MINIMAL}, {right} }}"));
@@ -126,7 +128,7 @@ fn a_name_without_a_meaning_is_refused_in_every_key() {
     let fault =
         "faults: [{ command: { node: n1, inject: 'x {pid}', proof: 'y {pdi}', at: 1s } }], rate";
     project.write("suite.yaml", &project.read("suite.yaml").replace("rate", fault));
-    assert_says(&project.parse().unwrap_err(), &["`{pdi}` means nothing"]);
+    assert_contains(&project.parse().unwrap_err(), &["`{pdi}` means nothing"]);
 }
 
 #[test]
@@ -152,9 +154,28 @@ fn like_changes_exactly_the_keys_that_are_written() {
     assert_eq!(project.parse().unwrap().target.unwrap().nodes, 5);
 
     project.write("more/base.yaml", "like: middle.yaml\n");
-    assert_says(&project.parse().unwrap_err(), &["leads back to this description"]);
+    assert_contains(&project.parse().unwrap_err(), &["leads back to this description"]);
     let unknown = Project::with_target(&format!("{{ like: stoer, {MINIMAL} }}"));
-    assert_says(&unknown.parse().unwrap_err(), &["no description `stoer`", "`store`"]);
+    assert_contains(&unknown.parse().unwrap_err(), &["no description `stoer`", "`store`"]);
+}
+
+#[test]
+fn included_files_are_read_from_the_directory_of_the_description_only() {
+    let project = Project::with_target("{ like: kv/target.yaml, include: [own.conf] }");
+    let include = |name: &str| {
+        project.write("kv/target.yaml", &format!("{{ {MINIMAL}, include: [{name}] }}"));
+    };
+    project.write("own.conf", "own");
+    project.write("kv/kv.conf", "id {id}");
+    include("kv.conf");
+    let Description { files, include: left, .. } = project.description();
+    assert_eq!((&*files["own.conf"], &*files["kv.conf"], left.len()), ("own", "id {id}", 0));
+
+    symlink("../own.conf", project.directory.join("kv/link")).unwrap();
+    for name in ["own.conf", "../own.conf", "/etc/hostname", "link"] {
+        include(name);
+        assert_contains(&project.parse().unwrap_err(), &[&format!("cannot include `{name}`")]);
+    }
 }
 
 #[test]
@@ -174,11 +195,11 @@ fn an_external_cluster_has_one_node_for_each_address_and_no_disk_faults() {
     assert_eq!(project.parse().unwrap().target.unwrap().nodes, 1);
     let suite = project.read("suite.yaml");
     project.write("suite.yaml", &suite.replace("addresses", "nodes: 3, addresses"));
-    assert_says(&project.parse().unwrap_err(), &["one address for each of 3 nodes"]);
+    assert_contains(&project.parse().unwrap_err(), &["one address for each of 3 nodes"]);
     for fault in ["disk-truncate: { node: n1", "disk-rollback: { node: n1, age: 1s"] {
         let faults = format!("faults: [{{ {fault}, at: 1s }} }}], rate");
         project.write("suite.yaml", &suite.replace("rate", &faults));
-        assert_says(&project.parse().unwrap_err(), &["needs nodes that splitbrain starts"]);
+        assert_contains(&project.parse().unwrap_err(), &["needs nodes that splitbrain starts"]);
     }
 }
 
@@ -196,12 +217,12 @@ fn validate_and_plan_run_no_command_of_the_suite() {
     }
     assert!(!project.directory.join("ran").exists() && !shadowing.directory.join("ran").exists());
     let refusing = Project::with_target("{ like: store, check: sh -c 'echo too few >&2; exit 1' }");
-    assert_says(
+    assert_contains(
         &refusing.call(&["run", "suite.yaml"], &[], 4),
         &["refuses these settings: too few"],
     );
     let empty = Project::with_target("{ like: store, set: { x: '' }, check: '[{x}]' }");
-    assert_says(&empty.call(&["run", "suite.yaml"], &[], 4), &["nothing is left of `[{x}]`"]);
+    assert_contains(&empty.call(&["run", "suite.yaml"], &[], 4), &["nothing is left of `[{x}]`"]);
 }
 
 #[test]
@@ -216,12 +237,16 @@ fn paths_and_settings_are_never_shell_code() {
     note.sh: |
       cd {folder}
       printf '%s\n' {label} "{label}" '{label}' {user} >from-file
+  include: [real-file.sh]
+  vars: { DIR: "{folder}", LABEL: "{label}" }
   before:
+    - sh {folder}/real-file.sh
     - sh {folder}/note.sh
     - sh -c "printf %s {label} >{folder}/from-command"
     - sh -c "sh ./linked.sh {folder}"
 "#,
     );
+    project.write("real-file.sh", r#". "${0%/*}/vars.sh"; printf %s "$LABEL" >"$DIR/from-vars""#);
     project.write("real.sh", "basename \"$0\" >$1/called-as\n");
     symlink("real.sh", project.directory.join("linked.sh")).unwrap();
     let label = "a  b'; touch owned; \"$(touch owned)`touch owned`";
@@ -233,6 +258,9 @@ fn paths_and_settings_are_never_shell_code() {
     assert_eq!(lines[..3], [label; 3]);
     assert!(!lines[3].is_empty(), "the user has a name without USER");
     assert_eq!(of_node("from-command"), label);
+    assert_eq!(of_node("from-vars"), label);
+    let plan = project.read(&format!("{out}/latest/calm/plan.yaml"));
+    assert!(plan.contains("from-vars") && !plan.contains("include"), "{plan}");
     assert_eq!(of_node("called-as"), "linked.sh\n");
     assert_eq!(project.files().iter().find(|file| file.ends_with("owned")), None);
     let script = of_node("note.sh");
@@ -257,7 +285,7 @@ fn a_secret_reaches_the_store_and_is_saved_nowhere() {
     let secret = "walrus $(x) 4711";
     let env = [("KV_TOKEN", secret)];
     project.call(&["validate", "suite.yaml"], &[], 0);
-    assert_says(&project.call(&["run", "suite.yaml"], &[], 4), &["KV_TOKEN is not set"]);
+    assert_contains(&project.call(&["run", "suite.yaml"], &[], 4), &["KV_TOKEN is not set"]);
     let mut printed = project.call(&["run", "suite.yaml", "-vv", "--out", "first"], &env, 0);
     let node = "first/latest/calm/nodes/n1";
     assert_eq!(project.read(&format!("{node}/length")).trim(), secret.len().to_string());
@@ -267,7 +295,7 @@ fn a_secret_reaches_the_store_and_is_saved_nowhere() {
     }
     let failing = [env[0], ("FAILS", "1")];
     let replayed = project.call(&["replay", "first/latest", "--out", "second"], &failing, 4);
-    assert_says(&replayed, &["exit code 127: {env.KV_TOKEN} {env.KV_TOKEN}"]);
+    assert_contains(&replayed, &["exit code 127: {env.KV_TOKEN} {env.KV_TOKEN}"]);
     printed.push_str(&replayed);
     assert!(!printed.contains("walrus"), "{printed}");
     let mut passwords = Vec::new();
@@ -283,24 +311,27 @@ fn a_secret_reaches_the_store_and_is_saved_nowhere() {
 fn a_failed_start_shows_its_cause() {
     let run = "run: sh -c 'echo only a warning >&2; echo bad node id; exit 1'";
     let both = Project::with_target(&format!("{{ like: store, nodes: 1, {run} }}"));
-    assert_says(&both.call(&["run", "suite.yaml"], &[], 4), &["bad node id", "only a warning"]);
+    assert_contains(&both.call(&["run", "suite.yaml"], &[], 4), &["bad node id", "only a warning"]);
 
     let step =
         Project::with_target("{ like: store, nodes: 1, after: [echo fine, sh -c no-such-tool] }");
     let expected = ["step 2 of `after` (`sh -c no-such-tool`)", "not found"];
-    assert_says(&step.call(&["run", "suite.yaml"], &[], 4), &expected);
-    assert_says(&step.read("runs/latest/calm/after.log"), &expected);
+    assert_contains(&step.call(&["run", "suite.yaml"], &[], 4), &expected);
+    assert_contains(&step.read("runs/latest/calm/after.log"), &expected);
 }
 
 #[test]
 fn a_time_in_another_format_and_a_driver_without_writes_are_explained_before_the_load() {
     let time = Project::with_target("{ like: store, nodes: 1, time: /running_us }");
-    assert_says(&time.call(&["run", "suite.yaml"], &[], 4), &["`time` finds", "expected RFC 3339"]);
+    assert_contains(
+        &time.call(&["run", "suite.yaml"], &[], 4),
+        &["`time` finds", "expected RFC 3339"],
+    );
     let driver = Project::with_target("{ like: store, nodes: 1, driver: sh refusing.sh }");
     driver.write("refusing.sh", REFUSING);
     let expected =
         ["the driver answered `write", "unknown variable", "must carry out `read` and `write`"];
-    assert_says(&driver.call(&["run", "suite.yaml"], &[], 4), &expected);
+    assert_contains(&driver.call(&["run", "suite.yaml"], &[], 4), &expected);
 }
 
 /// A driver that answers every request with an error of the store.
@@ -329,7 +360,7 @@ async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
     let topology = Topology { nodes, driver: Some(driver.clone()), ..Topology::default() };
     let limit = std::time::Duration::from_secs(30);
     let why = target.ready(&topology, NodeId(1), limit).await.unwrap_err();
-    assert_says(&why, &["driver: status", "unknown variable"]);
+    assert_contains(&why, &["driver: status", "unknown variable"]);
 
     let holds_a_pipe = || {
         let links = fs::read_dir("/proc/self/fd").unwrap().flatten();

@@ -1,6 +1,4 @@
-//! A stranger's store: etcd as the distribution ships it, broken and judged by its own suite.
-//!
-//! Without etcd on PATH this says so and tests nothing; CI installs it.
+//! Tests against a real etcd. They are skipped if etcd is not on PATH; CI installs it.
 
 use std::fs;
 use std::io::Write;
@@ -11,7 +9,7 @@ fn is_installed() -> bool {
     let installed = Command::new("etcd").arg("--version").output().is_ok();
     if !installed {
         let line = "SKIPPED: etcd is not on PATH; install it: scripts/install-targets.sh etcd";
-        // Not by `eprintln!`, which the test runner would keep to itself.
+        // The test runner would capture `eprintln!`.
         let mut stderr = std::io::stderr();
         writeln!(stderr, "{line}").unwrap();
     }
@@ -19,23 +17,23 @@ fn is_installed() -> bool {
 }
 
 #[test]
-fn etcd_survives_a_cut_of_its_leader_and_its_own_status_shows_the_cut() {
+fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
     if !is_installed() {
         return;
     }
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
         .arg("run")
         .arg(root.join("workloads/stores/etcd/suites/etcd.yaml"))
         .args(["--only", "leader-cut-off", "--out"])
-        .arg(folder.path())
+        .arg(directory.path())
         .output()
         .unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{report}");
 
-    let events = folder.path().join("latest/leader-cut-off/events.jsonl");
+    let events = directory.path().join("latest/leader-cut-off/events.jsonl");
     let events: Vec<serde_json::Value> = fs::read_to_string(events)
         .unwrap()
         .lines()
@@ -58,7 +56,7 @@ fn etcd_survives_a_cut_of_its_leader_and_its_own_status_shows_the_cut() {
     let lost = |role: &&&serde_json::Value| &role["node"] == victim && role["leader"].is_null();
     assert!(during.iter().any(|role| lost(&role)), "{victim} lost no leader: {during:?}");
     let other = |role: &&serde_json::Value| &role["node"] != victim && role["role"] == "leader";
-    assert!(during.into_iter().any(|role| other(&role)), "nobody else led");
+    assert!(during.into_iter().any(|role| other(&role)), "no other node led");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Other people's stores: a cluster that somebody else starts, drivers, and `splitbrain init`.
-//! The store is always the built-in one, because it is there; nothing here knows it by name.
+//! Tests of the features for third-party stores: external clusters, drivers, and `splitbrain init`.
+//! The built-in store stands in for such a store.
 
 use std::fs;
 use std::path::Path;
@@ -14,33 +14,33 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-fn splitbrain(folder: &Path, args: &[&str]) -> (i32, String) {
+fn splitbrain(directory: &Path, args: &[&str]) -> (i32, String) {
     let mut command = Command::new(SPLITBRAIN);
-    let output = command.current_dir(folder).args(args).output().unwrap();
+    let output = command.current_dir(directory).args(args).output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     (output.status.code().unwrap(), String::from_utf8(text).unwrap())
 }
 
-/// Runs a suite, which must end with an exit code and say some texts.
-fn run(folder: &Path, suite: &str, code: i32, texts: &[&str]) {
-    fs::write(folder.join("suite.yaml"), suite).unwrap();
-    let (ended, text) = splitbrain(folder, &["run", "suite.yaml", "--seed", "1", "--verbose"]);
-    assert_eq!(ended, code, "{text}");
+/// Runs a suite, and asserts the exit code and some strings in the output.
+fn run(directory: &Path, suite: &str, code: i32, texts: &[&str]) {
+    fs::write(directory.join("suite.yaml"), suite).unwrap();
+    let (status, text) = splitbrain(directory, &["run", "suite.yaml", "--seed", "1", "--verbose"]);
+    assert_eq!(status, code, "{text}");
     for expected in texts {
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     }
 }
 
-/// Nodes that a script starts, and that are not the harness's.
-struct Elsewhere {
-    folder: tempfile::TempDir,
-    /// An address that no other cluster has, as long as this process lives.
+/// An external cluster, started by a script.
+struct ExternalCluster {
+    directory: tempfile::TempDir,
+    /// A loopback address that is unique to this test process.
     host: String,
 }
 
-impl Elsewhere {
-    fn start() -> Elsewhere {
-        let folder = tempfile::tempdir().unwrap();
+impl ExternalCluster {
+    fn start() -> ExternalCluster {
+        let directory = tempfile::tempdir().unwrap();
         let [.., high, low] = std::process::id().to_be_bytes();
         let host = format!("127.99.{high}.{low}");
         let script = format!(
@@ -58,21 +58,21 @@ start)
 esac
 "#
         );
-        fs::write(folder.path().join("cluster.sh"), script).unwrap();
+        fs::write(directory.path().join("cluster.sh"), script).unwrap();
         for node in ["n1", "n2", "n3"] {
             let mut command = Command::new("sh");
-            let command = command.current_dir(&folder).args(["cluster.sh", "start", node]);
+            let command = command.current_dir(&directory).args(["cluster.sh", "start", node]);
             assert!(command.status().unwrap().success());
         }
-        Elsewhere { folder, host }
+        ExternalCluster { directory, host }
     }
 }
 
-impl Drop for Elsewhere {
+impl Drop for ExternalCluster {
     fn drop(&mut self) {
         for node in ["n1.pid", "n2.pid", "n3.pid"] {
-            let pid = fs::read_to_string(self.folder.path().join(node)).unwrap();
-            // Those that the harness had started again have ended with it.
+            let pid = fs::read_to_string(self.directory.path().join(node)).unwrap();
+            // Nodes that the harness restarted have already exited with it.
             kill(Pid::from_raw(pid.trim().parse().unwrap()), Signal::SIGKILL).ok();
         }
     }
@@ -92,8 +92,8 @@ const REQUESTS: &str = r#"
 "#;
 
 #[test]
-fn a_cluster_that_somebody_else_starts_is_cut_off_from_clients_killed_and_paused() {
-    let cluster = Elsewhere::start();
+fn an_external_cluster_is_cut_off_from_clients_killed_and_paused() {
+    let cluster = ExternalCluster::start();
     let host = &cluster.host;
     let suite = format!(
         r#"suite: elsewhere
@@ -122,29 +122,29 @@ runs:
         .replace(".sh KILL", ".sh KLIL")
         .replace("sh cluster.sh start", "echo")
         + "  duration: 2s\n  faults: [{ kill: { node: n1, at: 500ms, for: 100ms } }]\n";
-    run(cluster.folder.path(), &typo, 4, &["KLIL"]);
-    run(cluster.folder.path(), &suite, 0, &["linearizable"]);
+    run(cluster.directory.path(), &typo, 4, &["KLIL"]);
+    run(cluster.directory.path(), &suite, 0, &["linearizable"]);
     let refused = suite.replace("- pause: {", "- wipe: {").replace("fault: pause", "fault: wipe");
-    run(cluster.folder.path(), &refused, 2, &["does not support this wipe"]);
+    run(cluster.directory.path(), &refused, 2, &["does not support this wipe"]);
 }
 
-fn with_driver(folder: &Path, driver: &str) -> String {
+fn with_driver(directory: &Path, driver: &str) -> String {
     if driver.ends_with(".py") {
-        fs::copy(root().join("workloads/drivers").join(driver), folder.join(driver)).unwrap();
+        fs::copy(root().join("workloads/drivers").join(driver), directory.join(driver)).unwrap();
         return format!("python3 {driver}");
     }
-    fs::write(folder.join("driver.sh"), driver).unwrap();
+    fs::write(directory.join("driver.sh"), driver).unwrap();
     "sh driver.sh".to_string()
 }
 
 #[test]
 fn drivers_in_python_run_registers_and_transactions_on_lists() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (driver, can, workload) in [
         ("register.py", "compare-and-set", "register"),
         ("append.py", "list-append, transaction", "append"),
     ] {
-        let driver = with_driver(folder.path(), driver);
+        let driver = with_driver(directory.path(), driver);
         let suite = format!(
             r#"suite: driver
 target: {{ like: store, driver: "{driver}", can: [{can}] }}
@@ -159,26 +159,26 @@ runs:
   require: [{{ fault: kill }}]
 "#
         );
-        run(folder.path(), &suite, 0, &["PASS"]);
+        run(directory.path(), &suite, 0, &["PASS"]);
     }
 }
 
 #[test]
-fn a_driver_is_told_which_reads_decide_what_was_lost() {
-    let folder = tempfile::tempdir().unwrap();
-    let requests = folder.path().join("requests");
+fn final_reads_are_marked_for_the_driver() {
+    let directory = tempfile::tempdir().unwrap();
+    let requests = directory.path().join("requests");
     let register = root().join("workloads/drivers/register.py");
     let script = format!("tee '{}' | python3 '{}'\n", requests.display(), register.display());
-    let driver = with_driver(folder.path(), &script);
+    let driver = with_driver(directory.path(), &script);
     let suite = format!(
         "suite: driver\ntarget: {{ like: store, driver: {driver} }}\nruns:\n- name: calm\n  \
          workload: {{ register: {{ keys: 4, compare-and-sets: 0 }} }}\n  duration: 2s\n"
     );
-    run(folder.path(), &suite, 0, &["PASS"]);
+    run(directory.path(), &suite, 0, &["PASS"]);
     let requests = fs::read_to_string(requests).unwrap();
     let of_clients = requests.lines().filter(|line| line.contains(r#""key":"r"#));
     let are_final: Vec<bool> = of_clients.map(|line| line.contains(r#""final":true"#)).collect();
-    let first = are_final.iter().position(|it| *it).expect("some reads are final");
+    let first = are_final.iter().position(|is_final| *is_final).expect("some reads are final");
     // The operations of the final write come after them.
     let finals = are_final[first..].iter().take_while(|is_final| **is_final).count();
     assert!(first > 0 && finals >= 4, "{are_final:?}");
@@ -187,30 +187,30 @@ fn a_driver_is_told_which_reads_decide_what_was_lost() {
 
 #[test]
 fn a_broken_driver_is_blamed_and_not_the_store() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (driver, expected) in [
         ("echo no such module >&2; exit 3", "it ended by itself (exit code 3)"),
         ("while read -r line; do echo hello; done", "it wrote a line that is no answer: hello"),
         (r#"while read -r line; do echo '{"id":1000000,"ok":true}'; done"#, "never given"),
     ] {
-        let driver = with_driver(folder.path(), driver);
+        let driver = with_driver(directory.path(), driver);
         let suite = format!(
             "suite: driver\ntarget: {{ like: store, driver: {driver} }}\nruns:\n- name: broken\n  \
              workload: {{ register: {{ compare-and-sets: 0 }} }}\n  duration: 2s\n  timeout: 100ms\n"
         );
-        run(folder.path(), &suite, 4, &["the driver is broken", expected]);
+        run(directory.path(), &suite, 4, &["the driver is broken", expected]);
     }
 }
 
 #[test]
-fn a_driver_is_tried_by_itself() {
-    let folder = tempfile::tempdir().unwrap();
+fn driver_test_checks_a_driver_without_a_cluster() {
+    let directory = tempfile::tempdir().unwrap();
     let test = |driver: &str, code: i32, expected: &str| {
-        let driver = with_driver(folder.path(), driver);
+        let driver = with_driver(directory.path(), driver);
         let mut args = vec!["driver", "test", "--"];
         args.extend(driver.split(' '));
-        let (ended, text) = splitbrain(folder.path(), &args);
-        assert_eq!(ended, code, "{text}");
+        let (status, text) = splitbrain(directory.path(), &args);
+        assert_eq!(status, code, "{text}");
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     };
     test("register.py", 0, "claimed no success without a node");
@@ -223,8 +223,8 @@ fn a_driver_is_tried_by_itself() {
 }
 
 #[test]
-fn a_suite_is_written_for_a_store_that_is_shown() {
-    let folder = tempfile::tempdir().unwrap();
+fn init_writes_a_valid_suite() {
+    let directory = tempfile::tempdir().unwrap();
     let run = "{splitbrain} node --id {node} --cluster {cluster} --data-dir {data} --client-listen \
                {client} --peer-listen {peer} --profile raft --peer={others.node}={others.dial}...";
     let args = [
@@ -239,37 +239,37 @@ fn a_suite_is_written_for_a_store_that_is_shown() {
         "GET /status",
         "first.yaml",
     ];
-    let (code, text) = splitbrain(folder.path(), &args);
+    let (code, text) = splitbrain(directory.path(), &args);
     assert_eq!(code, 0, "{text}");
-    let suite = fs::read_to_string(folder.path().join("first.yaml")).unwrap();
+    let suite = fs::read_to_string(directory.path().join("first.yaml")).unwrap();
     for found in [r#""value":"/value""#, "role: \"/role\"", "epoch: \"/epoch\""] {
         assert!(suite.contains(found), "no {found} in\n{suite}");
     }
-    let (code, text) = splitbrain(folder.path(), &["validate", "first.yaml"]);
+    let (code, text) = splitbrain(directory.path(), &["validate", "first.yaml"]);
     assert_eq!(code, 0, "{text}");
     let (code, text) =
-        splitbrain(folder.path(), &[&args[..], &["--force", "--nodes", "1"]].concat());
+        splitbrain(directory.path(), &[&args[..], &["--force", "--nodes", "1"]].concat());
     assert_eq!(code, 0, "{text}");
 }
 
 #[test]
 fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (bug, code) in [("stale-follower-read", 0), ("", 1)] {
         let suite = format!(
             "suite: known\ntarget: {{ store: {{ bug: \"{bug}\" }} }}\nruns:\n- name: reads\n  \
              workload: {{ register: {{ keys: 2 }} }}\n  duration: 3s\n  rate: 300\n  \
              known: {{ anomaly: stale-read, issue: \"https://example.org/issues/7\" }}\n"
         );
-        run(folder.path(), &suite, code, &["known"]);
+        run(directory.path(), &suite, code, &["known"]);
     }
 }
 
 #[test]
-fn an_agent_and_a_lock_service_are_hit_alone() {
-    let folder = tempfile::tempdir().unwrap();
+fn a_sidecar_and_a_service_can_be_hit_alone() {
+    let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nsidecars: { agent: sleep 1000 }\n";
-    fs::write(folder.path().join("with-agent.yaml"), description).unwrap();
+    fs::write(directory.path().join("with-agent.yaml"), description).unwrap();
     let suite = "suite: beside\ntarget: { with-agent.yaml: { set: { election: lease } } }\nruns:\n\
                  - name: locks-and-agent\n  workload: { register: { keys: 4 } }\n  duration: 7s\n  \
                  clients: 6\n  rate: 100\n  faults:\n  \
@@ -278,29 +278,30 @@ fn an_agent_and_a_lock_service_are_hit_alone() {
                  - kill: { node: n5, at: 4s, for: 1s }\n  \
                  - pause: { node: n1, at: 5500ms, for: 1s }\n  \
                  require: [{ fault: kill }, { fault: partition }, { fault: pause }]\n";
-    run(folder.path(), suite, 0, &["of n4 ended", "of n5 ended", "nothing passed"]);
+    run(directory.path(), suite, 0, &["of n4 ended", "of n5 ended", "nothing passed"]);
     let refused = suite.replace("kill: { node: n5", "partition: { isolate: n5");
-    run(folder.path(), &refused, 2, &["no node `n5`"]);
+    run(directory.path(), &refused, 2, &["no node `n5`"]);
 }
 
-/// One user namespace down, so that the limit is nobody else's.
-fn without_namespaces(folder: &Path) -> (i32, String) {
+/// Runs the suite with network namespaces forbidden. The limit is set in a nested user namespace,
+/// so it affects no other process.
+fn without_namespaces(directory: &Path) -> (i32, String) {
     let script = "echo 0 >/proc/sys/user/max_net_namespaces && \"$0\" validate suite.yaml && \
                   exec \"$0\" run suite.yaml";
     let mut command = Command::new("unshare");
     command.args(["--user", "--map-root-user", "sh", "-c", script, SPLITBRAIN]);
-    let output = command.current_dir(folder).output().unwrap();
+    let output = command.current_dir(directory).output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     (output.status.code().unwrap(), String::from_utf8(text).unwrap())
 }
 
-/// The nodes know each other by the addresses at which they listen, and all have the same ports.
+/// The nodes know each other by their listen addresses, and all use the same ports.
 #[test]
-fn nodes_with_networks_of_their_own_are_cut_off_by_named_links() {
+fn links_between_nodes_in_namespaces_can_be_cut() {
     if !crate::namespaces::are_possible("net") {
         return;
     }
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let command = "\"{splitbrain}\" node --id {node} --cluster {cluster} --profile raft --data-dir {data} \
                    --client-listen {client} --peer-listen {peer} --peer={others.node}={others.peer}...";
     let suite = format!(
@@ -312,9 +313,9 @@ fn nodes_with_networks_of_their_own_are_cut_off_by_named_links() {
          require: [{{ fault: partition }}, {{ fault: kill }}]\n",
         REQUESTS.trim_end()
     );
-    run(folder.path(), &suite, 0, &["nothing passed", "2 of 2 faults took effect"]);
-    let (ended, text) = without_namespaces(folder.path());
-    assert_eq!(ended, 4, "{text}");
+    run(directory.path(), &suite, 0, &["nothing passed", "2 of 2 faults took effect"]);
+    let (status, text) = without_namespaces(directory.path());
+    assert_eq!(status, 4, "{text}");
     let why = "links: each node needs a network of its own: ";
     assert!(text.contains(&format!("but it cannot run on this machine: {why}")), "{text}");
     assert!(text.contains(&format!("error: {why}")), "{text}");

@@ -1,5 +1,5 @@
-//! What a store's answer says, in the parts that descriptions and drivers name, and the outcome of
-//! the operation that it answers. Both kinds of client use it, so both are judged alike.
+//! Converts the fields of a store's answer to an outcome. HTTP clients and drivers share this code,
+//! so their answers are interpreted alike.
 
 use super::template::plain;
 use crate::results::secret;
@@ -10,34 +10,34 @@ use splitbrain_workloads::operation::{
     Value, lock, queue,
 };
 
-/// The parts of an answer. Numbers may be written as texts.
+/// The fields of a successful answer. Numbers may be given as strings.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Answer {
-    /// Whether what was asked was done, of an operation that can be refused: the value was swapped,
-    /// the lock was granted, the conditions of a transaction held.
+    /// Whether a conditional operation took effect: the value was swapped, the lock was granted, or
+    /// the transaction's conditions held.
     pub(super) done: Option<Json>,
-    /// What a key holds, or held before a compare-and-set; `null` for nothing.
+    /// The key's value, or its value before a compare-and-set; `null` if absent.
     #[serde(deserialize_with = "some")]
     pub(super) value: Option<Json>,
-    /// The values of a list, or the text of one; `null` for an empty one.
+    /// The values of a list, as an array or as JSON text; `null` if empty.
     #[serde(deserialize_with = "some")]
     pub(super) values: Option<Json>,
     /// The fencing token of a lock.
     pub(super) token: Option<Json>,
-    /// Who holds a lock.
+    /// The holder of a lock.
     pub(super) holder: Option<Json>,
-    /// What each step of a transaction answered.
+    /// The result of each step of a transaction.
     pub(super) results: Json,
 }
 
-/// Keeps `null` apart from what is not there.
+/// Distinguishes `null` from a missing field.
 fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
     Json::deserialize(deserializer).map(Some)
 }
 
-/// The outcome of an operation whose answer reported success but lacks the expected form. `text` is
-/// the whole answer.
+/// Returns the outcome for an answer that reports success but has the wrong form. `text` is the
+/// whole answer.
 pub(super) fn malformed(text: &str) -> Outcome {
     let printable = |c: char| match c.is_control() {
         true => c.escape_default().to_string(),
@@ -47,20 +47,20 @@ pub(super) fn malformed(text: &str) -> Outcome {
     Outcome::invalid(InvalidAnswer::Form, if text.is_empty() { "an empty body" } else { &text })
 }
 
-/// Why the parts of an answer are no reply.
+/// The reason why an answer is not a valid reply.
 enum Invalid {
-    /// This stands in the place of an integer.
+    /// This value was returned instead of an integer.
     Value(Json),
-    /// A part is missing or has the wrong type.
+    /// A field is missing or has the wrong type.
     Form,
 }
 
 impl Answer {
-    /// The outcome of an operation with this answer, whose whole text is `text`. An operation on a
-    /// queue was sent as [`queue::encoded`].
+    /// Returns the outcome of `op`. `text` is the whole answer, for messages. A queue operation
+    /// must have been sent as [`queue::encoded`].
     pub(super) fn outcome(&self, op: &Op, text: &str) -> Outcome {
         if let (Op::CompareAndSet { .. }, Ok(false), None) = (op, self.is_done(), &self.value) {
-            // Nothing was done, and the store does not say what the key held.
+            // The swap failed, and the store did not return the current value.
             return Outcome::Fail(Reason::new(Reason::MISMATCH));
         }
         match self.reply(op) {
@@ -78,12 +78,14 @@ impl Answer {
 
     fn reply(&self, op: &Op) -> Result<Reply, Invalid> {
         Ok(match op {
-            Op::Read { .. } | Op::ReadGuarded { .. } => Reply::Read(held(part(&self.value)?)?),
+            Op::Read { .. } | Op::ReadGuarded { .. } => Reply::Read(key_value(part(&self.value)?)?),
             Op::WriteGuarded { .. } if self.done.is_some() && !self.is_done()? => Reply::StaleToken,
             Op::Write { .. } | Op::WriteGuarded { .. } => Reply::Written,
             Op::CompareAndSet { expect, .. } => match self.is_done()? {
                 true => Reply::Compared { swapped: true, observed: *expect },
-                false => Reply::Compared { swapped: false, observed: held(part(&self.value)?)? },
+                false => {
+                    Reply::Compared { swapped: false, observed: key_value(part(&self.value)?)? }
+                }
             },
             Op::Delete { .. } => Reply::Deleted,
             Op::List { .. } | Op::ReadList { .. } => Reply::Listed(elements(part(&self.values)?)?),
@@ -97,7 +99,7 @@ impl Answer {
                     true => Reply::Granted { token },
                     false => {
                         let holder = plain(part(&self.holder)?);
-                        // A driver may write the number that it was given.
+                        // A driver may return the bare client number.
                         let number = holder.parse().ok().map(ClientId);
                         let holder = number.or(lock::holder_of(&holder)).ok_or(Invalid::Form)?;
                         Reply::Denied { holder, token }
@@ -119,7 +121,7 @@ impl Answer {
         let results = self.results.as_array().map_or(&[][..], Vec::as_slice);
         let reply = |(step, result): (&Step, &Json)| {
             Ok(match step {
-                Step::Read(_) => StepReply::Read(held(result)?),
+                Step::Read(_) => StepReply::Read(key_value(result)?),
                 Step::ReadList(_) => StepReply::Listed(elements(result)?),
                 Step::Increment(..) => StepReply::Incremented(number(result)?),
                 Step::Write(..) | Step::Delete(_) | Step::Append(..) => StepReply::Done,
@@ -137,7 +139,7 @@ fn part(part: &Option<Json>) -> Result<&Json, Invalid> {
     part.as_ref().ok_or(Invalid::Form)
 }
 
-/// An integer, also as text or as `7.0`: some stores keep every JSON number as a double.
+/// Parses an integer, also from a string or from `7.0`: some stores keep all numbers as doubles.
 fn number(value: &Json) -> Result<Value, Invalid> {
     /// Doubles are exact up to here (IEEE 754).
     const EXACT: f64 = (1_u64 << 53) as f64;
@@ -150,8 +152,8 @@ fn number(value: &Json) -> Result<Value, Invalid> {
     }
 }
 
-/// What a key holds; `None` if it is absent.
-fn held(value: &Json) -> Result<Option<Value>, Invalid> {
+/// Parses a key's value; `None` if the key is absent.
+fn key_value(value: &Json) -> Result<Option<Value>, Invalid> {
     match value {
         Json::Null => Ok(None),
         Json::String(text) if text.is_empty() => Ok(None),
@@ -159,7 +161,7 @@ fn held(value: &Json) -> Result<Option<Value>, Invalid> {
     }
 }
 
-/// A list, or the text of one; absent is an empty list.
+/// Parses a list from an array or from JSON text. `null` is an empty list.
 fn elements(value: &Json) -> Result<Vec<Value>, Invalid> {
     match value {
         Json::Null => Ok(Vec::new()),
@@ -188,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_needs_a_value_and_nothing_is_one() {
+    fn a_read_needs_an_integer_or_null() {
         let op = Op::Read { key: Key::new("r0"), consistency: Consistency::Linearizable };
         let read = |value: Option<i64>| Outcome::Ok(Reply::Read(value.map(Value)));
         assert_eq!(outcome(&op, json!({ "value": "7" })), read(Some(7)));
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mismatch_tells_what_was_there_or_only_that_nothing_was_done() {
+    fn a_mismatch_may_omit_the_current_value() {
         let op = Op::CompareAndSet { key: Key::new("r0"), expect: Some(Value(1)), value: Value(2) };
         let compared = |swapped, observed| Outcome::Ok(Reply::Compared { swapped, observed });
         assert_eq!(outcome(&op, json!({ "done": true })), compared(true, Some(Value(1))));
@@ -215,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_answers_step_by_step() {
+    fn a_transaction_needs_a_result_for_each_step() {
         let key = Key::new("x");
         let op = Op::Transaction(Box::new(Transaction {
             conditions: vec![Condition(key.clone(), Some(Value(3)))],
@@ -231,13 +233,13 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_is_answered_with_its_token_or_with_who_holds_it() {
+    fn a_lock_answer_has_a_token_and_if_denied_a_holder() {
         let op = Op::Acquire { lock: Key::new("l0"), holder: ClientId(3), ttl_ms: 400 };
         let granted = json!({ "done": true, "holder": "c3", "token": 12 });
         assert_eq!(outcome(&op, granted), Outcome::Ok(Reply::Granted { token: Token(12) }));
         let denied = Reply::Denied { holder: ClientId(5), token: Token(9) };
         let answer = json!({ "done": false, "holder": "c5", "token": "9" });
         assert_eq!(outcome(&op, answer), Outcome::Ok(denied));
-        assert_eq!(outcome(&op, json!({ "done": false })), unexpected(), "somebody must hold it");
+        assert_eq!(outcome(&op, json!({ "done": false })), unexpected(), "a denial needs a holder");
     }
 }

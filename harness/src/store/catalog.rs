@@ -1,6 +1,5 @@
-//! The targets that are known by name, and what the built-in store says of itself with `splitbrain
-//! node --describe`: profiles, switches and seeded bugs. `list` and `explain` read from it; no type is
-//! shared with the store.
+//! The embedded descriptions, and the metadata of the built-in store. The harness shares no types
+//! with that store, so it reads the metadata from `splitbrain node --describe`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,11 +34,7 @@ fn known() -> impl Iterator<Item = Description> {
     all.into_iter()
 }
 
-/// Makes ready the target of a suite: finds its program and asks for its version.
-///
-/// # Errors
-///
-/// [`SetupError`] when the program is missing or does not run.
+/// Prepares a suite's target for runs: finds its programs, and runs its `version` and `check`.
 pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, SetupError> {
     let own = spec.own.as_ref().map(|own| Description::clone(&own.description));
     let description = own.or_else(|| known().find(|known| known.name() == spec.kind));
@@ -50,20 +45,12 @@ pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, SetupError> {
     Ok(Arc::new(Target::open(spec, &description)?))
 }
 
-/// What suites may say of each target that is known by name, and what each can do.
-///
-/// # Errors
-///
-/// [`SetupError`] when the built-in store cannot say what it accepts.
+/// Returns the embedded descriptions, with the profiles, bugs and switches of the built-in store.
 pub fn kinds() -> Result<Vec<TargetKind>, SetupError> {
     kinds_of(&program()?)
 }
 
-/// The same with another file of this program, for tests, whose own program has no store.
-///
-/// # Errors
-///
-/// As [`kinds`].
+/// Like [`kinds`], but asks `program` for the metadata. A test binary does not contain the store.
 pub fn kinds_of(program: &Path) -> Result<Vec<TargetKind>, SetupError> {
     let mut kinds: Vec<TargetKind> = known().map(TargetKind::of).collect();
     let store = described_by(program)?;
@@ -78,25 +65,25 @@ pub fn kinds_of(program: &Path) -> Result<Vec<TargetKind>, SetupError> {
     Ok(kinds)
 }
 
-/// The part of the description that somebody reads.
+/// The output of `splitbrain node --describe`.
 #[derive(Deserialize)]
 pub(crate) struct StoreMetadata {
-    /// Named settings of all protections.
+    /// Named sets of values for all switches.
     pub(crate) profiles: Vec<Profile>,
-    /// Single protections.
+    /// The individual protections.
     pub(crate) switches: Vec<Switch>,
-    /// Bugs that can be seeded in its code.
+    /// The bugs that can be enabled.
     pub(crate) bugs: Vec<Bug>,
 }
 
-/// A named setting of all protections.
+/// A named set of values for all switches.
 #[derive(Deserialize)]
 pub(crate) struct Profile {
     pub(crate) name: String,
     pub(crate) meaning: String,
-    /// Every switch by name.
+    /// The value of each switch.
     pub(crate) settings: BTreeMap<String, String>,
-    /// What may go wrong with it, predicted from its settings.
+    /// The anomalies that these values allow.
     pub(crate) may_show: Vec<PredictedAnomaly>,
 }
 
@@ -105,13 +92,13 @@ pub(crate) struct Profile {
 pub(crate) struct PredictedAnomaly {
     pub(crate) anomaly: String,
     pub(crate) why: String,
-    /// The switches that let it happen.
+    /// The switches that allow it.
     pub(crate) switches: Vec<String>,
-    /// Whether nothing has to go wrong for it.
+    /// Whether it can occur without a fault.
     pub(crate) without_faults: bool,
 }
 
-/// One protection.
+/// A protection of the built-in store that can be turned off.
 #[derive(Deserialize)]
 pub(crate) struct Switch {
     pub(crate) name: String,
@@ -119,19 +106,19 @@ pub(crate) struct Switch {
     pub(crate) values: String,
 }
 
-/// A bug that can be seeded.
+/// A seeded bug of the built-in store.
 #[derive(Deserialize)]
 pub(crate) struct Bug {
     pub(crate) name: String,
     pub(crate) meaning: String,
-    /// What it is to be caught by.
+    /// The anomaly that it causes.
     pub(crate) anomaly: String,
-    /// Where in the store's code it sits.
+    /// Its location in the store's code.
     pub(crate) place: String,
 }
 
-/// What may go wrong in a cluster of three with one switch of a profile set otherwise, as the store
-/// says; `None` for what it refuses.
+/// Returns the anomalies that the store predicts for three nodes with `profile` and one changed
+/// switch; `None` if it rejects the change.
 pub(crate) fn predicted(profile: &str, set: &str) -> Option<Vec<PredictedAnomaly>> {
     #[derive(Deserialize)]
     struct Prediction {
@@ -144,11 +131,7 @@ pub(crate) fn predicted(profile: &str, set: &str) -> Option<Vec<PredictedAnomaly
     Some(prediction.may_show)
 }
 
-/// Asks the store.
-///
-/// # Errors
-///
-/// When it cannot be started or says something else.
+/// Returns the metadata of the built-in store.
 pub(crate) fn describe() -> Result<StoreMetadata, SetupError> {
     described_by(&program()?)
 }

@@ -1,8 +1,7 @@
-//! The words in which a node's clocks are made wrong, a small JSON file that the node is given at
-//! its start, and what a node says of its clocks, beside ours (docs/store-on-disk.md,
-//! docs/http-api.md).
+//! The control file for clock faults (docs/store-on-disk.md), and clock readings that prove their
+//! effect.
 //!
-//! No type is shared with the store. A target whose clocks cannot be told has none of this.
+//! The built-in store has its own types for this file; the harness shares none with it.
 
 use std::io;
 use std::path::Path;
@@ -10,16 +9,16 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
 
-/// How clocks are wrong. They are right by default.
+/// The errors of a node's clocks. The default is no error.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct ClockControl {
     version: u32,
-    /// How much time passes on both clocks in a second.
+    /// The speed of both clocks, relative to real time.
     pub rate: f64,
-    /// By how many milliseconds the wall clock is ahead.
+    /// The offset of the wall clock, in milliseconds.
     pub wall_offset_ms: i64,
-    /// The same of the steady clock, which never goes back: it never gets less.
+    /// The offset of the monotonic clock, in milliseconds. It must never decrease.
     pub steady_offset_ms: u64,
 }
 
@@ -30,54 +29,45 @@ impl Default for ClockControl {
 }
 
 impl ClockControl {
-    /// The words that the built-in store reads.
+    /// Returns the contents of the control file.
     pub fn words(&self) -> String {
-        // Numbers and plain keys: nothing that JSON could not hold.
+        // Serializing plain numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    /// Puts a file with these words in place of the one before.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be written.
+    /// Replaces the control file with these values.
     pub fn tell(&self, file: &Path) -> io::Result<()> {
         tell(file, &self.words())
     }
 }
 
-/// Puts a file with some words in place of the one before.
-///
-/// # Errors
-///
-/// When it cannot be written.
+/// Replaces a control file atomically, because the node may read it at any time.
 pub fn tell(file: &Path, words: &str) -> io::Result<()> {
-    // As a whole: it is read at any moment.
     crate::results::nofollow::write(file, words)
 }
 
-/// What the clocks of a node show, as it says itself.
+/// The clocks of a node, as it reports them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeClock {
-    /// Time since its start by its steady clock.
+    /// The time since the node's start, by its monotonic clock.
     pub running: Duration,
-    /// Microseconds since 1970 by its wall clock.
+    /// The wall clock, in microseconds since 1970.
     pub wall: i64,
 }
 
-/// The same beside our own clocks, read half-way between the question and the answer.
+/// A node's clocks together with the harness's clocks at the midpoint of the request.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockReading {
-    /// The node's.
+    /// The node's clocks.
     pub node: NodeClock,
-    /// Our steady clock.
+    /// The harness's monotonic clock.
     pub ours: Instant,
-    /// Microseconds since 1970 by our wall clock.
+    /// The harness's wall clock, in microseconds since 1970.
     pub our_wall: i64,
 }
 
 impl ClockReading {
-    /// An answer to a question that was asked at a moment and is answered now.
+    /// Creates a reading for a request that was sent at `asked` and has just been answered.
     pub fn between(asked: Instant, node: NodeClock) -> ClockReading {
         let half = asked.elapsed() / 2;
         let wall = (SystemTime::now() - half).duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -85,16 +75,16 @@ impl ClockReading {
         ClockReading { node, ours: asked + half, our_wall }
     }
 
-    /// How much time passed on the node's steady clock for each second of ours since an earlier
-    /// reading; `None` when the node was started again between the two, or too little passed.
+    /// Returns the speed of the node's monotonic clock relative to the harness's; `None` if the
+    /// node restarted since `earlier`, or less than 100 ms passed.
     pub fn rate_since(&self, earlier: &ClockReading) -> Option<f64> {
         let ours = self.ours.checked_duration_since(earlier.ours)?;
         let node = self.node.running.checked_sub(earlier.node.running)?;
         (ours >= Duration::from_millis(100)).then(|| node.as_secs_f64() / ours.as_secs_f64())
     }
 
-    /// By how many microseconds the node's steady clock went ahead of ours since an earlier reading;
-    /// `None` when the node was started again between the two.
+    /// Returns the microseconds that the node's monotonic clock gained on the harness's; `None` if
+    /// the node restarted since `earlier`.
     pub fn steady_ahead_since(&self, earlier: &ClockReading) -> Option<i64> {
         let ours = self.ours.checked_duration_since(earlier.ours)?;
         let node = self.node.running.checked_sub(earlier.node.running)?;
@@ -102,7 +92,7 @@ impl ClockReading {
         Some(micros(node).saturating_sub(micros(ours)))
     }
 
-    /// The same of the wall clocks.
+    /// Returns the microseconds that the node's wall clock gained on the harness's.
     pub fn wall_ahead_since(&self, earlier: &ClockReading) -> i64 {
         let ahead = |reading: &ClockReading| reading.node.wall.saturating_sub(reading.our_wall);
         ahead(self).saturating_sub(ahead(earlier))

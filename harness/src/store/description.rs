@@ -1,8 +1,8 @@
-//! What a store under test is, as data: how its processes are started, when they are ready, how to
-//! talk to it, and what else it can do. docs/targets.md explains every key.
+//! The description of a store: how to start its processes, probe them and send requests.
+//! docs/targets.md explains every key.
 //!
-//! Required are `run` (or `addresses`, of a cluster that somebody else starts) and a client (`http` or
-//! `driver`). Everything else is a capability: it enables faults, workloads and gates.
+//! A description needs `run` (or `addresses`, for an external cluster) and a client (`http` or
+//! `driver`). The other keys enable more faults, workloads and gates.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -26,36 +26,37 @@ use crate::store::files::{FilePattern, FileRole};
 /// The script that assigns [`Description::vars`].
 pub(super) const VARS_FILE: &str = "vars.sh";
 
-/// A store under test. Every text is a template; see docs/targets.md for the names in it.
+/// The description of a store under test. Its strings are templates; docs/targets.md lists the
+/// names in braces.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Description {
-    /// Its name in reports.
+    /// The name in reports.
     pub name: Option<String>,
-    /// Another description, by name or file, which says whatever this one does not.
+    /// Another description, by name or file, from which all other keys are inherited.
     pub like: Option<String>,
-    /// One line for `list`.
+    /// One line for `splitbrain list targets`.
     pub about: Option<String>,
-    /// How many nodes.
+    /// The default number of nodes.
     pub nodes: Option<u16>,
-    /// Its settings and what they are unless a suite changes them.
+    /// The settings that suites can change, with their defaults.
     pub set: BTreeMap<String, Setting>,
-    /// What else is different when a setting has a value, as a JSON merge patch (RFC 7396).
+    /// JSON merge patches (RFC 7396) to this description, by setting and value.
     pub when: BTreeMap<String, BTreeMap<String, Json>>,
 
-    /// The command line that starts a node, the first time and every time after a kill.
+    /// The command line of a node, at its first start and after every kill.
     pub run: Option<String>,
-    /// What is added to it for the very first start of the first node.
+    /// Extra arguments for the very first start of the first node.
     pub first: Option<String>,
-    /// The command line of a node that joins later, which is a spare.
+    /// The command line of a spare node, which joins later.
     pub spare: Option<String>,
-    /// More processes of each node, by name, such as an agent.
+    /// The command lines of extra processes of each node, such as an agent, by name.
     pub sidecars: BTreeMap<String, String>,
     /// Processes that all nodes share, by name, such as a lock service.
     pub services: BTreeMap<String, Service>,
-    /// Environment variables.
+    /// Environment variables of the nodes, sidecars and services.
     pub env: BTreeMap<String, String>,
-    /// Files that are written into the folder of a node before its first start.
+    /// Files to write into each node's directory before its first start, by name.
     pub files: BTreeMap<String, String>,
     /// Files from the description's directory, which are moved into `files` when it is loaded.
     pub include: Vec<String>,
@@ -63,163 +64,164 @@ pub struct Description {
     pub vars: BTreeMap<String, String>,
     /// Commands that run once for each node, before its first start.
     pub before: Vec<String>,
-    /// What is asked once, after the first start of all nodes: requests and commands.
+    /// Requests and commands that run once, after the first start of all nodes.
     #[serde(deserialize_with = "request::steps")]
     pub after: Vec<Request>,
-    /// Whether each node is first started when the one before it answers.
+    /// Whether a node's first start waits until the previous node is ready.
     pub one_by_one: bool,
-    /// How long a node may take from its start until it is ready, if that is longer than usual.
+    /// The time that a node may take to become ready, if longer than the default.
     pub start_timeout: Option<Time>,
-    /// The address at which nodes listen, if it cannot be chosen; by default one of the run's own.
+    /// A fixed listen address. By default each run has its own loopback address.
     pub host: Option<Ipv4Addr>,
     /// How nodes reach each other.
     pub links: Links,
-    /// The signal that asks a node to end; SIGTERM by default.
+    /// The signal for a graceful shutdown; SIGTERM by default.
     pub stop: Option<String>,
-    /// The exit codes of a node that was asked to end; any by default.
+    /// The allowed exit codes after that signal; any by default.
     pub exits: Vec<i32>,
-    /// Texts in the log of a node that mean a crash or a failed assertion.
+    /// Strings in a node's log that indicate a crash or a failed assertion.
     pub crash: Vec<String>,
 
-    /// Where the nodes of a cluster listen for clients that somebody else starts.
+    /// The client addresses of an external cluster, which splitbrain does not start.
     pub addresses: Vec<SocketAddr>,
-    /// The command that starts such a node.
+    /// The command that starts an external node.
     pub start: Option<String>,
-    /// The command that kills one.
+    /// The command that kills an external node.
     pub kill: Option<String>,
-    /// The command that pauses one.
+    /// The command that pauses an external node.
     pub pause: Option<String>,
-    /// The command that continues one.
+    /// The command that resumes an external node.
     pub resume: Option<String>,
-    /// The command that prints the log of one.
+    /// The command that prints the log of an external node.
     pub logs: Option<String>,
 
-    /// The request that a node answers when it is ready; by default `status`, and a connection
-    /// without that.
+    /// The request that succeeds when a node is ready; by default `status`, or else a TCP
+    /// connection.
     pub ready: Option<Request>,
-    /// The request that a node answers with what the next keys lead to.
+    /// The request that returns a node's status.
     pub status: Option<Request>,
-    /// Whom the node takes for the leader: a name, a number, an address or an `id`.
+    /// A pointer into the status: the leader's name, number, address or `id`.
     pub leader: Option<String>,
-    /// What the node says it is, such as `leader`, `primary`, `master` or `candidate`.
+    /// A pointer into the status: the node's role, such as `leader`, `primary` or `candidate`.
     pub role: Option<String>,
     /// The values of `role` that mean the leader, if the store has other words for it.
     pub leader_roles: Vec<String>,
-    /// By what `leader` names the node that answers, if that is none of the above.
+    /// A pointer into the status: the node's own ID, if `leader` uses IDs that the store generates.
     pub id: Option<String>,
-    /// The epoch or term.
+    /// A pointer into the status: the epoch or term.
     pub epoch: Option<String>,
-    /// The position up to which the node has applied.
+    /// A pointer into the status: the applied position.
     pub applied: Option<String>,
-    /// The position up to which it knows entries to be committed.
+    /// A pointer into the status: the committed position.
     pub committed: Option<String>,
-    /// How far it is behind, instead of positions; 0 is not at all.
+    /// A pointer into the status: the replication lag, for a store without positions.
     pub lag: Option<String>,
-    /// How many seconds it says that it is behind its leader, for the report and the gate `lag`.
+    /// A pointer into the status: the replication delay in seconds, for the report and the gate
+    /// `lag`.
     pub seconds_behind: Option<String>,
-    /// The members that vote.
+    /// A pointer into the status: the voting members.
     pub voters: Option<String>,
-    /// The members that do not vote yet.
+    /// A pointer into the status: the non-voting members.
     pub learners: Option<String>,
-    /// How many microseconds the node has been running, by its steady clock.
+    /// A pointer into the status: a monotonic clock, in microseconds.
     pub running: Option<String>,
-    /// The time of day of the node, RFC 3339.
+    /// A pointer into the status: the wall clock, in RFC 3339.
     pub time: Option<String>,
-    /// The command line with which a person talks to a node.
+    /// The command line of an interactive client.
     pub console: Option<String>,
     /// The command that prints the version.
     pub version: Option<String>,
-    /// How its program is installed, for whoever does not have it.
+    /// Installation instructions, shown when the program is missing.
     pub install: Option<String>,
-    /// A command that fails if the settings make no sense. It may print `{"progress": true}`.
+    /// A command that fails if the settings are invalid. It may print `{"progress": true}`.
     pub check: Option<String>,
 
-    /// The command that backs up the store, restores a copy, and prints what the copy holds.
+    /// The command that backs up the store, restores a copy, and prints the copy's data.
     pub backup: Option<String>,
 
-    /// Whether it promises to serve while a majority is up and connected.
+    /// Whether the store promises to serve while a majority is up and connected.
     pub progress: bool,
     /// `false` for a store that accepts no write after a fault until an operator acts.
     pub final_write: Option<bool>,
-    /// The request that tells a node to lead.
+    /// The request that makes a node the leader.
     pub promote: Option<Request>,
     /// The request that makes `{member}` a member.
     pub add: Option<Request>,
     /// The request that removes `{member}`.
     pub remove: Option<Request>,
-    /// Arguments that give a node a file layer which takes orders in `{folder}`.
+    /// Arguments that enable the store's own disk fault layer, controlled through `{folder}`.
     pub disk: Option<String>,
-    /// Arguments that give a node clocks which `{file}` makes wrong, or `libfaketime`.
+    /// Arguments that make a node read clock offsets from `{file}`, or `libfaketime`.
     pub clock: Option<String>,
-    /// The names of the files in `{data}` that the store keeps its log, its data and so on in.
+    /// Glob patterns for the log, data, snapshot and metadata files in `{data}`.
     pub on_disk: BTreeMap<FileRole, FilePattern>,
-    /// Faults that it cannot be put under, and why.
+    /// Faults that the store does not support, with the reason.
     pub refuses: BTreeMap<String, String>,
 
-    /// What clients ask over HTTP, by operation.
+    /// The HTTP request for each operation.
     pub http: BTreeMap<OpKind, Request>,
     /// Headers of every request.
     pub headers: BTreeMap<String, String>,
-    /// What a client asks before its first operation; `{login}` is what its `value` leads to.
+    /// The first request of each client. Its `value` becomes `{login}`.
     pub login: Option<Request>,
-    /// Whether the store speaks TLS. Whatever certificate it shows is accepted.
+    /// Whether clients use TLS. They accept any server certificate.
     pub tls: bool,
-    /// The certificate of the clients and its key, a PEM file.
+    /// A PEM file with the client certificate and its key.
     pub certificate: Option<String>,
     /// The header that carries an idempotency key.
     pub once: Option<String>,
-    /// What `{consistency}` is, by the promise that a read is asked to keep: `linearizable`,
-    /// `local`, `session` and `bounded`.
+    /// The value of `{consistency}` for each read level: `linearizable`, `local`, `session` and
+    /// `bounded`.
     pub consistency: BTreeMap<String, Json>,
-    /// What every successful answer must say.
+    /// A check that every successful answer must pass.
     pub ok: Check,
-    /// Answers after which an operation certainly never happens.
+    /// Answers that mean that the operation did not and will not take effect.
     pub fails: Vec<Check>,
-    /// Where an answer says why.
+    /// A pointer to the reason in an error answer.
     pub reason: Option<String>,
-    /// Where an answer that did nothing names the node to ask instead.
+    /// A pointer to the node that a failed answer redirects to.
     pub redirect: Option<String>,
-    /// Where an answer says how far the node was, for session reads.
+    /// A pointer to the node's position in an answer, for session reads.
     pub seen: Option<String>,
 
-    /// The command line of a program that carries out operations; see docs/drivers.md.
+    /// The command line of a driver, which executes the operations; see docs/drivers.md.
     pub driver: Option<String>,
-    /// What the driver can do beside reads and writes.
+    /// The driver's capabilities in addition to reads and writes.
     pub can: Vec<Capability>,
 }
 
-/// How the nodes of a target reach each other.
+/// The way in which traffic between nodes is routed through proxies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Links {
-    /// Each is told the addresses of proxies.
+    /// Each node is configured with the addresses of proxies.
     #[default]
     Proxies,
-    /// Each has a network of its own, in which proxies have the addresses of the others.
+    /// Each node has its own network namespace, in which proxies have the other nodes' addresses.
     Namespaces,
 }
 
-/// A setting: its default, or a map that says more.
+/// A parameter of a description. In YAML it is a map, or only the default value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Setting {
-    /// What it is when a suite does not say; empty if it is then absent.
+    /// The default value; empty for none.
     pub default: String,
-    /// What it may be; empty for anything.
+    /// The allowed values; empty for any.
     pub values: Vec<String>,
-    /// What it counts, if the cluster has only so many.
+    /// The quantity that the value counts, which limits it by the cluster size.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub counts: Option<Quantity>,
-    /// One line for `list`.
+    /// One line for `splitbrain list targets`.
     pub about: String,
 }
 
-/// What a setting can count.
+/// A quantity that depends on the cluster size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Quantity {
     /// All nodes.
     Nodes,
-    /// The nodes beside the one that leads.
+    /// All nodes except the leader.
     Others,
 }
 
@@ -248,9 +250,9 @@ impl<'de> Deserialize<'de> for Setting {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Service {
-    /// Its command line.
+    /// The command line.
     pub run: String,
-    /// The request that it answers when it is ready.
+    /// The request that succeeds when the service is ready.
     pub ready: Option<Request>,
 }
 
@@ -260,7 +262,7 @@ impl Description {
         crate::config::parse("target", text).map(|(description, _)| description)
     }
 
-    /// What its clients can do.
+    /// Returns the operations and read levels that the store's clients support.
     pub fn capabilities(&self) -> Vec<Capability> {
         if self.driver.is_some() {
             return self.can.clone();
@@ -284,7 +286,7 @@ impl Description {
         offered.into_iter().filter_map(|(capability, has)| has.then_some(capability)).collect()
     }
 
-    /// Its name, or that of its program.
+    /// Returns `name`, or else the name of the node program.
     pub fn name(&self) -> String {
         const INTERPRETERS: [&str; 6] = ["python3", "python", "node", "java", "sh", "bash"];
         let words = self.run.as_deref().unwrap_or_default().split_whitespace();
@@ -297,35 +299,34 @@ impl Description {
         self.name.as_deref().or(program).unwrap_or("cluster").to_string()
     }
 
-    /// Whether a description has this key.
+    /// Returns whether `key` is a top-level key of descriptions.
     pub fn has_key(key: &str) -> bool {
         static KEYS: LazyLock<Json> =
             LazyLock::new(|| serde_json::to_value(Description::default()).expect("plain data"));
         KEYS.get(key).is_some()
     }
 
-    /// Whether nodes listen for each other at a port of its own: whether anything names it.
+    /// Returns whether nodes have a separate port for peers, which is so if a template names it.
     pub fn has_peer_port(&self) -> bool {
         self.mentions(|name| name.split('.').any(|part| part == "peer"))
     }
 
-    /// Whether one of its texts has such a name in braces.
+    /// Returns whether any template has a placeholder whose name satisfies `is_wanted`.
     pub(crate) fn mentions(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
         template::names_in(&to_json(self)).into_iter().any(is_wanted)
     }
 
-    /// Whether a process beside the nodes is told where to listen.
-    pub fn listens(&self, beside: &str) -> bool {
-        to_json(self).to_string().contains(&format!("{{{beside}.client"))
+    /// Returns whether a template gives this sidecar or service a listen address.
+    pub fn listens(&self, name: &str) -> bool {
+        to_json(self).to_string().contains(&format!("{{{name}.client"))
     }
 
-    /// How the address of a node begins.
+    /// Returns the base URL of a node.
     pub(super) fn base(&self, address: SocketAddr) -> String {
         format!("{}://{address}", if self.tls { "https" } else { "http" })
     }
 
-    /// The processes that are no nodes. Their numbers follow those of so many members and spares: first
-    /// those that all share, then the agents.
+    /// Returns the services and then the sidecars, numbered after `members` members and spares.
     pub fn beside(&self, members: u16) -> BTreeMap<NodeId, Sidecar> {
         let services = self.services.keys().map(|name| Sidecar { name: name.clone(), of: None });
         let agents = self.sidecars.keys().flat_map(|name| {
@@ -334,33 +335,33 @@ impl Description {
         (members + 1..).map(NodeId).zip(services.chain(agents)).collect()
     }
 
-    /// How long a node may take to be ready where this is the usual bound.
+    /// Returns `start_timeout`, but at least `usual`.
     pub fn start_timeout_or(&self, usual: Duration) -> Duration {
         self.start_timeout.map_or(usual, |timeout| timeout.duration().max(usual))
     }
 
-    /// Whether nodes say who leads.
+    /// Returns whether the status identifies the leader.
     pub fn reports_leader(&self) -> bool {
         self.leader.is_some() || self.role.is_some()
     }
 
-    /// Whether nodes say how far they are.
+    /// Returns whether the status has log positions or a lag.
     pub fn reports_position(&self) -> bool {
         self.lag.is_some() || (self.applied.is_some() && self.committed.is_some())
     }
 
-    /// How many nodes it has if a suite does not say; `None` if it does not say either.
+    /// Returns the default number of nodes, if the description implies one.
     pub fn size(&self) -> Option<u16> {
         let addresses = u16::try_from(self.addresses.len()).ok();
         self.nodes.or(addresses.filter(|count| *count > 0))
     }
 
-    /// The description with settings and environment variables in the keys that are the same for every
-    /// node and every request, such as pointers and checks.
+    /// Expands settings and environment variables in the keys that are the same for every node and
+    /// request, such as pointers and checks.
     ///
     /// # Errors
     ///
-    /// When a variable that any key names is not set, or a value does not suit its key.
+    /// If an environment variable that any key uses is not set, or a value is invalid for its key.
     pub(super) fn with_constants(
         &self,
         settings: &BTreeMap<String, String>,
@@ -374,9 +375,11 @@ impl Description {
                 variables = template::require_environment(text);
             }
             if let Scope::Constant(later) = scope {
-                *text = template::replace(text, |place| match later.contains(&place.name) {
-                    true => place.renamed(place.name),
-                    false => template::plain(&place.value(&values)),
+                *text = template::replace(text, |placeholder| {
+                    match later.contains(&placeholder.name) {
+                        true => placeholder.renamed(placeholder.name),
+                        false => template::plain(&placeholder.value(&values)),
+                    }
                 });
             }
         });
@@ -384,11 +387,7 @@ impl Description {
         from_json(&json)
     }
 
-    /// The description with what is different under some settings.
-    ///
-    /// # Errors
-    ///
-    /// When a patch makes no description.
+    /// Applies the patches of `when` that match the settings, and completes each `create` request.
     pub fn with(&self, settings: &BTreeMap<String, String>) -> Result<Description, String> {
         let mut json = to_json(self);
         for (name, value) in settings {
@@ -405,19 +404,19 @@ impl Description {
     }
 }
 
-/// A description as people write it: without what is not given.
+/// Serializes a description without its unset keys.
 pub(crate) fn to_json(description: &Description) -> Json {
     let mut json = serde_json::to_value(description).expect("plain data");
     strip(&mut json);
     json
 }
 
-/// Leaves out what is not said.
+/// Removes nulls, `false` and empty collections, recursively.
 pub(super) fn strip(json: &mut Json) {
     let Json::Object(map) = json else { return };
     for (key, value) in map.iter_mut() {
-        // Those are the words of a store.
-        const WORDS: [&str; 11] = [
+        // These keys hold store-specific JSON, in which empty values are significant.
+        const VERBATIM: [&str; 11] = [
             "body",
             "condition",
             "missing",
@@ -430,7 +429,7 @@ pub(super) fn strip(json: &mut Json) {
             "done",
             "refused",
         ];
-        if !WORDS.contains(&key.as_str()) {
+        if !VERBATIM.contains(&key.as_str()) {
             strip(value);
             if let Json::Array(items) = value {
                 items.iter_mut().for_each(strip);
@@ -439,7 +438,7 @@ pub(super) fn strip(json: &mut Json) {
     }
     map.retain(|key, value| match value {
         Json::Null => false,
-        // These say something even if they are empty.
+        // For these keys, an empty value differs from an absent one.
         _ if ["body", "create", "ready", "final-write"].contains(&key.as_str()) => true,
         Json::Bool(false) => false,
         Json::Array(items) => !items.is_empty(),
@@ -453,7 +452,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_empty_create_is_the_compare_and_set_itself() {
+    fn an_empty_create_inherits_the_compare_and_set_request() {
         let text = "http: { compare-and-set: { POST: /swap, create: {} } }";
         let description = Description::parse(text).unwrap().with(&BTreeMap::new()).unwrap();
         let create = description.http[&OpKind::CompareAndSet].create.as_ref();
@@ -461,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_store_gets_more_time_and_no_store_gets_less() {
+    fn start_timeout_can_only_extend_the_default() {
         let usual = Duration::from_secs(15);
         let bound = |timeout: &str| {
             let text = format!(r#"{{"start-timeout": "{timeout}"}}"#);

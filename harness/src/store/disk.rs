@@ -1,8 +1,8 @@
-//! The words in which a node's file layer is told to fail and says what it did: two small JSON files
-//! in a folder that the node is given at its start, as docs/store-on-disk.md describes them.
+//! The control protocol of a node's disk fault layer: two JSON files in a control directory
+//! (docs/store-on-disk.md).
 //!
-//! No type is shared with the store. A target without such a layer is started under ours, which is a file
-//! system in user space (fuse(4)).
+//! The built-in store has its own layer. Any other store is started on splitbrain's FUSE file
+//! system, which uses the same protocol.
 
 use std::fs;
 use std::io;
@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::results::nofollow::{Access, Dir};
 
-/// Why no file system of ours can be put under a store's data on this machine; `None` if it can. It is
-/// tried once.
+/// Returns why the FUSE layer cannot be mounted on this machine, or `None` if it can. The result is
+/// cached.
 pub fn cannot_mount() -> Option<&'static str> {
     static WHY: OnceLock<Option<String>> = OnceLock::new();
     WHY.get_or_init(|| {
@@ -28,18 +28,15 @@ pub fn cannot_mount() -> Option<&'static str> {
         // Containers and some distributions forbid it.
         let user = if geteuid().is_root() { None } else { Some("--user") };
         let tried = Command::new("unshare").args(user).args(["--mount", "true"]).output().ok()?;
-        let said = String::from_utf8_lossy(&tried.stderr);
-        let why = || format!("it needs a mount namespace, which cannot be made here: {said}");
+        let stderr = String::from_utf8_lossy(&tried.stderr);
+        let why = || format!("it needs a mount namespace, which cannot be made here: {stderr}");
         (!tried.status.success()).then(|| why().trim_end().to_string())
     })
     .as_deref()
 }
 
-/// The command line that starts a program with our layer under its data, or as it is where that cannot be.
-///
-/// # Errors
-///
-/// When our own program is gone.
+/// Wraps a node's command line so that it runs with the FUSE layer mounted on `data`. Returns it
+/// unchanged if the layer cannot be mounted.
 pub fn under(data: &Path, orders: &Path, words: Vec<String>) -> io::Result<Vec<String>> {
     if cannot_mount().is_some() {
         return Ok(words);
@@ -51,20 +48,18 @@ pub fn under(data: &Path, orders: &Path, words: Vec<String>) -> io::Result<Vec<S
     Ok(line.into_iter().chain(words).collect())
 }
 
-/// What a file layer keeps beside the data: what was not synced, and the files that it would bring back.
+/// The layer's own files in the data directory: the undo log of unsynced changes, and the files
+/// that a power cut would restore.
 const UNSYNCED: [&str; 2] = ["unsynced", "unsynced.kept"];
 
-/// Whether a file of a data directory, named from there on, belongs to the file layer and not to the store.
+/// Returns whether a path, relative to the data directory, belongs to the layer and not to the
+/// store.
 pub fn is_of_the_layer(file: &Path) -> bool {
     UNSYNCED.iter().any(|own| file.starts_with(own))
 }
 
-/// Waits until the file layer of a node that was killed has written everything, and makes all of it count
-/// as synced: what is known of unsynced bytes is wrong once somebody else changes the files.
-///
-/// # Errors
-///
-/// When the layer's own files cannot be changed.
+/// Waits until the layer of a killed node has exited, and marks all its data as synced. The undo
+/// log becomes invalid once another process changes the files.
 pub fn settle(data: &Path) -> io::Result<()> {
     let [unsynced, kept] = UNSYNCED;
     let opened = Dir::open(data).and_then(|data| Ok((data.file(unsynced, Access::Update)?, data)));
@@ -72,30 +67,30 @@ pub fn settle(data: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         file => file?,
     };
-    // The layer holds the lock while it lives.
+    // The layer holds this lock while it runs.
     let unsynced = Flock::lock(unsynced, FlockArg::LockExclusive).map_err(|(_, error)| error)?;
     unsynced.set_len(0)?;
     data.remove(kept)
 }
 
-/// What is to go wrong with a disk from the next call on. Nothing by default.
+/// The faults that the layer injects, from the next file system call on. The default is none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct DiskOrders {
-    /// Of the format, 1.
+    /// The format version, 1.
     pub version: u32,
-    /// What was not synced is undone at the next start.
+    /// A power cut: unsynced changes are undone at the next start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub power_cut: Option<PowerCut>,
-    /// `ENOSPC`.
+    /// The writes that fail with `ENOSPC`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub full: Option<Refuses>,
-    /// `EIO`.
+    /// The calls that fail with `EIO`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fail: Option<Fails>,
-    /// By how many milliseconds every sync is late.
+    /// The delay of every sync, in milliseconds.
     pub sync_delay_ms: u64,
-    /// Syncs do not return.
+    /// Whether syncs block.
     pub stall_syncs: bool,
 }
 
@@ -104,29 +99,30 @@ pub struct DiskOrders {
 pub struct PowerCut {
     /// One more than [`DiskReport::power_cuts`] says.
     pub number: u64,
-    /// A part of what was not synced had got to the disk, drawn from this seed.
+    /// For a torn write, the seed that selects which unsynced sectors survive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub torn: Option<u64>,
 }
 
-/// What a full disk refuses.
+/// The writes that fail on a full disk.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Refuses {
-    /// What needs new space where a file system overwrites in place, such as ext4 and XFS.
+    /// Writes that need new space, as on file systems that overwrite in place, such as ext4 and
+    /// XFS.
     #[default]
     Growth,
-    /// Every write, as where it never does, such as Btrfs and ZFS.
+    /// All writes, as on copy-on-write file systems such as Btrfs and ZFS.
     Writes,
 }
 
-/// What fails with an input/output error.
+/// The kind of call that fails with an I/O error.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fails {
-    /// Writes.
+    /// Writes fail.
     Writes,
-    /// Syncs.
+    /// Syncs fail.
     Syncs,
 }
 
@@ -144,45 +140,41 @@ impl Default for DiskOrders {
 }
 
 impl DiskOrders {
-    /// Gives the orders in a folder, in place of those before.
-    ///
-    /// # Errors
-    ///
-    /// When the folder cannot be written.
+    /// Replaces the control file in a control directory atomically, because the layer may read it
+    /// at any time.
     pub fn give(&self, folder: &Path) -> io::Result<()> {
-        // Put in place as a whole: they are read at any moment.
         Dir::open(folder)?.write("orders", &serde_json::to_vec(self)?)
     }
 }
 
-/// What a layer did on orders, over all lives of its node. All zero before it did anything.
+/// Counters of the faults that a layer has injected, across all restarts of its node.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct DiskReport {
-    /// Losses of power that were carried out.
+    /// Power cuts that were applied.
     pub power_cuts: u64,
-    /// Bytes that they changed back.
+    /// Bytes that power cuts reverted.
     pub lost_bytes: u64,
-    /// New files, renames and removals that they undid.
+    /// File creations, renames and removals that power cuts reverted.
     pub lost_names: u64,
-    /// Sectors with something unsynced in them that torn ones left on disk.
+    /// Unsynced sectors that survived a torn write.
     pub kept_sectors: u64,
-    /// Calls that found no space.
+    /// Calls that failed with `ENOSPC`.
     pub refused: u64,
     /// Writes that failed.
     pub failed_writes: u64,
     /// Syncs that failed.
     pub failed_syncs: u64,
-    /// Syncs that were late.
+    /// Syncs that were delayed.
     pub late_syncs: u64,
-    /// By how much together, in milliseconds.
+    /// The total delay of those syncs, in milliseconds.
     pub late_ms: u64,
 }
 
 impl DiskReport {
-    /// Reads the report in a folder.
+    /// Reads the counters from a control directory.
     pub fn read(folder: &Path) -> DiskReport {
-        // It is replaced as a whole, so what is not there was not written yet.
+        // The file is replaced atomically, and is absent until the first fault.
         let text = fs::read(folder.join("report")).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
     }

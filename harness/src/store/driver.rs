@@ -1,13 +1,14 @@
-//! A client that is a program of somebody's own, in any language. It reads operations and writes
-//! answers, a JSON object a line, as many at once as it is given, in any order:
+//! The client for stores without an HTTP API. A driver is an external program that reads operations
+//! and writes answers as JSON lines. Many requests can be in flight, and answers can come in any
+//! order:
 //!
 //! ```text
 //! > {"id":7,"node":"127.1.2.3:7001","timeout_ms":1000,"write":{"key":"r0","value":3}}
 //! < {"id":7,"ok":true}    or {"id":7,"failed":"not leader"}    or {"id":7,"unknown":"timeout"}
 //! ```
 //!
-//! docs/drivers.md has the protocol. If the driver breaks it, the outcome is unknown and the run
-//! blames the driver. What a successful answer contains comes from the store, and is judged so.
+//! docs/drivers.md has the protocol. A protocol violation makes the outcome unknown and is blamed
+//! on the driver. The contents of a successful answer are attributed to the store.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -33,30 +34,31 @@ use super::request::Response;
 use super::{Child, Client, Launcher, RequestError};
 use crate::results::secret;
 
-/// How much later than its timeout an answer may come: a driver answers `unknown` when the time is
-/// over, and needs a moment to say so.
+/// Extra time after a request's timeout, in which the driver can still report `unknown`.
 const GRACE: Duration = Duration::from_millis(250);
 
-/// Bytes of an answer. The longest one lists all elements of a set, some megabytes after minutes; a
-/// driver that writes without end must not take the memory of the run.
+/// The maximum length of an answer. Listing a large set takes a few megabytes, and a runaway driver
+/// must not exhaust the memory.
 const LINE_MAX: u64 = 64 << 20;
 
-/// Requests in a row that a driver may leave without an answer. A busy machine makes one or two late.
+/// The number of consecutive unanswered requests that makes a driver broken. A busy machine causes
+/// one or two.
 const SILENCES_MAX: u64 = 20;
 
-/// A driver at work, for all clients of a run.
+/// A running driver, shared by all clients of a run.
 pub struct Driver {
     process: Box<dyn Child>,
-    /// To it and from it.
+    /// The FIFOs for its standard input and output.
     pipes: [PathBuf; 2],
     requests: tokio::sync::Mutex<pipe::Sender>,
     waiting: Mutex<HashMap<u64, oneshot::Sender<Json>>>,
     next: AtomicU64,
-    /// How many requests in a row it did not answer in time.
+    /// The number of consecutive requests that it did not answer in time.
     silences: AtomicU64,
-    /// The first thing it did that it must not do.
+    /// Its first protocol violation.
     fault: Mutex<Option<String>>,
-    /// The task that reads its answers. That pipe is also open for writing here, so it never ends.
+    /// The task that reads answers. It never sees end-of-file, because we also hold the FIFO open
+    /// for writing.
     reader: AbortHandle,
 }
 
@@ -67,32 +69,28 @@ impl Drop for Driver {
 }
 
 impl Driver {
-    /// Starts a driver, whose pipes and log are in a folder.
-    ///
-    /// # Errors
-    ///
-    /// When a pipe cannot be made or the program not started.
+    /// Starts a driver. Its FIFOs and its log are created in `directory`.
     pub async fn start(
         launcher: &dyn Launcher,
-        folder: &Path,
-        words: &[String],
+        directory: &Path,
+        argv: &[String],
     ) -> anyhow::Result<Arc<Driver>> {
-        let folder = std::path::absolute(folder)?;
-        let (input, output) = (folder.join("driver.in"), folder.join("driver.out"));
+        let directory = std::path::absolute(directory)?;
+        let (input, output) = (directory.join("driver.in"), directory.join("driver.out"));
         for pipe in [&input, &output] {
             std::fs::remove_file(pipe).ok();
             mkfifo(pipe, Mode::S_IRWXU)
                 .with_context(|| format!("cannot make {}", pipe.display()))?;
         }
-        // Open at both ends, so that nobody waits for the other to open it.
+        // Open both ends, so that neither side blocks in open(2).
         let open = || pipe::OpenOptions::new().read_write(true).clone();
         let requests = open().open_sender(&input).context("cannot open a pipe")?;
         let from = open().open_receiver(&output).context("cannot open a pipe")?;
         // A shell would not look for the program in splitbrain's own directory.
-        let program = program_of(&words[0]).map_or(words[0].clone(), |at| at.display().to_string());
+        let program = program_of(&argv[0]).map_or(argv[0].clone(), |at| at.display().to_string());
         let shell = ["sh", "-c", "exec \"$@\" <driver.in >driver.out", "sh", &program];
-        let argv = [&shell.map(str::to_string), &words[1..]].concat();
-        let process = launcher.spawn(&argv, &folder, &folder.join("driver.log")).await?;
+        let argv = [&shell.map(str::to_string), &argv[1..]].concat();
+        let process = launcher.spawn(&argv, &directory, &directory.join("driver.log")).await?;
         let pipes = [input, output];
         let (started, driver) = oneshot::channel::<std::sync::Weak<Driver>>();
         let reader = tokio::spawn(async move {
@@ -101,7 +99,7 @@ impl Driver {
             let mut line = Vec::new();
             while let Ok(1..) = (&mut from).take(LINE_MAX).read_until(b'\n', &mut line).await {
                 let Some(driver) = driver.upgrade() else { return };
-                driver.hear(String::from_utf8_lossy(&line).trim_end());
+                driver.dispatch(String::from_utf8_lossy(&line).trim_end());
                 line.clear();
             }
         });
@@ -119,12 +117,12 @@ impl Driver {
         Ok(driver)
     }
 
-    /// Its process, for whoever must know its connections.
+    /// Returns the process ID, by which the proxies recognize the driver's connections.
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }
 
-    fn hear(&self, line: &str) {
+    fn dispatch(&self, line: &str) {
         let answer: Option<Json> = serde_json::from_str(line).ok();
         let id = answer.as_ref().and_then(|answer| answer.get("id")?.as_u64());
         let (Some(answer), Some(id)) = (answer, id) else {
@@ -132,7 +130,7 @@ impl Driver {
         };
         let waiting = self.waiting.lock().expect("no holder of this lock panics").remove(&id);
         match waiting {
-            // Who gave up no longer listens.
+            // The caller may have timed out and dropped its receiver.
             Some(caller) => drop(caller.send(answer)),
             None if id < self.next.load(Ordering::Relaxed) => {}
             None => self
@@ -144,28 +142,25 @@ impl Driver {
         self.fault.lock().expect("no holder of this lock panics").get_or_insert(what);
     }
 
-    /// What it did wrong, if anything.
+    /// Returns how the driver exited or violated the protocol, if it did.
     pub fn fault(&self) -> Option<String> {
         let fault = self.fault.lock().expect("no holder of this lock panics").clone();
         let ended = || Some(format!("it ended by itself ({})", self.process.exit_status()?));
         ended().or(fault)
     }
 
-    /// Ends it.
+    /// Kills the driver.
     pub async fn stop(&self) {
         self.process.kill().await;
-        // Whoever reads a pipe that nobody writes to waits for ever.
+        // A leftover FIFO would block any program that reads the run directory.
         for pipe in &self.pipes {
             std::fs::remove_file(pipe).ok();
         }
     }
 
-    /// Has it ask a node something that is no operation of a client, such as its status.
-    ///
-    /// # Errors
-    ///
-    /// What it said instead of an answer.
-    pub(super) async fn tell(
+    /// Sends a request without parameters, such as `status`. The error quotes an unsuccessful
+    /// answer.
+    pub(super) async fn query(
         &self,
         address: SocketAddr,
         what: &str,
@@ -184,7 +179,7 @@ impl Driver {
         }
     }
 
-    /// Gives it a request, and waits for the answer as long as that makes sense.
+    /// Sends a request, and waits for the answer until shortly after `limit`.
     async fn exchange(&self, address: SocketAddr, what: Json, limit: Duration) -> Option<Json> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let mut request = what;
@@ -194,8 +189,8 @@ impl Driver {
         let (caller, answer) = oneshot::channel();
         self.waiting.lock().expect("no holder of this lock panics").insert(id, caller);
         let asking = async {
-            // The kernel takes a line as a whole or waits for room (pipe(7)), so one that is given up
-            // leaves no half behind. One that has ended is found by its silence.
+            // A write of up to PIPE_BUF bytes is atomic (pipe(7)), so a timeout leaves no partial
+            // line. A write error is ignored: a driver that has exited is detected by the timeout.
             self.requests.lock().await.write_all(format!("{request}\n").as_bytes()).await.ok();
             answer.await
         };
@@ -210,8 +205,8 @@ impl Driver {
         Some(answer)
     }
 
-    /// Has it carry out one operation at an address, which a proxy or a node listens at. `is_final` tells it
-    /// that this is one of the last reads of a run, which need the newest value.
+    /// Executes one operation at the address of a node or a proxy. `is_final` marks a final read,
+    /// which needs the newest value.
     pub async fn ask(
         &self,
         address: SocketAddr,
@@ -231,14 +226,14 @@ impl Driver {
     ) -> Option<Json> {
         let encoded = queue::encoded(op);
         let sent = encoded.as_ref().unwrap_or(op);
-        let mut asked = serde_json::to_value(sent).expect("an operation is plain data");
-        if let Some(parameters) = asked.as_object_mut().and_then(|it| it.values_mut().next())
+        let mut request = serde_json::to_value(sent).expect("an operation is plain data");
+        if let Some(parameters) = request.as_object_mut().and_then(|op| op.values_mut().next())
             && is_final
             && parameters.get("consistency").is_none()
         {
             parameters["final"] = true.into();
         }
-        self.exchange(address, asked, limit).await
+        self.exchange(address, request, limit).await
     }
 
     fn outcome(&self, op: &Op, answer: Option<Json>) -> Outcome {
@@ -255,7 +250,7 @@ impl Driver {
             }
             [None, Some(why), None, None] => Some(Outcome::Fail(reason(&why))),
             [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
-            [None, None, None, Some(Json::String(said))] => Some(malformed(&said)),
+            [None, None, None, Some(Json::String(text))] => Some(malformed(&text)),
             _ => None,
         };
         outcome.unwrap_or_else(|| {
@@ -265,7 +260,7 @@ impl Driver {
     }
 }
 
-/// The beginning of a line of the driver without secrets, for messages.
+/// Returns the beginning of a line with secrets masked, for messages.
 fn excerpt(line: &str) -> String {
     format!("{:.300}", secret::masked(line))
 }

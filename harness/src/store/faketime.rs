@@ -1,10 +1,9 @@
-//! libfaketime: a library that is loaded before a program's own and answers its questions for the
-//! time of day from a file, which may change at any moment (`man 1 faketime`).
+//! Clock faults through libfaketime, a preloaded library that reads the wall clock's offset from a
+//! file (`man 1 faketime`).
 //!
-//! It makes the wall clock of any target wrong whose program asks the C library. The steady clock is
-//! left alone: the kernel waits by the real one whatever a program believes. A program that it has no
-//! hold on is refused before anything starts, by what its file says of it (elf(5)): the clock of a
-//! program that reads it elsewhere would be right, and nobody would notice.
+//! It works only for programs that get the time from glibc. The ELF headers are checked in advance,
+//! because any other program would silently keep the correct time. The monotonic clock is not
+//! changed, because the kernel's timers use the real one.
 
 use std::path::{Path, PathBuf};
 
@@ -15,8 +14,8 @@ use object::read::elf::{Dyn as _, FileHeader as _, ProgramHeader as _, SectionHe
 use super::SetupError;
 use super::clock::ClockControl;
 
-/// Where distributions put the library; `LIBFAKETIME` names another place.
-const PLACES: [&str; 5] = [
+/// The paths at which distributions install the library. `LIBFAKETIME` overrides them.
+const PATHS: [&str; 5] = [
     "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1",
     "/usr/lib/aarch64-linux-gnu/faketime/libfaketime.so.1",
     "/usr/lib64/faketime/libfaketime.so.1",
@@ -24,18 +23,14 @@ const PLACES: [&str; 5] = [
     "/usr/local/lib/faketime/libfaketime.so.1",
 ];
 
-/// The library, for a program that it has a hold on.
+/// An installed libfaketime that works with the target's program.
 #[derive(Clone, Debug)]
 pub(super) struct Faketime {
     library: PathBuf,
 }
 
 impl Faketime {
-    /// Finds the library and looks at the program.
-    ///
-    /// # Errors
-    ///
-    /// [`SetupError`] without the library, and for a program whose clocks it cannot make wrong.
+    /// Finds the library, and checks that it can change the time of `program`.
     pub(super) fn for_program(program: &Path) -> Result<Faketime, SetupError> {
         let bytes = std::fs::read(program).map_err(|error| SetupError {
             what: format!("cannot read {}: {error}", program.display()),
@@ -43,7 +38,7 @@ impl Faketime {
                    time"
                 .into(),
         })?;
-        if let Some(why) = no_hold(&bytes) {
+        if let Some(why) = unsupported_reason(&bytes) {
             return Err(SetupError {
                 what: format!("libfaketime cannot change the time of {}: {why}", program.display()),
                 help: "remove the clock faults, or use a program that is linked with the shared \
@@ -52,43 +47,42 @@ impl Faketime {
             });
         }
         let named = std::env::var_os("LIBFAKETIME").map(PathBuf::from);
-        let places = named.map_or_else(|| PLACES.map(PathBuf::from).to_vec(), |path| vec![path]);
-        let library = places.iter().find(|place| place.is_file()).ok_or_else(|| SetupError {
-            what: format!("libfaketime was not found at {}", places[0].display()),
+        let paths = named.map_or_else(|| PATHS.map(PathBuf::from).to_vec(), |path| vec![path]);
+        let library = paths.iter().find(|path| path.is_file()).ok_or_else(|| SetupError {
+            what: format!("libfaketime was not found at {}", paths[0].display()),
             help: "install it (apt-get install libfaketime), or set LIBFAKETIME to its path"
                 .to_string(),
         })?;
         Ok(Faketime { library: library.clone() })
     }
 
-    /// What a program must be started with so that this file tells it the time.
+    /// Returns the environment variables that make a program read its clock offset from `file`.
     pub(super) fn environment(&self, file: &Path) -> Vec<(String, String)> {
         let set = |name: &str, value: &str| (name.to_string(), value.to_string());
         vec![
             set("LD_PRELOAD", &self.library.display().to_string()),
             set("FAKETIME_TIMESTAMP_FILE", &file.display().to_string()),
-            // It holds from the next reading on.
+            // Read the file at every call.
             set("FAKETIME_NO_CACHE", "1"),
-            // The second is the name of versions before 0.9.9.
+            // The second variable is for versions before 0.9.9.
             set("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
             set("DONT_FAKE_MONOTONIC", "1"),
-            // Times of files are the file system's.
+            // Leave file timestamps unchanged.
             set("NO_FAKE_STAT", "1"),
         ]
     }
 }
 
-/// What the file says to make a wall clock wrong. Everything else of the control is not in its power
-/// and refused before.
-pub(super) fn words(control: &ClockControl) -> String {
+/// Formats the wall clock offset for libfaketime. Other clock errors are rejected before the run.
+pub(super) fn file_contents(control: &ClockControl) -> String {
     let ms = control.wall_offset_ms;
     let sign = if ms < 0 { '-' } else { '+' };
     let ms = ms.unsigned_abs();
     format!("{sign}{}.{:03}\n", ms / 1000, ms % 1000)
 }
 
-/// Why the library has no hold on the program of this file; `None` if it has.
-fn no_hold(bytes: &[u8]) -> Option<String> {
+/// Returns why libfaketime cannot change the time of this executable, or `None` if it can.
+fn unsupported_reason(bytes: &[u8]) -> Option<String> {
     match of_elf(bytes) {
         Ok(why) => why,
         Err(_) => Some(
@@ -130,8 +124,8 @@ fn of_elf(bytes: &[u8]) -> object::Result<Option<String>> {
     if !needed.iter().any(|library| library.starts_with("libc.so.")) {
         return why("it does not load glibc (libc.so.6), so it may read the clock in another way");
     }
-    // Two versions are known that ask for the time while they are being initialised, within
-    // libfaketime's own start, which then gives up: "Unexpected recursive calls to clock_gettime()".
+    // Two versions of jemalloc are known to read the time during libfaketime's initialization,
+    // which then aborts with "Unexpected recursive calls to clock_gettime()".
     if needed.iter().any(|library| library.starts_with("libjemalloc.")) {
         return why("it uses jemalloc, which libfaketime does not work with");
     }
@@ -143,11 +137,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_file_says_is_an_offset_in_seconds() {
+    fn the_control_file_has_an_offset_in_seconds() {
         let words = |wall_offset_ms| {
             let mut control = ClockControl::default();
             control.wall_offset_ms = wall_offset_ms;
-            words(&control)
+            file_contents(&control)
         };
         assert_eq!(words(0), "+0.000\n");
         assert_eq!(words(61_005), "+61.005\n");
@@ -155,20 +149,23 @@ mod tests {
     }
 
     #[test]
-    fn this_program_asks_glibc_for_the_time() {
+    fn the_test_binary_is_supported() {
         let bytes = std::fs::read("/proc/self/exe").unwrap();
-        assert_eq!(no_hold(&bytes), None);
+        assert_eq!(unsupported_reason(&bytes), None);
     }
 
     #[test]
-    fn a_script_is_refused_and_a_damaged_file_does_no_harm() {
-        assert!(no_hold(b"#!/bin/sh\nexec store").unwrap().contains("if it is a script"));
+    fn scripts_and_truncated_executables_are_rejected() {
+        assert!(
+            unsupported_reason(b"#!/bin/sh\nexec store").unwrap().contains("if it is a script")
+        );
         let mut bytes = std::fs::read("/proc/self/exe").unwrap();
         bytes.truncate(4096);
-        assert!(no_hold(&bytes).is_some());
+        assert!(unsupported_reason(&bytes).is_some());
     }
 
-    /// This program with something of its file called differently, by a name of the same length.
+    /// Checks a copy of the test binary in which a string is replaced by another of the same
+    /// length.
     fn renamed(from: &[u8], to: &[u8]) -> Option<String> {
         let mut bytes = std::fs::read("/proc/self/exe").unwrap();
         assert_eq!(from.len(), to.len());
@@ -179,12 +176,12 @@ mod tests {
             at += next + to.len();
         }
         assert!(at > 0, "{} is not in this program", String::from_utf8_lossy(from));
-        no_hold(&bytes)
+        unsupported_reason(&bytes)
     }
 
     #[test]
     #[cfg(target_arch = "x86_64")]
-    fn programs_that_ask_elsewhere_are_refused_with_the_reason() {
+    fn go_musl_and_programs_without_glibc_are_rejected_with_the_reason() {
         let why = renamed(b"\0.note.ABI-tag\0", b"\0.go.buildinfo\0").unwrap();
         assert!(why.starts_with("it is a Go program"), "{why}");
         let why = renamed(b"/lib64/ld-linux-x86-64.so.2\0", b"/lib/ld-musl-x86_64.so.1\0\0\0\0");
@@ -193,7 +190,7 @@ mod tests {
         assert!(why.starts_with("it does not load glibc"), "{why}");
     }
 
-    /// The smallest file with these program headers' types and no section.
+    /// Returns a minimal ELF file without program headers or sections.
     fn elf_without_interpreter() -> Vec<u8> {
         let mut header = vec![0_u8; 64];
         header[..7].copy_from_slice(b"\x7fELF\x02\x01\x01");
@@ -208,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_static_program_is_refused() {
-        let why = no_hold(&elf_without_interpreter()).unwrap();
+        let why = unsupported_reason(&elf_without_interpreter()).unwrap();
         assert!(why.contains("linked statically"), "{why}");
     }
 }

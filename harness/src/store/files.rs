@@ -1,5 +1,5 @@
-//! Which files of a data directory a fault damages: a pattern of their names, or what a store keeps in
-//! them, for which its description has the pattern.
+//! The selection of the files that a disk fault damages: by glob pattern, or by a role for which
+//! the description gives the pattern.
 
 use std::fs;
 use std::io;
@@ -10,22 +10,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::disk;
 
-/// What a store keeps in a file.
+/// The purpose of a file in a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FileRole {
-    /// The changes, in their order.
+    /// The write-ahead or replication log.
     Log,
-    /// The data as it is now.
+    /// The current state.
     Data,
-    /// The data as it was at a point of the log.
+    /// The state at some position of the log.
     Snapshot,
-    /// What the store knows of itself.
+    /// Other bookkeeping, such as manifests and votes.
     Metadata,
 }
 
 impl FileRole {
-    /// All of them, by their names in suites and descriptions.
+    /// All roles with their YAML names, in declaration order.
     const ALL: [(&str, FileRole); 4] = [
         ("log", FileRole::Log),
         ("data", FileRole::Data),
@@ -33,13 +33,13 @@ impl FileRole {
         ("metadata", FileRole::Metadata),
     ];
 
-    /// Its name.
+    /// Returns the YAML name.
     pub fn name(self) -> &'static str {
         FileRole::ALL[self as usize].0
     }
 }
 
-/// Some files of a data directory, such as `wal/*`. A `*` stands for any text, also for one with a `/`.
+/// A glob pattern relative to a data directory, such as `wal/*`. A `*` also matches `/`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct FilePattern(Pattern);
@@ -60,18 +60,18 @@ impl From<FilePattern> for String {
     }
 }
 
-/// The files that a suite means.
+/// A selection of files in a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Files {
-    /// Those that the store keeps this in.
+    /// The files with this role.
     Role(FileRole),
-    /// Those with such names.
+    /// The files that match this pattern.
     Pattern(FilePattern),
 }
 
 impl Files {
-    /// What the store keeps in them, if that is how they are chosen.
+    /// Returns the role, if the files are selected by role.
     pub fn role(&self) -> Option<FileRole> {
         match self {
             Files::Role(role) => Some(*role),
@@ -100,22 +100,22 @@ impl From<Files> for String {
     }
 }
 
-/// The files of a data directory, or some of them, from the directory on; in an order of their own, so
-/// that a draw means the same twice.
+/// Returns the relative paths of the store's files that match `pattern`. They are sorted, so that a
+/// seeded random choice is reproducible.
 pub(crate) fn files_of(data: &Path, pattern: Option<&FilePattern>) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     list(data, &mut files)?;
     let names = files.iter().map(|file| file.strip_prefix(data).unwrap_or(file).to_path_buf());
-    let is_meant = |name: &PathBuf| {
+    let is_selected = |name: &PathBuf| {
         !disk::is_of_the_layer(name) && pattern.is_none_or(|pattern| pattern.0.matches_path(name))
     };
-    let mut names: Vec<PathBuf> = names.filter(is_meant).collect();
+    let mut names: Vec<PathBuf> = names.filter(is_selected).collect();
     names.sort();
     Ok(names)
 }
 
-fn list(folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn list(directory: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let (path, kind) = (entry.path(), entry.file_type()?);
         if kind.is_dir() {

@@ -1,8 +1,8 @@
-//! A logical client of a store that speaks HTTP, as its description says: operations become
-//! requests, answers become outcomes.
+//! The client for stores with an HTTP API. It turns operations into requests, and responses into
+//! outcomes.
 //!
-//! What it must not do is the point: no retry, no redirect that the description does not name, no
-//! proxy from the environment, one connection pool per logical client.
+//! It never retries, follows only the redirects that the description declares, ignores proxy
+//! settings in the environment, and shares no connection with another client.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,14 +25,11 @@ use super::request::{self, Check, Request, Response, find, pointer};
 use super::{Client, Topology, template};
 use crate::results::secret;
 
-/// How long a request that somebody types is good for, where it says until when.
-const BY_HAND: Duration = Duration::from_secs(3600);
+/// The deadline in a request that is printed as a `curl` command.
+const MANUAL_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// A client for one logical caller.
-///
-/// # Errors
-///
-/// When the client certificate cannot be read.
+/// Creates an HTTP client with its own connection pool. Fails if the client certificate cannot be
+/// read.
 pub(crate) fn client(
     limit: Duration,
     description: &Description,
@@ -66,22 +63,22 @@ fn identity(file: &str) -> anyhow::Result<reqwest::Identity> {
     reqwest::Identity::from_pem(&pem).with_context(|| format!("{file} has no certificate and key"))
 }
 
-/// A client of one node.
+/// One logical client, connected to one node.
 pub(super) struct HttpClient {
     pub(super) description: Arc<Description>,
     pub(super) topology: Arc<Topology>,
     pub(super) settings: Arc<BTreeMap<String, String>>,
     pub(super) client: reqwest::Client,
     pub(super) address: SocketAddr,
-    /// Where a redirect may lead: ways of this client through proxies of its own. The store's word
-    /// for where its leader is would lead past them.
+    /// This client's proxies to the other nodes, for redirects. The address in a redirect would
+    /// bypass the proxies.
     pub(super) others: BTreeMap<NodeId, SocketAddr>,
     pub(super) limit: Duration,
-    /// The position of the last answer: what a session read must not be older than.
+    /// The session position from the last answer. A session read must not return older data.
     pub(super) seen: Option<String>,
-    /// What the store gave this client for its login.
+    /// The token from the login request.
     pub(super) login: Option<Json>,
-    /// The last answer.
+    /// The last response.
     pub(super) last: Response,
 }
 
@@ -96,16 +93,17 @@ impl Client for HttpClient {
 
     fn as_curl(&self, op: &Op) -> Option<String> {
         let description = &*self.description;
-        let asked = request_of(description, op)?;
-        let until = Instant::now() + BY_HAND;
+        let template = request_of(description, op)?;
+        let until = Instant::now() + MANUAL_TIMEOUT;
         let values = |name: &str| match name {
-            // Who types waits as long as it takes.
+            // A manual request has no timeout.
             "timeout-ms" => Some(Json::Null),
             name => self.value(name, op, &Json::Null, until),
         };
         let base = description.base(self.address);
         let request = (base.as_str(), &description.headers);
-        let request = asked.build(&self.client, request, &values, BY_HAND)?.build().ok()?;
+        let request =
+            template.build(&self.client, request, &values, MANUAL_TIMEOUT)?.build().ok()?;
         let (method, address) = (request.method().to_string(), request.url().to_string());
         let mut words = vec!["curl".to_string()];
         if description.tls {
@@ -139,7 +137,7 @@ impl Client for HttpClient {
     async fn call(&mut self, op: &Op) -> Outcome {
         let until = Instant::now() + self.limit;
         let encoded = queue::encoded(op);
-        match self.carry_out(encoded.as_ref().unwrap_or(op), until).await {
+        match self.execute(encoded.as_ref().unwrap_or(op), until).await {
             Ok(answer) => answer.outcome(op, &self.last.text),
             Err(outcome) => outcome,
         }
@@ -147,28 +145,25 @@ impl Client for HttpClient {
 }
 
 impl HttpClient {
-    /// Asks what an operation asks.
-    ///
-    /// # Errors
-    ///
-    /// What became of the operation, if that is known without looking at an answer's parts.
-    async fn carry_out(&mut self, op: &Op, until: Instant) -> Result<Answer, Outcome> {
-        // An operation that gets no answer must not be explained by an earlier one.
+    /// Executes an operation and extracts the fields of its answer. The error is the outcome, if
+    /// that is already known without them.
+    async fn execute(&mut self, op: &Op, until: Instant) -> Result<Answer, Outcome> {
+        // Do not report an earlier response for an operation that gets none.
         self.last = Response::default();
         let description = self.description.clone();
         let request =
             request_of(&description, op).ok_or(Outcome::Fail(Reason::new("not-offered")))?;
         if let (Some(login), None) = (&description.login, &self.login) {
-            let not_asked = |_| Outcome::Fail(Reason::new("not-logged-in"));
-            let answer = self.ask(login, op, &Json::Null, until).await.map_err(not_asked)?;
-            let answer = self.parts(login, op, &answer).map_err(not_asked)?;
+            let not_logged_in = |_| Outcome::Fail(Reason::new("not-logged-in"));
+            let answer = self.ask(login, op, &Json::Null, until).await.map_err(not_logged_in)?;
+            let answer = self.fields(login, op, &answer).map_err(not_logged_in)?;
             self.login = answer.value.filter(|value| !value.is_null());
         }
         let mut version = Json::Null;
         if let Op::CompareAndSet { key, expect, .. } = op
             && request.names().contains(&"version")
         {
-            // By version: a value is read first, and replaced if nobody was faster.
+            // Read the value and its version first, then replace it if the version is unchanged.
             let read = Op::Read { key: key.clone(), consistency: Consistency::Linearizable };
             let not_read = || Outcome::Fail(Reason::new("not-read"));
             let how = request_of(&description, &read).ok_or_else(not_read)?;
@@ -178,7 +173,7 @@ impl HttpClient {
                 None => not_read(),
             };
             let answer = self.ask(how, &read, &Json::Null, until).await.map_err(only_read)?;
-            let held = self.parts(how, &read, &answer).map_err(only_read)?;
+            let held = self.fields(how, &read, &answer).map_err(only_read)?;
             match held.outcome(&read, &answer.text) {
                 Outcome::Ok(Reply::Read(held)) if held == *expect => {}
                 Outcome::Ok(_) => return Ok(Answer { done: Some(false.into()), ..held }),
@@ -193,7 +188,7 @@ impl HttpClient {
         if answer.status == 401 {
             self.login = None;
         }
-        let parts = self.parts(request, op, &answer);
+        let parts = self.fields(request, op, &answer);
         let seen = description.seen.as_ref().map(|at| answer.find(at));
         if let Some(seen) = seen.filter(|seen| parts.is_ok() && !seen.is_null()) {
             self.seen = Some(template::plain(&seen));
@@ -202,7 +197,7 @@ impl HttpClient {
         parts
     }
 
-    /// Sends a request, to the leader if the asked node says who that is and did nothing itself.
+    /// Sends a request, and follows one redirect if the first node definitely did nothing.
     async fn ask(
         &self,
         request: &Request,
@@ -225,8 +220,10 @@ impl HttpClient {
         let answer = request::send(build(self.address)?).await?;
         if let Some(leader) = redirect.as_ref().map(|at| answer.find(at))
             && self.has_failed(request, &answer)
-            && let Some(address) =
-                self.topology.node_of(&template::plain(&leader)).and_then(|it| self.others.get(&it))
+            && let Some(address) = self
+                .topology
+                .node_of(&template::plain(&leader))
+                .and_then(|node| self.others.get(&node))
         {
             return request::send(build(*address)?).await;
         }
@@ -238,8 +235,9 @@ impl HttpClient {
         fails.any(|check| check.holds(answer))
     }
 
-    /// What an answer says, or that it says nothing certain.
-    fn parts(&self, request: &Request, op: &Op, answer: &Response) -> Result<Answer, Outcome> {
+    /// Extracts the fields of a response. The error is the outcome of an unsuccessful or malformed
+    /// one.
+    fn fields(&self, request: &Request, op: &Op, answer: &Response) -> Result<Answer, Outcome> {
         let Description { ok, .. } = &*self.description;
         let is_read = matches!(op.kind(), OpKind::Read | OpKind::ReadGuarded);
         let is_absent = match request.absent.is_given() {
@@ -250,13 +248,14 @@ impl HttpClient {
         if !is_refused && self.has_failed(request, answer) {
             return Err(Outcome::Fail(self.reason(answer)));
         }
-        // To delete what is not there changes nothing, and is done.
+        // Deleting an absent key succeeds.
         if (is_read || op.kind() == OpKind::Delete) && is_absent {
             return Ok(Answer { value: Some(Json::Null), ..Answer::default() });
         }
-        // Where the store says that a key is absent, no value means something else.
-        let is_missing =
-            |value: &Option<Json>| value.as_ref().is_some_and(|it| template::plain(it).is_empty());
+        // If the description declares how absence is reported, a missing value is malformed.
+        let is_missing = |value: &Option<Json>| {
+            value.as_ref().is_some_and(|value| template::plain(value).is_empty())
+        };
         let part = |at: &Option<String>| {
             let at = at.as_ref()?;
             let values = |name: &str| self.value(name, op, &Json::Null, Instant::now());
@@ -306,20 +305,20 @@ impl HttpClient {
         })
     }
 
-    /// Why, in one short word for counting.
+    /// Returns the reason of an error response as a short slug, for counting.
     fn reason(&self, answer: &Response) -> Reason {
-        let told = match &self.description.reason {
+        let message = match &self.description.reason {
             Some(at) => answer.find(at),
             None => ["/error", "/message"]
                 .map(|at| answer.find(at))
                 .into_iter()
-                .find(|it| it.is_string())
+                .find(|field| field.is_string())
                 .unwrap_or_default(),
         };
-        let told = secret::masked(&template::plain(&told));
-        // What the store is called is no reason.
-        let told = told.split_once(": ").map_or(told.as_str(), |(_, rest)| rest);
-        let short: String = told.chars().take(40).collect();
+        let message = secret::masked(&template::plain(&message));
+        // Drop a prefix such as `etcdserver: `.
+        let message = message.split_once(": ").map_or(message.as_str(), |(_, rest)| rest);
+        let short: String = message.chars().take(40).collect();
         let word = short.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         match word.trim_matches('-') {
             "" => Reason::new(format!("status-{}", answer.status)),
@@ -327,7 +326,7 @@ impl HttpClient {
         }
     }
 
-    /// What a name means in the request of an operation.
+    /// Returns the value of a placeholder in the request for `op`.
     fn value(&self, name: &str, op: &Op, version: &Json, until: Instant) -> Option<Json> {
         let op = if let Op::Once { op, .. } = op { op } else { op };
         let text = |text: &dyn ToString| Some(Json::String(text.to_string()));
@@ -340,7 +339,7 @@ impl HttpClient {
                 | Op::Append { value, .. }
                 | Op::WriteGuarded { value, .. },
             ) => text(value),
-            // The first key behind all that begin with a prefix. Prefixes of ours end in ASCII.
+            // The end of the prefix's key range. Our prefixes end in an ASCII character.
             ("after", Op::List { prefix, .. }) => {
                 let mut end = prefix.as_str().as_bytes().to_vec();
                 if let Some(last) = end.last_mut() {
@@ -364,7 +363,7 @@ impl HttpClient {
                 | Op::WriteGuarded { token, .. },
             ) => text(token),
             ("conditions" | "then" | "else", Op::Transaction(transaction)) => {
-                self.side(name, op, transaction)
+                self.transaction_list(name, op, transaction)
             }
             ("consistency", op) => self.consistency(op),
             ("login", _) => self.login.clone(),
@@ -380,7 +379,7 @@ impl HttpClient {
         }
     }
 
-    /// What a name means in every request of this run.
+    /// Returns the value of a placeholder that is constant during a run.
     fn constant(&self, name: &str) -> Option<Json> {
         Some(Json::String(match name {
             "cluster" => self.topology.token.clone(),
@@ -389,7 +388,7 @@ impl HttpClient {
         }))
     }
 
-    /// The row of the description for the consistency that a read asks for.
+    /// Returns the value of `{consistency}` for a read.
     fn consistency(&self, op: &Op) -> Option<Json> {
         let (Op::Read { consistency, .. }
         | Op::List { consistency, .. }
@@ -400,7 +399,7 @@ impl HttpClient {
         };
         let row = match consistency {
             Consistency::Linearizable => "linearizable",
-            // Who has seen nothing yet takes anything.
+            // A new session has no position, so any state is acceptable.
             Consistency::Session if self.seen.is_none() => "local",
             Consistency::Local => "local",
             Consistency::Session => "session",
@@ -414,8 +413,8 @@ impl HttpClient {
         self.description.consistency.get(row).map(|row| template::json(row, &values))
     }
 
-    /// The conditions or the steps of a transaction.
-    fn side(&self, name: &str, op: &Op, transaction: &Transaction) -> Option<Json> {
+    /// Returns the JSON list for `{conditions}`, `{then}` or `{else}`.
+    fn transaction_list(&self, name: &str, op: &Op, transaction: &Transaction) -> Option<Json> {
         let request = request_of(&self.description, op)?;
         let filled = |template: &Json, key: &dyn ToString, value: Option<String>| {
             let values = |name: &str| match name {
@@ -452,15 +451,15 @@ impl HttpClient {
     }
 }
 
-/// The outcome of an answer with a successful status whose body is not the JSON that it should be.
-/// Pointers find nothing in such a body, which would be read as "absent" or "not done".
+/// Returns the outcome of a 2xx response whose body should be JSON but is not. Pointers match
+/// nothing in such a body, which would be mistaken for "absent" or "not done".
 fn unparsable(request: &Request, ok: &Check, op: &Op, answer: &Response) -> Option<Outcome> {
     if !(200..300).contains(&answer.status) || answer.is_json() || answer.is_an_error() {
         return None;
     }
     let is_empty = answer.text.trim().is_empty();
     let Request { value, values, token, results, done, .. } = request;
-    // A compare-and-set has to say what the key held only if it did not match.
+    // A compare-and-set needs to return the current value only after a mismatch.
     let is_swapped = op.kind() == OpKind::CompareAndSet && done.holds(answer);
     let mut pointers = [value, values, token, results].into_iter().flatten();
     let has_pointer = !is_swapped && pointers.any(|pointer| pointer.starts_with(['/', '{']));
@@ -475,10 +474,10 @@ fn unparsable(request: &Request, ok: &Check, op: &Op, answer: &Response) -> Opti
 }
 
 fn encoded(text: &str) -> String {
-    template::url("{it}", &|_| Some(json!(text)), "")
+    template::url("{text}", &|_| Some(json!(text)), "")
 }
 
-/// The request that asks what an operation asks; `None` if the description has none.
+/// Returns the description's request for an operation, if it has one.
 fn request_of<'d>(description: &'d Description, op: &Op) -> Option<&'d Request> {
     let kind = match op.kind() {
         OpKind::ReadTransaction => OpKind::Transaction,

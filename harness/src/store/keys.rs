@@ -1,7 +1,7 @@
-//! What the text of each key of a description is used for, and so which names in braces it can have.
+//! The scope of each key of a description, which determines the placeholders that it can have.
 //!
-//! One function, [`scope`], decides this for every key. A key that it does not list can only have
-//! settings, so no name is ever ignored.
+//! [`scope`] decides this for every key. An unlisted key can have only settings, so no placeholder
+//! is silently ignored.
 
 use std::path::{Path, PathBuf};
 
@@ -10,24 +10,25 @@ use splitbrain_workloads::operation::OpKind;
 
 use super::template;
 
-/// When a text is filled in.
+/// The context in which a template is expanded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// Never: it is for people, or a patch that is looked at after it was applied.
+    /// Not expanded: documentation, or a patch that is checked after it is applied.
     Prose,
     /// The value of a setting.
     Setting,
-    /// Once, when the target is opened. The harness adds these names later.
+    /// Expanded once, when the target is opened, except for the listed names, which get values
+    /// later.
     Constant(&'static [&'static str]),
-    /// In a command that runs before there is a cluster.
+    /// A command that runs before any node exists.
     BeforeCluster,
-    /// For one node, with these names in addition.
+    /// Expanded for one node, with the listed names in addition.
     Node(&'static [&'static str]),
-    /// In the request of a client; `None` if it is not of one operation.
+    /// A client's request for one kind of operation, or for any if `None`.
     Client(Option<OpKind>),
-    /// In a condition or a step of a transaction.
+    /// A condition or a step of a transaction.
     Step,
-    /// In a row of `consistency`.
+    /// An entry of `consistency`.
     Consistency,
 }
 
@@ -38,7 +39,7 @@ fn is_sent(key: &str) -> bool {
     ["GET", "POST", "PUT", "PATCH", "DELETE", "headers", "body", "form"].contains(&key)
 }
 
-/// The scope of the text that a path of keys leads to.
+/// Returns the scope of the string at a path of keys.
 fn scope(path: &[&str]) -> Scope {
     let of_operator = |key: &str, more| match is_sent(key) || ["command", "log"].contains(&key) {
         true => Scope::Node(more),
@@ -75,8 +76,8 @@ fn scope(path: &[&str]) -> Scope {
     }
 }
 
-/// The scope of the keys of the map at a path. Only those of JSON that is sent are filled in as often as
-/// their values.
+/// Returns the scope of the keys of the map at a path. Only keys in JSON that is sent share the
+/// scope of their values.
 fn scope_of_keys(path: &[&str]) -> Scope {
     let is_json = |key: &&str| ["body", "condition", "missing", "steps"].contains(key);
     match scope(path) {
@@ -86,7 +87,7 @@ fn scope_of_keys(path: &[&str]) -> Scope {
     }
 }
 
-/// Calls `visit` with every text of a description, also with the keys of its maps.
+/// Calls `visit` for every string of a description, including the keys of maps.
 pub(super) fn visit(description: &mut Json, visit: &mut dyn FnMut(&[&str], Scope, &mut String)) {
     visit_at(&[], description, visit);
 }
@@ -110,8 +111,8 @@ fn visit_at(path: &[&str], json: &mut Json, visit: &mut dyn FnMut(&[&str], Scope
     }
 }
 
-/// Gives every file that the commands of a description name its absolute path, because the processes
-/// run in other directories. `directory` is that of the description.
+/// Makes the file paths in a description's commands absolute, because processes run in other
+/// directories. `directory` contains the description.
 pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
     visit(description, &mut |path, _, text| {
         let path = if let ["when", _, _, patched @ ..] = path { patched } else { path };
@@ -132,8 +133,9 @@ pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
     });
 }
 
-/// The absolute path of the file that a word names, seen from a directory or from the working directory.
-/// Links are kept: programs behave differently depending on the name by which they are called.
+/// Returns the absolute path of the file that an argument names, relative to `directory` or to the
+/// working directory. Symbolic links are not resolved, because programs can depend on the name they
+/// are called by.
 pub(crate) fn file_named(word: &str, directory: &Path) -> Option<PathBuf> {
     let file = [directory.join(word), PathBuf::from(word)].into_iter().find(|path| path.is_file());
     std::path::absolute(file.filter(|_| word.contains(['/', '.']))?).ok()

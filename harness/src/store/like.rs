@@ -1,5 +1,4 @@
-//! Makes a whole description of what a suite or a file says: follows `like`, and finds the files that
-//! its commands name.
+//! Resolves a description: follows `like`, inlines `include`, and makes file paths absolute.
 
 use std::path::{Path, PathBuf};
 
@@ -12,19 +11,19 @@ use crate::store::keys::anchor_files;
 use crate::store::merge::merge;
 use crate::store::spec::TargetKind;
 
-/// A description as it is written.
+/// An unresolved description and its position in a file.
 pub(crate) struct Source<'a> {
     /// The file that contains it.
     pub document: &'a Document,
     /// Its path in that file.
     pub at: config::Path,
-    /// What was read from them.
+    /// The keys that are written there.
     pub own: &'a Description,
 }
 
 impl Source<'_> {
-    /// The description with everything that it inherits. `including` are the files that lead here
-    /// through `like`.
+    /// Returns the resolved description. `including` lists the files that lead here through `like`,
+    /// to detect cycles.
     pub(crate) fn whole(
         &self,
         kinds: &[TargetKind],
@@ -92,7 +91,7 @@ impl Source<'_> {
     }
 }
 
-/// The whole description in a file; `None` if there is no such file.
+/// Reads and resolves the description in a file; `None` if there is no such file.
 pub(crate) fn in_file(
     file: &Path,
     kinds: &[TargetKind],

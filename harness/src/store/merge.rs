@@ -1,7 +1,7 @@
-//! Changes a description with a patch, for `like` and `when`.
+//! Patches a description, for `like` and `when`.
 //!
-//! It is JSON Merge Patch (RFC 7396): maps are merged, `null` removes a key, and everything else replaces
-//! what was there. Beyond that, a key also replaces those that it excludes, as `PUT` does `POST`.
+//! This is JSON Merge Patch (RFC 7396): maps are merged, `null` removes a key, and any other value
+//! replaces the old one. In addition, a key replaces its alternatives, as `PUT` replaces `POST`.
 
 use serde_json::{Map, Value as Json, json};
 
@@ -38,7 +38,7 @@ fn merge_at(path: &[&str], value: &mut Json, patch: &Json) {
     }
 }
 
-/// The keys of the map at a path of which only one can be given.
+/// Returns the mutually exclusive keys of the map at a path.
 fn alternatives(path: &[&str]) -> &'static [&'static str] {
     match path {
         [] => &["run", "addresses"],

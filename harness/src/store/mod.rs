@@ -1,9 +1,9 @@
-//! The system under test: how to start it, reach it and talk to it.
+//! The system under test: how to start it, probe it and send it operations.
 //!
-//! Every store is a [`Description`]: data, which suites bring along or name. The built-in store and
-//! the others that are known by name have theirs in `workloads/stores/`. A target knows no fault, no
-//! workload and no checker, and it starts nothing by itself: `run` asks it for command lines and hands
-//! them to the reaper.
+//! A [`Description`](description::Description) is a store as data. A
+//! [`TargetSpec`](spec::TargetSpec) is a suite's choice of a description and its settings. [`open`]
+//! turns that into a [`Target`], which expands command lines, probes nodes and creates [`Client`]s.
+//! Nodes are started by the testbed.
 
 mod answer;
 pub(crate) mod catalog;
@@ -50,13 +50,13 @@ pub use status::{GroupId, NodeStatus, Position, Replica};
 pub(crate) use target::LIBFAKETIME;
 pub use target::Target;
 
-/// A target that cannot be used on this machine. The exit code is 4.
+/// A problem with this machine that prevents a run, such as a missing program. The exit code is 4.
 #[derive(Debug, Error)]
 #[error("{what}\n  = help: {help}")]
 pub struct SetupError {
-    /// What is missing.
+    /// The problem.
     pub what: String,
-    /// The line that mends it.
+    /// A hint on how to fix it.
     pub help: String,
 }
 
@@ -214,21 +214,21 @@ impl Topology {
     }
 }
 
-/// A change of which nodes are the cluster, as an operator asks for it.
+/// A change of cluster membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberChange {
-    /// This node becomes a member.
+    /// Adds this node.
     Add(NodeId),
-    /// This one is none any more.
+    /// Removes this node.
     Remove(NodeId),
 }
 
-/// Why a request to a node did not succeed.
+/// The failure of a probe or an administrative request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestError {
-    /// It may succeed later.
+    /// A retry may succeed.
     Transient(String),
-    /// It cannot succeed, for example because its program does not exist.
+    /// A retry cannot succeed, for example because the program does not exist.
     Permanent(String),
 }
 
@@ -241,31 +241,30 @@ impl From<RequestError> for String {
 /// A connection of one logical client to one node.
 #[async_trait]
 pub trait Client: Send {
-    /// Carries out one operation and says how it ended. Never retries: every end that is not
-    /// certain is [`Outcome::Info`].
+    /// Executes one operation, without retries. Every uncertain result is [`Outcome::Info`].
     async fn call(&mut self, op: &Op) -> Outcome;
 
-    /// Carries out one of the last reads of a run, which decide what was lost. So it gets the newest value,
-    /// even if the target is set to answer other reads with old ones.
+    /// Executes a final read. Final reads decide what was lost, so this returns the newest value
+    /// even if the target is configured for stale reads.
     async fn call_final(&mut self, op: &Op) -> Outcome {
         self.call(op).await
     }
 
-    /// The last answer, as the store gave it.
+    /// Returns the store's last answer, for messages.
     fn last_answer(&self) -> String {
         "no text".to_string()
     }
 
-    /// The command line that asks the same, for people.
+    /// Returns a `curl` command that sends the same request, if the store uses HTTP.
     fn as_curl(&self, _op: &Op) -> Option<String> {
         None
     }
 
-    /// How far it has seen, in the target's own words, if it keeps count for session reads.
+    /// Returns the position of this client's session, in the store's own format.
     fn session_position(&self) -> Option<String> {
         None
     }
 
-    /// It goes on for a client that has seen so much.
-    fn resume_session(&mut self, _seen: Option<String>) {}
+    /// Resumes a session at this position.
+    fn resume_session(&mut self, _position: Option<String>) {}
 }

@@ -1,17 +1,16 @@
-//! The names that the templates of a description may use, as one node sees them, and the command
-//! lines that come of it.
+//! Expands the templates of a description for one node: command lines, files and scripts.
 //!
 //! ```text
 //! kv --http {client} --peers {others.node}={others.dial} [--bug {bug}]
 //! kv --http 127.1.2.3:7001 --peers n2=127.1.2.3:7005,n3=127.1.2.3:7006
 //! ```
 //!
-//! What stands in brackets is left out when a value in it is empty. Names that begin with `all`,
-//! `others` or `spares` are repeated for each node: with commas, or as words of their own if the word
+//! A group in brackets is omitted if a value in it is empty. Names that begin with `all`, `others`
+//! or `spares` are lists. They are joined with commas, or become separate arguments if the word
 //! ends in `...`. `[--peer {others.dial}]...` repeats the option too.
 //!
-//! A line is split into words before values are put in, so a value is never more than one argument. In
-//! scripts, [`shell`] does the same. `problems` refuses the names that have no meaning here.
+//! A command line is split before values are inserted, so a value is never more than one argument.
+//! [`shell`] guarantees the same for scripts, and `problems` rejects unknown names.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,7 +24,7 @@ use super::template::{self, Placeholder};
 use super::{PASSWORD_VARIABLE, Topology};
 use crate::store::spec::TargetSpec;
 
-/// What one node calls by which name.
+/// The values of placeholders, from the point of view of one node.
 pub(super) struct Names<'a> {
     pub(super) topology: &'a Topology,
     pub(super) node: NodeId,
@@ -34,11 +33,11 @@ pub(super) struct Names<'a> {
     pub(super) member: Option<NodeId>,
 }
 
-/// What follows a word that becomes several words.
+/// The suffix of a word that expands to several arguments.
 const SEVERAL: &str = "...";
 
 impl Names<'_> {
-    /// What a name means; `None` if it has no value. A list has commas between its items.
+    /// Returns the value of a name, if it has one. A list is joined with commas.
     pub(super) fn value(&self, name: &str) -> Option<String> {
         if let Some(setting) = self.setting(name) {
             return Some(setting);
@@ -68,7 +67,7 @@ impl Names<'_> {
         let node = match whose {
             "" => self.node,
             "member" => self.member?,
-            // Whom the others join; the first node joins nobody.
+            // The node that the others join. It is empty for the first node itself.
             "seed" => Some(NodeId(1)).filter(|seed| *seed != self.node)?,
             name => self.topology.beside(name, self.node).or(name.parse().ok())?,
         };
@@ -89,7 +88,7 @@ impl Names<'_> {
             "log" => return Some(endpoints.folder.join("stderr.log").display().to_string()),
             "client" => endpoints.client,
             "peer" => endpoints.peer,
-            // Who dials itself needs no proxy.
+            // A node connects to itself without a proxy.
             "dial" => {
                 self.topology.nodes[&self.node].dial.get(&node).copied().unwrap_or(endpoints.peer)
             }
@@ -108,7 +107,8 @@ impl Names<'_> {
         Some(template::setting(value))
     }
 
-    /// The names that a name such as `others.dial` stands for; `None` if it is no list.
+    /// Returns the items of a list such as `others.dial`, as names such as `n2.dial`; `None` for
+    /// other names.
     fn list(&self, name: &str) -> Option<Vec<String>> {
         if name == "set" {
             return Some(self.spec.set.keys().map(|switch| format!("set.{switch}")).collect());
@@ -126,40 +126,37 @@ impl Names<'_> {
         Some(nodes.map(|node| format!("{node}.{name}")).collect())
     }
 
-    /// A template once for each item of the lists that it names, with the names of the items.
+    /// Returns one copy of a template per list item, with the list's name replaced by the item's.
     fn copies(&self, text: &str) -> Vec<String> {
         let lengths = template::names(text).into_iter().filter_map(|name| self.list(name));
         let copy = |index: usize| {
-            template::replace(text, |place| match self.list(place.name) {
-                Some(items) if place.filter != Some("literal") => {
-                    items.get(index).map(|item| place.renamed(item)).unwrap_or_default()
+            template::replace(text, |placeholder| match self.list(placeholder.name) {
+                Some(items) if placeholder.filter != Some("literal") => {
+                    items.get(index).map(|item| placeholder.renamed(item)).unwrap_or_default()
                 }
-                _ => place.renamed(place.name),
+                _ => placeholder.renamed(placeholder.name),
             })
         };
         (0..lengths.map(|items| items.len()).next().unwrap_or(1)).map(copy).collect()
     }
 
-    fn text_of(&self, place: &Placeholder<'_>) -> String {
-        template::plain(&place.value(&|name| self.value(name).map(Json::String)))
+    fn text_of(&self, placeholder: &Placeholder<'_>) -> String {
+        template::plain(&placeholder.value(&|name| self.value(name).map(Json::String)))
     }
 
-    /// A text with its values; a list has commas between its items.
+    /// Expands a template. Lists are joined with commas.
     pub(super) fn text(&self, text: &str) -> String {
-        template::replace(text, |place| self.text_of(place))
+        template::replace(text, |placeholder| self.text_of(placeholder))
     }
 
-    /// A text with its values, once for each item of the lists that it names.
+    /// Expands a template once per item of the lists in it.
     pub(super) fn expand(&self, text: &str) -> Vec<String> {
         self.copies(text).iter().map(|copy| self.text(copy)).collect()
     }
 
-    /// The contents of a file. A line that names a list is repeated for each item, unless the word with
-    /// the list ends in `...` or `,...`.
-    ///
-    /// # Errors
-    ///
-    /// When a value cannot be put into a script safely.
+    /// Expands the contents of a file. A line with a list is repeated for each item, unless the
+    /// word with the list ends in `...` or `,...`. Fails if a value cannot be inserted into a
+    /// script safely.
     pub(super) fn file(&self, text: &str, is_script: bool) -> Result<String, String> {
         let line =
             |line: &str| self.copies(&self.with_lists_in_words(line, false)).join("\n") + "\n";
@@ -178,9 +175,9 @@ impl Names<'_> {
         self.script(&vars.iter().map(line).collect::<String>())
     }
 
-    /// A template in which each word with a list is repeated: with spaces if it ends in `...`, and with
-    /// commas if it ends in `,...` or if `is_default`. With commas, a `name=` before it stands once.
-    fn with_lists_in_words(&self, text: &str, is_default: bool) -> String {
+    /// Repeats each word that has a list: with spaces if it ends in `...`, and with commas if it
+    /// ends in `,...` or if `commas_by_default`. With commas, a prefix `name=` is not repeated.
+    fn with_lists_in_words(&self, text: &str, commas_by_default: bool) -> String {
         let ends_word = |c: char| c.is_whitespace() || "\"'`;&|()<>[]".contains(c);
         let repeated = |piece: &str| {
             let word = piece.trim_end_matches(ends_word);
@@ -194,7 +191,7 @@ impl Names<'_> {
             let repeated = match (word.strip_suffix(",..."), word.strip_suffix(SEVERAL)) {
                 (Some(word), _) => with_commas(word),
                 (None, Some(word)) => self.copies(word).join(" "),
-                (None, None) if is_default => with_commas(word),
+                (None, None) if commas_by_default => with_commas(word),
                 (None, None) => word.to_string(),
             };
             repeated + &piece[word.len()..]
@@ -202,37 +199,38 @@ impl Names<'_> {
         text.split_inclusive(ends_word).map(repeated).collect()
     }
 
-    /// A shell script with its values. `{options}...` is the words of a setting.
+    /// Expands a shell script. `{options}...` becomes the separate arguments of a setting.
     fn script(&self, mut text: &str) -> Result<String, String> {
         let mut parts = Vec::new();
-        while let Some(place) = template::next_place(text) {
-            parts.push(Part::Code(place.before.to_string()));
-            text = place.rest;
-            let variable = place.name.strip_prefix(template::ENVIRONMENT);
+        while let Some(placeholder) = template::next_placeholder(text) {
+            parts.push(Part::Code(placeholder.before.to_string()));
+            text = placeholder.rest;
+            let variable = placeholder.name.strip_prefix(template::ENVIRONMENT);
             let variable =
-                variable.or((place.name == "cluster.password").then_some(PASSWORD_VARIABLE));
-            match (place.filter, variable, text.strip_prefix(SEVERAL)) {
-                (Some("literal"), ..) => parts.push(Part::Code(self.text_of(&place))),
+                variable.or((placeholder.name == "cluster.password").then_some(PASSWORD_VARIABLE));
+            match (placeholder.filter, variable, text.strip_prefix(SEVERAL)) {
+                (Some("literal"), ..) => parts.push(Part::Code(self.text_of(&placeholder))),
                 (None, Some(variable), _) => parts.push(Part::Variable(variable.to_string())),
-                (None, None, Some(rest)) if self.is_setting(place.name) => {
-                    let words = self.words_of_setting(place.name)?.into_iter();
+                (None, None, Some(rest)) if self.is_setting(placeholder.name) => {
+                    let words = self.words_of_setting(placeholder.name)?.into_iter();
                     let words = words.flat_map(|word| [Part::Code(" ".into()), Part::Value(word)]);
                     parts.extend(words.skip(1));
                     text = rest;
                 }
-                _ => parts.push(Part::Value(self.text_of(&place))),
+                _ => parts.push(Part::Value(self.text_of(&placeholder))),
             }
         }
         parts.push(Part::Code(text.to_string()));
         shell::script(&parts)
     }
 
-    /// Settings without a value are absent, and so are unknown to [`Names::value`].
+    /// Returns whether a name is a setting. Settings without a value are absent, so an unknown name
+    /// counts.
     fn is_setting(&self, name: &str) -> bool {
         self.setting(name).is_some() || (self.value(name).is_none() && !name.contains('.'))
     }
 
-    /// A setting that is a line of options, split as a shell would split it.
+    /// Splits the value of a setting into arguments, as a shell would.
     fn words_of_setting(&self, name: &str) -> Result<Vec<String>, String> {
         let line = self.spec.settings.get(name).or_else(|| self.spec.set.get(name));
         let words = shlex::split(line.map_or("", String::as_str));
@@ -240,12 +238,12 @@ impl Names<'_> {
         Ok(words.iter().map(|word| template::setting(word)).collect())
     }
 
-    /// The program and the arguments of a command line.
+    /// Expands a command line into a program and its arguments.
     ///
     /// # Errors
     ///
-    /// For a quote that does not end, a line without words, an environment variable that is not set, and
-    /// a value that cannot be put into a script safely.
+    /// For an unterminated quote, an empty result, an unset environment variable, or a value that
+    /// cannot be inserted into a script safely.
     pub(super) fn words(&self, line: &str) -> Result<Vec<String>, String> {
         template::require_environment(line)?;
         let split =
@@ -269,7 +267,7 @@ impl Names<'_> {
         Ok(words)
     }
 
-    /// All words of a group, once for each item of the lists that they name.
+    /// Expands a bracketed group once per item of the lists in it.
     fn repeated(&self, group: &[&str]) -> Vec<String> {
         let expanded: Vec<Vec<String>> = group.iter().map(|word| self.expand(word)).collect();
         let count = match expanded.iter().any(Vec::is_empty) {
@@ -284,7 +282,8 @@ impl Names<'_> {
         template::names(word).into_iter().any(|name| self.text(&format!("{{{name}}}")).is_empty())
     }
 
-    /// Adds one word with its values: a script, a list with commas, or several words if it ends in `...`.
+    /// Expands one word of a command line: a script, a comma-separated list, or several arguments
+    /// if it ends in `...`.
     fn add_word(&self, word: &str, words: &mut Vec<String>) -> Result<(), String> {
         let several = word.strip_suffix(SEVERAL).filter(|unit| !template::names(unit).is_empty());
         if shell::is_script_after(words, word) {
@@ -298,7 +297,7 @@ impl Names<'_> {
             }
         } else {
             let word = several.and_then(|unit| unit.strip_suffix(',')).unwrap_or(word);
-            // The name of an option stands before the list once.
+            // In `--option=LIST`, the option is not repeated.
             let is_option = word.starts_with('-') || several.is_some();
             let (option, unit) = word.split_at(if is_option { prefix_length(word) } else { 0 });
             words.push(format!("{option}{}", self.expand(unit).join(",")));
@@ -307,13 +306,13 @@ impl Names<'_> {
     }
 }
 
-/// The length of a `name=` without placeholders at the beginning of a word.
+/// Returns the length of a word's prefix `name=`, if that has no placeholder.
 fn prefix_length(word: &str) -> usize {
     word.find('=').filter(|end| template::names(&word[..*end]).is_empty()).map_or(0, |end| end + 1)
 }
 
-/// The words in brackets at the beginning of a command line, without the brackets, and whether `...`
-/// follows. Brackets without a placeholder, those of `test` and those of JSON are text.
+/// Parses a bracketed group at the start of `words`, and returns its contents and whether `...`
+/// follows. Brackets without a placeholder, and those of `test` or JSON, are not a group.
 fn optional_group(words: &[String]) -> Option<(Vec<&str>, bool)> {
     let first = words.first()?.strip_prefix('[')?;
     let last = words.iter().position(|word| word.ends_with(']') || word.ends_with("]..."))?;
@@ -327,8 +326,8 @@ fn optional_group(words: &[String]) -> Option<(Vec<&str>, bool)> {
     (has_names && !is_text).then_some((group, is_repeated))
 }
 
-/// The name of the user who runs the harness. Containers often set no `USER`, and some have no account for
-/// the user, so the last resort is the number.
+/// Returns the name of the current user. Falls back to `USER` and then to the numeric ID, because
+/// some containers have no account for it.
 fn user() -> String {
     let account = User::from_uid(geteuid()).ok().flatten().map(|user| user.name);
     let name = account.or_else(|| std::env::var("USER").ok().filter(|name| !name.is_empty()));
@@ -370,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_one_word_with_commas_or_words_of_their_own() {
+    fn lists_expand_with_commas_or_to_separate_arguments() {
         let line = "kv {node} {client.port} --peers={others.node}=http://{others.dial}";
         let peers = "n1=http://127.0.0.1:102,n3=http://127.0.0.1:302";
         assert_eq!(words(line), format!("kv n2 20 --peers={peers}"));
@@ -386,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_value_is_left_out_with_its_brackets() {
+    fn a_group_with_an_empty_value_is_omitted() {
         assert_eq!(
             words("kv [--bug {bug}] [--set={set}...] [--spare={spares.id}...] x"),
             "kv --set=a=1 x"
@@ -395,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn brackets_of_tests_and_of_json_are_text_and_a_line_needs_a_word() {
+    fn other_brackets_are_literal_and_an_empty_command_is_an_error() {
         assert_eq!(words("[ -e {folder} ]"), "[ -e /run ]");
         assert_eq!(words("sh -c '[ -e {folder} ] && true'"), "sh -c [ -e /run ] && true");
         assert_eq!(words("kv '[\"{node}\"]' [::1] --{node}=1"), "kv [\"n2\"] [::1] --n2=1");
@@ -412,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_script_gets_the_words_of_a_setting_and_no_password() {
+    fn a_script_gets_split_options_and_only_a_reference_to_the_password() {
         let text = "kv {options}... {bug}... -p {cluster.password}";
         assert_eq!(
             with_names(|names| names.file(text, true)).unwrap(),

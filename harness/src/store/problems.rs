@@ -1,4 +1,5 @@
-//! What a description lacks, and what in it has no meaning. Nothing here starts a process.
+//! Validation of a description: missing keys, conflicting keys and unknown placeholders. It starts
+//! no process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -13,11 +14,11 @@ use crate::config::nearest;
 use crate::results::nofollow;
 use crate::store::spec::TargetSpec;
 
-/// A mistake: the keys that lead to it, and what is wrong.
+/// The path of keys to a problem, and its message.
 pub(crate) type Problem = (Vec<String>, String);
 
-/// The problems of a description with the settings of a target, and with each patch of `when`.
-/// `switches` are the names that `{set}` passes on.
+/// Validates a description with the target's settings, and with each patch of `when`. `switches`
+/// are the names that `{set}` passes on.
 pub(crate) fn problems(
     spec: &TargetSpec,
     description: &Description,
@@ -51,9 +52,9 @@ pub(crate) fn problems(
     all
 }
 
-/// The names that the texts of one target can have.
+/// Checks the keys and placeholders of one target.
 pub(crate) struct NameChecker<'a> {
-    /// With the patches of `when` applied.
+    /// The description with the patches of `when` applied.
     pub(crate) description: &'a Description,
     pub(crate) spec: &'a TargetSpec,
     pub(crate) switches: &'a [String],
@@ -147,7 +148,7 @@ impl NameChecker<'_> {
         }
     }
 
-    /// Whether requests are of one kind, and pointers have the form of RFC 6901.
+    /// Checks that each request has one kind, and that pointers have the form of RFC 6901.
     fn check_answers(&self, add: &mut impl FnMut(&[&str], String)) {
         let description = self.description;
         let mut pointers = vec![
@@ -188,7 +189,7 @@ impl NameChecker<'_> {
         }
     }
 
-    /// A message for each name in a text that has no meaning in its scope.
+    /// Returns a message for each placeholder in a template that is not valid in its scope.
     pub(crate) fn unknown_in(&self, text: &str, scope: Scope) -> Vec<String> {
         if scope == Scope::Prose {
             return Vec::new();
@@ -241,7 +242,7 @@ impl NameChecker<'_> {
         is_of_a_process || template::path(name).is_some() || self.names(scope).1.contains(&name)
     }
 
-    /// What a scope is called in messages, and its names without those of other processes.
+    /// Returns a phrase for a scope in messages, and its names, except those of other processes.
     fn names(&self, scope: Scope) -> (&'static str, Vec<&str>) {
         let (place, mut names) = match scope {
             Scope::Prose | Scope::Setting => return ("in the value of a setting", Vec::new()),
@@ -263,7 +264,8 @@ impl NameChecker<'_> {
         (place, names)
     }
 
-    /// The names that have a value in the request of an operation, or of any operation.
+    /// Returns the names that have a value in the request for `kind`, or in any request if that is
+    /// `None`.
     fn of_client(&self, kind: Option<OpKind>) -> Vec<&'static str> {
         use OpKind::*;
         let Description { consistency, login, seen, http, .. } = self.description;
@@ -288,7 +290,7 @@ impl NameChecker<'_> {
         names.into_iter().filter(|(has, _)| *has).flat_map(|(_, names)| names).copied().collect()
     }
 
-    /// Whether a name has the form `[NODES.][PROCESS.]PROPERTY[.host|.port]`.
+    /// Returns whether a name has the form `[NODES.][PROCESS.]PROPERTY[.host|.port]`.
     fn is_of_a_process(&self, name: &str, has_member: bool) -> bool {
         let Description { services, sidecars, .. } = self.description;
         let members = self.spec.nodes + self.spec.spares();

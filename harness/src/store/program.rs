@@ -1,4 +1,4 @@
-//! Finds the programs of a target, and runs the commands that are asked before there is a cluster.
+//! Finds the programs of a target, and runs the commands that precede the cluster.
 
 use std::io::{Read, Seek};
 use std::path::{Path, PathBuf};
@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 use super::SetupError;
 use crate::results::secret;
 
-/// How long `version` and `check` may take. A Java program on a busy machine takes some seconds.
+/// The time limit for `version` and `check`. A Java program on a busy machine takes several
+/// seconds.
 const BOUND: Duration = Duration::from_secs(60);
 
-/// A program by its path, or by its name on `PATH` or beside splitbrain, where its drivers are.
+/// Finds a program by its path, on `PATH`, or in splitbrain's own directory, which contains the
+/// drivers.
 pub(crate) fn program_of(word: &str) -> Result<PathBuf, SetupError> {
     let (found, what) = match word.contains('/') {
         true => (Some(word.into()), format!("there is no program {word}")),
@@ -33,15 +35,11 @@ fn on_path(program: &str) -> Option<PathBuf> {
         .find(|candidate| candidate.is_file())
 }
 
-/// Runs a command and returns its standard output.
-///
-/// # Errors
-///
-/// What it printed if it failed, or why it did not start or end.
+/// Runs a command and returns its standard output. The error quotes the output of a failed command.
 pub(super) fn output(words: &[String]) -> Result<String, String> {
     let program = program_of(&words[0]).map_err(|error| error.what)?;
     let run = || -> std::io::Result<_> {
-        // Files, because a child that stays behind would keep a pipe open.
+        // Files instead of pipes, which a surviving grandchild would keep open.
         let mut files = [tempfile::tempfile()?, tempfile::tempfile()?];
         let mut command = Command::new(&program);
         command.args(&words[1..]).stdin(Stdio::null());

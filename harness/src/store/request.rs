@@ -1,11 +1,10 @@
-//! One HTTP request as a target description writes it, and the questions to its answer.
+//! A request template of a description, and the checks and pointers that interpret its response.
 //!
 //! ```yaml
 //! { POST: "/key/{key}", body: { value: "{value}" }, ok: { /header: present }, value: /old }
 //! ```
 //!
-//! Used by clients, by the probes of a node's status, and for the requests of an operator. What is
-//! asked of the parts of an answer stands with whoever asks.
+//! Clients, status probes and administrative requests all use these types.
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -27,75 +26,76 @@ use super::template::{self, Values};
 use crate::config::from_json;
 use crate::results::secret;
 
-/// The keys that say what a request is. It has at most one of them.
+/// The keys that select the kind of a request. At most one can be given.
 pub(super) const KINDS: [&str; 8] =
     ["GET", "POST", "PUT", "PATCH", "DELETE", "command", "driver", "log"];
 
-/// A request. Every text is a template.
+/// A request to a node. Its strings are templates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Request {
-    /// The path, of the method that is used. A whole address leads to another server.
+    /// The path of a GET request. A full URL addresses another server.
     #[serde(rename = "GET")]
     pub get: Option<String>,
-    /// See `get`.
+    /// The path of a POST request.
     #[serde(rename = "POST")]
     pub post: Option<String>,
-    /// See `get`.
+    /// The path of a PUT request.
     #[serde(rename = "PUT")]
     pub put: Option<String>,
-    /// See `get`.
+    /// The path of a PATCH request.
     #[serde(rename = "PATCH")]
     pub patch: Option<String>,
-    /// See `get`.
+    /// The path of a DELETE request.
     #[serde(rename = "DELETE")]
     pub delete: Option<String>,
-    /// A command instead of a request: its output is the answer, its exit code the status.
+    /// A command to run instead. Its output is the answer, and its exit code the status.
     pub command: Option<String>,
-    /// What the driver is asked instead, such as `status`.
+    /// A driver operation to send instead, such as `status`.
     pub driver: Option<String>,
-    /// A text that must stand in the log of a node since its last start.
+    /// A string that must appear in the node's log since its last start.
     pub log: Option<String>,
-    /// Headers of this request alone.
+    /// Additional headers.
     pub headers: BTreeMap<String, String>,
-    /// A text is sent as it is, everything else as JSON.
+    /// The body. A string is sent unchanged, and any other value as JSON.
     pub body: Option<Json>,
     /// A form, instead of a body.
     pub form: BTreeMap<String, String>,
-    /// What an answer must say to be a success, besides a status of 2xx.
+    /// A check that a successful answer must pass, in addition to a status of 2xx.
     pub ok: Check,
-    /// Answers after which the operation certainly never happens.
+    /// Answers that mean that the operation did not and will not take effect.
     pub fails: Vec<Check>,
-    /// The answer that a key is absent; status 404 by default.
+    /// The answer for an absent key; status 404 by default.
     pub absent: Check,
-    /// What tells that the request was done and not refused, where both are a success.
+    /// The check that tells an applied operation from a refused one, if both have a successful
+    /// status.
     pub done: Check,
-    /// The answer that it was refused, where that is no success.
+    /// The answer for a refused operation, if that has an error status.
     pub refused: Check,
-    /// Where the value stands; the whole answer by default.
+    /// A pointer to the value; by default the whole answer.
     pub value: Option<String>,
-    /// Where the values of a list stand; `*` is every item.
+    /// A pointer to the values of a list; `*` matches every item.
     pub values: Option<String>,
-    /// Where the version of a value stands, for a compare-and-set by `{version}`.
+    /// A pointer to the value's version, for a compare-and-set that uses `{version}`.
     pub version: Option<String>,
-    /// Where the fencing token of a lock stands.
+    /// A pointer to the fencing token of a lock.
     pub token: Option<String>,
-    /// Where the holder of a lock stands.
+    /// A pointer to the holder of a lock.
     pub holder: Option<String>,
-    /// Where the answers to the steps of a transaction stand; `value` leads on from each.
+    /// A pointer to the results of a transaction's steps. `value` is relative to each result.
     pub results: Option<String>,
-    /// The compare-and-set of a key that must be absent: what is different. Without it none is sent.
+    /// Overrides for a compare-and-set that expects an absent key. Without them, none is sent.
     pub create: Option<Box<Request>>,
     /// A condition of a transaction, on `{key}` and `{value}`.
     pub condition: Option<Json>,
-    /// The condition that `{key}` is absent, where that is another one.
+    /// The condition that `{key}` is absent, if it has another form.
     pub missing: Option<Json>,
     /// The steps of a transaction by kind: `read`, `write`, `delete`, `increment`, `append` and
     /// `read-list`.
     pub steps: BTreeMap<String, Json>,
 }
 
-/// Reads a list of requests in which a text is short for `{ command: TEXT }`.
+/// Deserializes a list of requests, in which a string is short for `{ command: STRING }`.
 pub(super) fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Request>, D::Error> {
     struct Step(Request);
     struct StepVisitor;
@@ -122,33 +122,33 @@ pub(super) fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Re
     Ok(Vec::<Step>::deserialize(deserializer)?.into_iter().map(|step| step.0).collect())
 }
 
-/// What an answer must say: `status` is its status or one of several, `text` stands in its body, and
-/// a JSON pointer (RFC 6901) leads to a value, to anything (`*`) or to nothing (an empty text). All must
-/// hold.
+/// Conditions on an answer, which must all hold. `status` is a status or a list of them, `text`
+/// must appear in the body, and a JSON pointer (RFC 6901) must lead to the given value, to any
+/// value (`*`), or to none (an empty string).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Check(pub BTreeMap<String, Json>);
 
 impl Check {
-    /// Whether anything is asked.
+    /// Returns whether there is any condition.
     pub(super) fn is_given(&self) -> bool {
         !self.0.is_empty()
     }
 
-    /// Whether it looks into a JSON body.
+    /// Returns whether a condition needs a JSON body.
     pub(super) fn needs_json(&self) -> bool {
-        self.0.iter().any(|(place, wanted)| place.starts_with('/') && wanted.as_str() != Some(""))
+        self.0.iter().any(|(key, wanted)| key.starts_with('/') && wanted.as_str() != Some(""))
     }
 
-    /// Whether an answer has something else than a boolean where this check compares with one.
+    /// Returns whether the answer has a non-boolean where this check expects a boolean.
     pub(super) fn finds_wrong_type(&self, answer: &Response) -> bool {
         let is_wrong = |found: Json| !["", "true", "false"].contains(&&*template::plain(&found));
-        self.0.iter().any(|(place, wanted)| wanted.is_boolean() && is_wrong(answer.find(place)))
+        self.0.iter().any(|(key, wanted)| wanted.is_boolean() && is_wrong(answer.find(key)))
     }
 
-    /// Whether an answer says all of it.
+    /// Returns whether the answer meets all conditions.
     pub(super) fn holds(&self, answer: &Response) -> bool {
-        self.0.iter().all(|(place, wanted)| match (place.as_str(), wanted) {
+        self.0.iter().all(|(key, wanted)| match (key.as_str(), wanted) {
             ("status", Json::Array(several)) => several.contains(&answer.status.into()),
             ("status", one) => one.as_u64() == Some(answer.status.into()),
             ("text", wanted) => answer.text.contains(&template::plain(wanted)),
@@ -163,14 +163,14 @@ impl Check {
     }
 }
 
-/// An answer that was read to its end.
+/// A complete answer to a request: an HTTP response, or the output of a command or a driver.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) text: String,
-    /// `null` when the text is no JSON.
+    /// The parsed body; `null` if it is not JSON.
     pub(crate) json: Json,
-    /// Whether only the end of the connection ended the body, so that it may be cut off.
+    /// Whether the body ended only by the connection closing, so that it may be truncated.
     pub(crate) is_close_delimited: bool,
 }
 
@@ -180,13 +180,13 @@ impl Response {
         Response { status, text, json, is_close_delimited: false }
     }
 
-    /// The beginning of its text without secrets, for messages.
+    /// Returns the beginning of the body with secrets masked, for messages.
     pub(crate) fn excerpt(&self) -> String {
         format!("{:.300}", secret::masked(&self.text))
     }
 
-    /// What a pointer leads to, `null` for nothing; a list, if it has a `*`. The empty pointer leads
-    /// to the whole answer, be it no JSON.
+    /// Returns the value at a pointer: `null` if there is none, and a list if the pointer has a
+    /// `*`. The empty pointer returns the whole body, even if it is not JSON.
     pub(crate) fn find(&self, pointer: &str) -> Json {
         match pointer {
             "" if self.json.is_null() => Json::String(self.text.trim().to_string()),
@@ -219,7 +219,7 @@ impl Response {
     }
 }
 
-/// What a pointer leads to from a value; see [`Response::find`]. Behind it may stand `:base64`.
+/// Resolves a pointer as [`Response::find`] does. The suffix `:base64` decodes the result.
 pub(super) fn find(json: &Json, pointer: &str) -> Json {
     if let Some(pointer) = pointer.strip_suffix(":base64") {
         return decoded(find(json, pointer));
@@ -239,14 +239,14 @@ fn decoded(json: Json) -> Json {
         Json::Array(items) => items.into_iter().map(decoded).collect(),
         Json::String(text) => match BASE64.decode(&text) {
             Ok(bytes) => Json::String(String::from_utf8_lossy(&bytes).into_owned()),
-            // Whoever reads a number in it finds none.
+            // Keep the string. It is reported later as a value that is not an integer.
             Err(_) => Json::String(text),
         },
         other => other,
     }
 }
 
-/// A pointer with values in it, such as `/{key}`.
+/// Expands a pointer template such as `/{key}`, escaping the values.
 pub(super) fn pointer(template: &str, values: Values<'_>) -> String {
     let escaped = |name: &str| {
         let value = template::plain(&values(name)?);
@@ -256,7 +256,7 @@ pub(super) fn pointer(template: &str, values: Values<'_>) -> String {
 }
 
 impl Request {
-    /// The method and the path, of the first method that is given.
+    /// Returns the HTTP method and the path, if this is an HTTP request.
     pub(super) fn line(&self) -> Option<(Method, &str)> {
         let lines = [
             (Method::GET, &self.get),
@@ -268,14 +268,14 @@ impl Request {
         lines.into_iter().find_map(|(method, path)| Some((method, path.as_deref()?)))
     }
 
-    /// Those of [`KINDS`] that it has.
+    /// Returns those of [`KINDS`] that are given.
     pub(super) fn kinds(&self) -> Vec<&'static str> {
         let Request { get, post, put, patch, delete, command, driver, log, .. } = self;
         let given = KINDS.into_iter().zip([get, post, put, patch, delete, command, driver, log]);
         given.filter_map(|(kind, value)| value.as_ref().map(|_| kind)).collect()
     }
 
-    /// The request as it is written, for messages.
+    /// Returns a short form of the request, for messages.
     pub(crate) fn title(&self) -> String {
         match (self.line(), &self.command, &self.driver, &self.log) {
             (Some((method, path)), ..) => format!("{method} {path}"),
@@ -286,14 +286,14 @@ impl Request {
         }
     }
 
-    /// The same with whatever it does not say as another request says it.
+    /// Returns this request with its unset keys taken from `base`.
     pub(super) fn over(&self, base: &Request) -> Request {
-        let said = |request: &Request| {
+        let given = |request: &Request| {
             let mut json = serde_json::to_value(request).expect("plain data");
             strip(&mut json);
             json.as_object().cloned().unwrap_or_default()
         };
-        let (mut whole, own) = (said(&Request { create: None, ..base.clone() }), said(self));
+        let (mut whole, own) = (given(&Request { create: None, ..base.clone() }), given(self));
         if self.line().is_some() {
             whole.retain(|key, _| !KINDS.contains(&key.as_str()));
         }
@@ -301,7 +301,7 @@ impl Request {
         from_json(&Json::Object(whole)).expect("two requests make one")
     }
 
-    /// The names of all places in what is sent.
+    /// Returns the names of the placeholders in everything that is sent.
     pub(crate) fn names(&self) -> Vec<&str> {
         let texts = self.headers.values().chain(self.form.values()).chain(&self.command);
         let texts = texts.flat_map(|text| template::names(text));
@@ -311,7 +311,7 @@ impl Request {
         texts.chain(path).chain(json).collect()
     }
 
-    /// What is sent; `None` if it is no request over HTTP.
+    /// Builds the HTTP request; `None` if this is another kind of request.
     pub(crate) fn build(
         &self,
         client: &Client,
@@ -344,13 +344,12 @@ impl Request {
     }
 }
 
-/// Sends a request, and reads the whole answer.
+/// Sends a request and reads the whole response.
 ///
 /// # Errors
 ///
-/// The outcome of an operation that got no answer. It is always indefinite: behind a proxy of ours
-/// even a refused connection says nothing by itself, and the caller, who can ask the proxy, turns it
-/// into "not sent" where that is proven.
+/// An indefinite outcome if there was no response. Behind a proxy even a refused connection proves
+/// nothing; the caller asks the proxy whether the request was sent.
 pub(crate) async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     let response = request.send().await.map_err(|error| indefinite(&error))?;
     let status = response.status().as_u16();
@@ -395,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_looks_at_status_text_and_places_and_all_must_hold() {
+    fn a_check_needs_status_text_and_all_pointers_to_match() {
         let answer = Response::new(503, r#"{"error":{"code":"14"},"kvs":[]}"#.to_string());
         assert!(answer.is_an_error());
         assert!(Response::new(200, "Error: database is locked".to_string()).is_an_error());
@@ -407,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_leads_to_every_item_of_a_list_or_map() {
+    fn a_star_matches_every_item_of_a_list_or_map() {
         let answer = Response::new(200, r#"{"kvs":[{"v":"1"},{}],"all":{"b":2,"a":1}}"#.into());
         assert_eq!(answer.find("/kvs/*/v"), json!(["1", null]));
         assert_eq!(answer.find("/all/*"), json!([1, 2]));

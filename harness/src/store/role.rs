@@ -1,4 +1,4 @@
-//! The role of a node, from the text that its status gives for it.
+//! Parses the role in a node's status.
 
 use splitbrain_reports::record::Role;
 
@@ -26,8 +26,8 @@ const NOT_LEADER: [&str; 14] = [
     "elect",
 ];
 
-/// The role that a text names. `leader_roles` are the exact texts of a leader, if the description
-/// lists them; else a leader is `true`, or has one of [`LEADER`] as a whole word that nothing negates.
+/// Parses a role. If `leader_roles` is not empty, it lists the exact values for a leader. Otherwise
+/// a leader is `true`, or has one of [`LEADER`] as a whole word that is not negated.
 pub(super) fn of(text: &str, leader_roles: &[String]) -> Role {
     let text = text.trim();
     let is_in_name = |c: char| c.is_alphanumeric() || "-_".contains(c);
@@ -50,7 +50,7 @@ pub(super) fn of(text: &str, leader_roles: &[String]) -> Role {
     }
 }
 
-/// The parts of a name such as `StatePreCandidate` or `standby_leader` in lower case, without the
+/// Splits a name such as `StatePreCandidate` or `standby_leader` into lower-case words, without the
 /// neutral ones.
 fn parts(name: &str) -> Vec<String> {
     let mut separated = String::new();

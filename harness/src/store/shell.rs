@@ -16,9 +16,9 @@ use std::collections::VecDeque;
 /// A part of a script.
 #[derive(Clone, Debug)]
 pub(super) enum Part {
-    /// Text of the script's author.
+    /// Code that the script's author wrote.
     Code(String),
-    /// A value.
+    /// The value of a placeholder.
     Value(String),
     /// The name of an environment variable whose value must not appear in the script.
     Variable(String),
@@ -29,14 +29,14 @@ const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
 /// Programs that hand the argument of `-c` to a shell.
 const SHELL_CALLERS: [&str; 4] = ["su", "runuser", "flock", "script"];
 
-/// Marks the place of a variable. No argument and no script can contain it.
+/// Marks the position of a variable. No argument or script can contain this character.
 const MARK: char = '\0';
 
 fn is_one_of(word: &str, programs: &[&str]) -> bool {
     programs.contains(&word.rsplit('/').next().unwrap_or(word))
 }
 
-/// Whether the argument after these words of a command line is a script, as after `sh -ec`.
+/// Returns whether `argument` is a script when it follows `words`, as after `sh -ec`.
 pub(super) fn is_script_after(words: &[String], argument: &str) -> bool {
     let is_option = |word: &str| word.starts_with(['-', '+']);
     let is_c = |word: &str| word.starts_with('-') && !word.starts_with("--") && word.contains('c');
@@ -57,8 +57,8 @@ pub(super) fn is_script_after(words: &[String], argument: &str) -> bool {
     has_c && !needs_argument && !is_option(argument)
 }
 
-/// Whether a file is a script: by its name, by its first line, or because one of these texts gives it to
-/// a shell.
+/// Returns whether a file is a shell script: by its name, by its shebang, or because one of the
+/// `callers` passes it to a shell.
 pub(super) fn is_script_file<'t>(
     name: &str,
     text: &str,
@@ -85,16 +85,16 @@ pub(super) fn is_variable_name(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-/// Whether a value means itself everywhere in a script.
+/// Returns whether a value needs no quoting anywhere in a script.
 fn is_plain(value: &str) -> bool {
     value.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,=@+%".contains(c))
 }
 
-/// The script that these parts make. Its lines keep their numbers.
+/// Joins the parts into a script, preserving its line numbers.
 ///
 /// # Errors
 ///
-/// For a value at a place where no variable can stand for it safely.
+/// For a value in a position where even a quoted variable would be unsafe.
 pub(super) fn script(parts: &[Part]) -> Result<String, String> {
     let (mut marked, mut variables) = (String::new(), VecDeque::new());
     let mut values: Vec<&str> = Vec::new();
@@ -118,7 +118,7 @@ pub(super) fn script(parts: &[Part]) -> Result<String, String> {
                 let number = values.iter().take_while(|known| *known != text).count() + 1;
                 format!("splitbrain_{number}")
             }
-            // `sudo` removes variables. The script must then fail, and not go on with an empty text.
+            // `sudo` removes variables. The script must then fail instead of using an empty string.
             Part::Variable(name) => format!("{name}?"),
         };
         marked.push(MARK);
@@ -143,9 +143,9 @@ struct Scanner<'s> {
 /// A here-document whose text begins at the next line.
 struct HereDocument {
     delimiter: String,
-    /// Nothing is expanded in it.
+    /// Whether the delimiter is quoted, which disables expansion.
     is_quoted: bool,
-    /// Another shell reads it.
+    /// Whether another shell executes it.
     is_code: bool,
 }
 
@@ -155,7 +155,7 @@ impl Scanner<'_> {
         Ok(self.out)
     }
 
-    /// Copies the next character, and writes a variable between two texts for a mark.
+    /// Copies the next character. A mark becomes its variable, enclosed in `before` and `after`.
     fn next(&mut self, (before, after): (&str, &str)) -> Option<char> {
         let c = self.rest.chars().next()?;
         self.rest = &self.rest[c.len_utf8()..];
@@ -176,7 +176,7 @@ impl Scanner<'_> {
         true
     }
 
-    /// Text outside of quotes, up to and including `end`.
+    /// Copies unquoted code, up to and including `end`.
     fn commands(&mut self, end: Option<char>) -> Result<(), String> {
         const QUOTES: (&str, &str) = ("\"", "\"");
         let mut pending = Vec::new();
@@ -214,12 +214,12 @@ impl Scanner<'_> {
         }
     }
 
-    /// The words that were copied since an offset.
+    /// Returns the words that were copied since an offset.
     fn words_from(&self, start: usize) -> Vec<String> {
         shlex::split(&self.out[start..]).unwrap_or_default()
     }
 
-    /// What follows an opening parenthesis: commands, or arithmetic after a second one.
+    /// Copies the code after an opening parenthesis: commands, or arithmetic after a second one.
     fn parentheses(&mut self) -> Result<(), String> {
         if !self.skip("(") {
             return self.commands(Some(')'));
@@ -238,7 +238,7 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// Text in double quotes or a line of a here-document, up to and including `end`.
+    /// Copies text in double quotes or a line of a here-document, up to and including `end`.
     fn expanding(&mut self, end: char) -> Result<(), String> {
         while let Some(c) = self.next(("", "")).filter(|c| *c != end) {
             match c {
@@ -251,7 +251,7 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// Looks at the word after `<<`, in the command that begins at `start`.
+    /// Parses the delimiter after `<<`, in the command that begins at `start`.
     fn delimiter(&self, start: usize) -> HereDocument {
         let word = self.rest.strip_prefix('-').unwrap_or(self.rest).trim_start_matches([' ', '\t']);
         let word = word.split(ends_word).next().unwrap_or_default();
@@ -282,7 +282,7 @@ impl Scanner<'_> {
     }
 }
 
-/// Whether a shell reads the next argument of a command as code again.
+/// Returns whether the next argument of a command is evaluated as shell code.
 fn evaluates(command: &[String], next: &str) -> bool {
     const BEFORE_A_COMMAND: [&str; 11] =
         ["!", "{", "if", "then", "else", "elif", "while", "until", "do", "exec", "sudo"];
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_arrives_unchanged_wherever_it_stands() {
+    fn a_value_arrives_unchanged_in_every_quoting_context() {
         let directory = tempfile::tempdir().unwrap();
         let templates = [
             "printf %s @",
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn scripts_are_told_from_other_arguments_and_files() {
+    fn scripts_are_distinguished_from_other_arguments_and_files() {
         let is_script = |line: &str| {
             let words: Vec<String> = line.split(' ').map(str::to_string).collect();
             is_script_after(&words, "echo")

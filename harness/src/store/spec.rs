@@ -1,4 +1,4 @@
-//! The target of a run as a suite writes it, and what a kind of target accepts and can do.
+//! A suite's choice of a target and its settings. These forms are possible:
 //!
 //! ```yaml
 //! target: store                                       # known by name
@@ -20,25 +20,25 @@ use splitbrain_workloads::operation::Capability;
 use crate::config::tagged;
 use crate::store::description::{Description, Setting, to_json};
 
-/// A target and its settings.
+/// A target as a suite specifies it: a description, a cluster size and settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetSpec {
-    /// Its kind, such as `store`; empty while it is only a change of the suite's target.
+    /// The name of the description, such as `store`; empty in an override of the suite's target.
     pub kind: String,
-    /// How many nodes; 0 where it is not said, until the suite was read as a whole.
+    /// The number of nodes. If the suite omits it, this is 0 until the whole suite has been read.
     pub nodes: u16,
-    /// The kind's own settings, such as `profile`; absent ones take the kind's default.
+    /// Values for the description's settings, such as `profile`. Absent ones have their default.
     pub settings: BTreeMap<String, String>,
-    /// Single switches on top of them.
+    /// Values for switches of the built-in store.
     pub set: BTreeMap<String, String>,
-    /// The kind itself, where the suite brings its description along.
+    /// The description, if the suite provides it instead of naming an embedded one.
     pub own: Option<Arc<TargetKind>>,
 }
 
 /// The default cluster size: the smallest with a minority.
 pub const DEFAULT_NODES: u16 = 3;
 
-/// The setting that says how many nodes may join later, of the kinds that have it.
+/// The setting for the number of nodes that can join later.
 pub const SPARES: &str = "spares";
 
 /// What a kind of target accepts and can do, as its description says.
@@ -70,13 +70,13 @@ impl TargetKind {
 }
 
 impl TargetSpec {
-    /// How many more nodes may join.
+    /// Returns the number of nodes that can join later.
     pub fn spares(&self) -> u16 {
         let spares = self.settings.get(SPARES);
         spares.and_then(|spares| spares.parse().ok()).unwrap_or(0)
     }
 
-    /// A target with defaults for everything but its kind.
+    /// Returns a named target with the default size and settings.
     pub fn of_kind(kind: impl Into<String>) -> TargetSpec {
         TargetSpec {
             kind: kind.into(),
@@ -87,7 +87,8 @@ impl TargetSpec {
         }
     }
 
-    /// A target that brings its description along, or a change of another that only has settings.
+    /// Converts an inline description. One with only `nodes` and `set` is an override of another
+    /// target.
     fn described(description: Description) -> TargetSpec {
         let only_set = Description {
             nodes: description.nodes,
@@ -108,18 +109,18 @@ impl TargetSpec {
         TargetSpec { nodes, set: set.collect(), ..TargetSpec::of_kind("") }
     }
 
-    /// The same with a whole description of its own.
+    /// Replaces the description by its resolved form.
     pub(crate) fn with_description(
         mut self,
         mut description: Description,
         kinds: &[TargetKind],
     ) -> TargetSpec {
-        // Only the built-in store has switches, and `{set}` passes them on.
+        // Only the built-in store has switches. A description passes them on with `{set}`.
         let passes_switches = description.mentions(|name| name == "set");
         let switches =
             kinds.iter().find_map(|kind| kind.switches.clone()).filter(|_| passes_switches);
         for switch in switches.iter().flatten() {
-            // A name that the description uses itself stays its setting.
+            // A name that the description itself uses remains a setting.
             if description.set.contains_key(switch)
                 && !description.mentions(|name| name == switch)
                 && let Some(setting) = description.set.remove(switch)
@@ -132,12 +133,13 @@ impl TargetSpec {
         TargetSpec { kind: kind.name.clone(), own: Some(Arc::new(kind)), ..self }
     }
 
-    /// Moves the settings among `set` to the others, so that both ways to write one mean the same.
+    /// Moves settings that were written under `set` to `settings`, so that both spellings are
+    /// equal.
     pub(crate) fn sort_settings(&mut self, kind: &TargetKind) {
         self.settings.extend(self.set.extract_if(.., |name, _| kind.settings.contains_key(name)));
     }
 
-    /// What this comes to if it only changes another target: that one, changed.
+    /// Applies an override to `base`. A complete target is returned unchanged.
     pub(crate) fn over(self, base: &TargetSpec, kinds: &[TargetKind]) -> TargetSpec {
         if !self.kind.is_empty() {
             return self;
@@ -146,8 +148,9 @@ impl TargetSpec {
         if self.nodes > 0 {
             changed.nodes = self.nodes;
         }
-        let is_setting =
-            |name: &String| base.kind_in(kinds).is_some_and(|it| it.settings.contains_key(name));
+        let is_setting = |name: &String| {
+            base.kind_in(kinds).is_some_and(|kind| kind.settings.contains_key(name))
+        };
         for (name, value) in self.set {
             let settings = if is_setting(&name) { &mut changed.settings } else { &mut changed.set };
             settings.insert(name, value);
@@ -155,13 +158,12 @@ impl TargetSpec {
         changed
     }
 
-    /// Its kind among those there are.
+    /// Returns this target's own description, or the one with its name.
     pub fn kind_in<'k>(&'k self, kinds: &'k [TargetKind]) -> Option<&'k TargetKind> {
         self.own.as_deref().or_else(|| kinds.iter().find(|kind| kind.name == self.kind))
     }
 
-    /// The same target with the kind's default for every setting that is absent, so that two
-    /// targets are equal when they mean the same.
+    /// Fills in the defaults of absent settings, so that equivalent targets compare equal.
     pub fn with_defaults(&self, kinds: &[TargetKind]) -> TargetSpec {
         let mut full = self.clone();
         let settings = self.kind_in(kinds).into_iter().flat_map(|kind| &kind.settings);
@@ -171,14 +173,14 @@ impl TargetSpec {
         full
     }
 
-    /// Its settings and switches.
+    /// Returns the settings and the switches.
     pub fn all_settings(&self) -> BTreeMap<String, String> {
         self.settings.clone().into_iter().chain(self.set.clone()).collect()
     }
 }
 
 impl fmt::Display for TargetSpec {
-    /// In words, such as "store, 3 nodes, profile raft".
+    /// Formats as "store, 3 nodes, profile raft".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plural = if self.nodes == 1 { "" } else { "s" };
         write!(f, "{}, {} node{plural}", self.kind, self.nodes)?;

@@ -1,7 +1,6 @@
-//! A store under test, as its description says: command lines, probes and clients.
+//! A store that is ready to be tested: its command lines, probes and clients.
 //!
-//! The built-in store and a stranger's are the same here. The names that templates may use are in
-//! [`names`](super::names); docs/targets.md lists them.
+//! The built-in store gets no special treatment. [`names`](super::names) expands the templates.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -33,16 +32,16 @@ use crate::results::nofollow::Dir;
 use crate::results::secret;
 use crate::store::spec::TargetSpec;
 
-/// How long a proxy may take to find out that nobody listens behind it: a connection on this machine.
-const HANGS_UP: Duration = Duration::from_millis(50);
+/// How long a proxy may take to close a connection when nothing listens behind it.
+const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);
 
-/// The description's word for clocks that libfaketime makes wrong.
+/// The value of the key `clock` that selects libfaketime.
 pub(crate) const LIBFAKETIME: &str = "libfaketime";
 
-/// The name by which the last node that said it leads is known; no store has such a one.
+/// The alias under which the topology remembers the last node that reported itself as the leader.
 const LAST_LEADER: &str = "the last leader";
 
-/// A target as its description says.
+/// A description with its settings applied and its programs found.
 pub struct Target {
     spec: TargetSpec,
     settings: Arc<BTreeMap<String, String>>,
@@ -51,12 +50,12 @@ pub struct Target {
     version: String,
     progress: bool,
     faketime: Option<Faketime>,
-    /// For status, past the proxies; not a logical client.
+    /// The HTTP client for probes, which bypass the proxies.
     sampler: reqwest::Client,
 }
 
 impl Target {
-    /// Finds the program, and asks for its version.
+    /// Applies the settings, finds the programs, and runs `version` and `check`.
     pub(super) fn open(spec: &TargetSpec, description: &Description) -> Result<Target, SetupError> {
         let unusable = |what: String| SetupError {
             what: secret::masked(&what),
@@ -64,9 +63,9 @@ impl Target {
         };
         let description = description.with(&spec.all_settings()).map_err(unusable)?;
         let description = description.with_constants(&spec.all_settings()).map_err(unusable)?;
-        // Nothing listens anywhere yet; only settings have a meaning.
-        let nowhere = Topology::default();
-        let names = Names { topology: &nowhere, node: NodeId(1), spec, member: None };
+        // No node exists yet, so only settings have values.
+        let empty = Topology::default();
+        let names = Names { topology: &empty, node: NodeId(1), spec, member: None };
         let line = |line: &Option<String>| match line {
             Some(line) => names.words(line).map(Some).map_err(unusable),
             None => Ok(None),
@@ -76,7 +75,7 @@ impl Target {
             what: missing.what,
         };
         let found = |program: &str| program_of(program).map_err(missing);
-        // Of a cluster that somebody else starts there is no program.
+        // An external cluster has no program.
         let program = match line(&description.run)? {
             Some(words) => found(&words[0])?,
             None => PathBuf::new(),
@@ -119,11 +118,8 @@ impl Target {
         })
     }
 
-    /// Asks a node something at its real port.
-    ///
-    /// # Errors
-    ///
-    /// What it said instead of what was wanted.
+    /// Sends a probe or an administrative request to a node, bypassing the proxies. The error
+    /// quotes an unexpected answer.
     async fn ask(
         &self,
         request: &Request,
@@ -150,17 +146,18 @@ impl Target {
         } else if let Some(operation) = &request.driver {
             let driver =
                 topology.driver.as_ref().ok_or(Permanent("the target has no `driver`".into()))?;
-            (driver.tell(endpoints.client, operation, limit).await?, 200..300)
+            (driver.query(endpoints.client, operation, limit).await?, 200..300)
         } else if request.line().is_none() {
             let connected = tokio::net::TcpStream::connect(endpoints.client);
             let connected = tokio::time::timeout(limit, connected).await;
             let is_open = match connected {
-                // A proxy may stand there, which hangs up if nobody listens behind it.
-                Ok(Ok(stream)) => match tokio::time::timeout(HANGS_UP, stream.peek(&mut [0])).await
-                {
-                    Ok(heard) => heard.is_ok_and(|bytes| bytes > 0),
-                    Err(_) => true,
-                },
+                // A proxy may listen at this address. It closes the connection if the node is down.
+                Ok(Ok(stream)) => {
+                    match tokio::time::timeout(PROXY_CLOSE_DELAY, stream.peek(&mut [0])).await {
+                        Ok(heard) => heard.is_ok_and(|bytes| bytes > 0),
+                        Err(_) => true,
+                    }
+                }
                 _ => false,
             };
             let closed = || Transient(format!("nothing listens at {}", endpoints.client));
@@ -184,7 +181,7 @@ impl Target {
         let (status, text) = (answer.status, answer.excerpt());
         Err(match (&request.command, status) {
             (None, _) => Transient(format!("status {status}: {text}")),
-            // What a shell returns for a command that it cannot find or execute.
+            // The shell's exit codes for a command that it cannot execute or find.
             (Some(_), 126 | 127) => Permanent(format!("exit code {status}: {text}")),
             (Some(_), _) if text.is_empty() => {
                 Transient(format!("exit code {status} and no output"))
@@ -344,7 +341,7 @@ impl Target {
     /// Returns the contents of the clock control file.
     pub fn clock_file_contents(&self, control: &ClockControl) -> String {
         match self.faketime {
-            Some(_) => faketime::words(control),
+            Some(_) => faketime::file_contents(control),
             None => control.words(),
         }
     }
@@ -375,7 +372,7 @@ impl Target {
     ) -> Result<(), String> {
         let Description { services, ready, status, .. } = &*self.description;
         let request = match topology.beside.get(&node) {
-            // An agent need not listen anywhere.
+            // A sidecar need not listen anywhere.
             Some(Sidecar { of: Some(_), .. }) => return Ok(()),
             Some(Sidecar { name, .. }) => services[name].ready.as_ref(),
             None => ready.as_ref().or(status.as_ref()),
@@ -405,12 +402,12 @@ impl Target {
         let members = |at: &Option<String>| {
             let listed = part(at).unwrap_or_default();
             let listed = listed.as_array().into_iter().flatten();
-            listed.filter_map(|it| topology.node_of(&template::plain(it))).collect()
+            listed.filter_map(|member| topology.node_of(&template::plain(member))).collect()
         };
         if let Some(id) = part(&description.id).filter(|id| !id.is_null()) {
             topology.learn(template::plain(&id), node);
         }
-        let named = part(&description.leader).map(|it| topology.node_of(&template::plain(&it)));
+        let named = part(&description.leader).map(|name| topology.node_of(&template::plain(&name)));
         let role = match (part(&description.role), named) {
             (Some(role), _) => role::of(&template::plain(&role), &description.leader_roles),
             (None, Some(leader)) if leader == Some(node) => Role::Leader,
@@ -425,7 +422,7 @@ impl Target {
             value.filter(|value| *value >= 0.0)
         };
         let position = match (number(&description.applied), decimal(&description.lag)) {
-            // In some stores only the leader reports a commit index. What is applied is committed.
+            // In some stores only the leader reports a commit index. Applied entries are committed.
             (Some(applied), _) if description.committed.is_some() => Position::Log {
                 applied,
                 committed: number(&description.committed).unwrap_or(applied),
@@ -438,9 +435,9 @@ impl Target {
             group: GroupId::DEFAULT,
             role,
             epoch: number(&description.epoch),
-            // Where only a leader says so, the others follow the last that did.
+            // If nodes report only their role, assume that they follow the last known leader.
             leader: match named {
-                // Whoever leads need not name itself.
+                // A leader need not name itself.
                 Some(leader) => leader.or((role == Role::Leader).then_some(node)),
                 None => topology.node_of(LAST_LEADER).filter(|_| role != Role::Up),
             },
@@ -547,7 +544,7 @@ impl Target {
             topology: topology.clone(),
             settings: self.settings.clone(),
             client: http::client(limit, &self.description)
-                .expect("one like it was made when the target was opened"),
+                .expect("the same configuration worked when the target was opened"),
             address,
             others: others.clone(),
             limit,
@@ -558,7 +555,7 @@ impl Target {
     }
 }
 
-/// The version among the words that a program says of itself.
+/// Extracts the version number from the output of the `version` command.
 fn version_in(text: &str) -> String {
     let line = text.lines().next().unwrap_or_default();
     let is_version =
@@ -566,12 +563,8 @@ fn version_in(text: &str) -> String {
     line.split([' ', '\t', '=']).find(is_version).unwrap_or(line).to_string()
 }
 
-/// Runs the `check` of a description, if it has one. Settings from the environment are only checked when
-/// the target is opened.
-///
-/// # Errors
-///
-/// What the command says.
+/// Runs the `check` command of a description, if it has one. If a setting comes from the
+/// environment, the check is left until the target is opened.
 pub(crate) fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
     let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
     let Some(check) = description.check.as_ref().filter(|_| is_known) else { return Ok(()) };

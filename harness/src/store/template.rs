@@ -1,9 +1,9 @@
-//! Texts with placeholders, as target descriptions have them: `--http {client}`, `/key/{key:base64}`.
+//! The template syntax of descriptions: `--http {client}`, `/key/{key:base64}`.
 //!
-//! A placeholder is a name in braces. Anything else in braces is text, so JSON needs no escapes, and
-//! `${name}` is left to the shell. A filter can follow a colon: `base64`, `number` for a JSON number, or
-//! `literal` for the name in braces itself. The caller says what names mean, except for `{env.NAME}` and
-//! for paths such as `{file:///My%20Projects/kv}`, which mean the same everywhere.
+//! A placeholder is a name in braces. Anything else in braces is literal, so JSON needs no escapes,
+//! and `${name}` is left to the shell. A filter can follow a colon: `base64`, `number` for a JSON
+//! number, or `literal` for the placeholder's own text. The caller supplies the values, except for
+//! `{env.NAME}` and for paths such as `{file:///My%20Projects/kv}`.
 
 use std::path::Path;
 
@@ -14,16 +14,16 @@ use serde_json::Value as Json;
 
 use crate::results::secret;
 
-/// What the names of a template mean; `None` for a name without a value.
+/// Looks up the value of a name.
 pub(crate) type Values<'a> = &'a dyn Fn(&str) -> Option<Json>;
 
-/// The beginning of the name of an environment variable.
+/// The prefix of a placeholder for an environment variable.
 pub(super) const ENVIRONMENT: &str = "env.";
 
-/// The beginning of a name that is a path (RFC 8089).
+/// The prefix of a placeholder for a path (RFC 8089).
 const FILE: &str = "file://";
 
-/// The characters of a path that can mean something in a command line or a configuration file.
+/// The characters of a path that may be special in a command line or a configuration file.
 const SPECIAL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// A placeholder, and the text around it.
@@ -34,7 +34,7 @@ pub(super) struct Placeholder<'t> {
     pub(super) rest: &'t str,
 }
 
-/// Every word in braces that could be a placeholder, with the offset of its opening brace.
+/// Returns every word in braces that could be a placeholder, with the offset of its opening brace.
 fn braced(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.match_indices('{').filter_map(|(open, _)| {
         let inside = &text[open + 1..];
@@ -47,7 +47,7 @@ fn braced(text: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-/// The name and the filter of a word in braces; `None` if it is no placeholder.
+/// Splits a word in braces into name and filter; `None` if it is not a placeholder.
 fn parse(word: &str) -> Option<(&str, Option<&str>)> {
     match word.split_once(':').filter(|_| !word.starts_with(FILE)) {
         _ if !word.starts_with(|c: char| c.is_ascii_lowercase()) && !word.ends_with(":literal") => {
@@ -59,8 +59,8 @@ fn parse(word: &str) -> Option<(&str, Option<&str>)> {
     }
 }
 
-/// The first placeholder of a text.
-pub(super) fn next_place(text: &str) -> Option<Placeholder<'_>> {
+/// Returns the first placeholder of a template.
+pub(super) fn next_placeholder(text: &str) -> Option<Placeholder<'_>> {
     braced(text).find_map(|(open, word)| {
         let (name, filter) = parse(word)?;
         Some(Placeholder {
@@ -72,28 +72,28 @@ pub(super) fn next_place(text: &str) -> Option<Placeholder<'_>> {
     })
 }
 
-/// The names of all placeholders of a text that need a value.
+/// Returns the names of the placeholders that need a value.
 pub(super) fn names(text: &str) -> Vec<&str> {
-    let places = braced(text).filter_map(|(_, word)| parse(word));
-    places.filter(|(_, filter)| *filter != Some("literal")).map(|(name, _)| name).collect()
+    let placeholders = braced(text).filter_map(|(_, word)| parse(word));
+    placeholders.filter(|(_, filter)| *filter != Some("literal")).map(|(name, _)| name).collect()
 }
 
-/// The words in braces that are text only because of a capital letter or an unknown filter, each with
-/// the name that it would have.
+/// Returns the words in braces that fail to be placeholders only because of a capital letter or an
+/// unknown filter, each with the probably intended name.
 pub(super) fn near_misses(text: &str) -> impl Iterator<Item = (&str, String)> {
     braced(text).filter(|(_, word)| parse(word).is_none()).filter_map(|(_, word)| {
         let (name, filter) = word.split_once(':').unwrap_or((word, "none"));
-        // `{value:1}` is an object of JavaScript.
+        // `{value:1}` is a JavaScript object.
         filter.starts_with(|c: char| c.is_ascii_alphabetic()).then(|| (word, name.to_lowercase()))
     })
 }
 
-/// Whether a path means itself in every command line and configuration file.
+/// Returns whether a path needs no quoting in any command line or configuration file.
 pub(crate) fn is_plain(path: &Path) -> bool {
     path.to_str().is_some_and(|path| utf8_percent_encode(path, SPECIAL).to_string() == path)
 }
 
-/// A template that becomes exactly this absolute path, as one word.
+/// Returns a template that expands to this absolute path as a single argument.
 pub(super) fn of_path(path: &Path) -> String {
     match is_plain(path) {
         true => path.display().to_string(),
@@ -101,28 +101,24 @@ pub(super) fn of_path(path: &Path) -> String {
     }
 }
 
-/// The path that a name stands for, if it is one.
+/// Decodes a placeholder name that is a path.
 pub(super) fn path(name: &str) -> Option<String> {
     Some(percent_decode_str(name.strip_prefix(FILE)?).decode_utf8_lossy().into_owned())
 }
 
-/// Reads every environment variable that a text names.
-///
-/// # Errors
-///
-/// For one that is not set.
+/// Reads every environment variable that a template uses. Fails if one is not set.
 pub(crate) fn require_environment(text: &str) -> Result<(), String> {
     let mut variables = names(text).into_iter().filter_map(|name| name.strip_prefix(ENVIRONMENT));
     variables.try_for_each(|variable| secret::read(variable).map(drop))
 }
 
-/// The value of a setting, which can take a part from the environment.
+/// Expands `{env.NAME}` in the value of a setting.
 pub(super) fn setting(value: &str) -> String {
     text(value, &|_| None)
 }
 
 impl Placeholder<'_> {
-    /// Its value after the filter; `null` if there is none.
+    /// Returns the filtered value; `null` if there is none.
     pub(super) fn value(&self, values: Values<'_>) -> Json {
         let Placeholder { name, filter, .. } = *self;
         if filter == Some("literal") {
@@ -135,7 +131,7 @@ impl Placeholder<'_> {
         filtered(value.unwrap_or_default(), filter)
     }
 
-    /// The placeholder as it would be written with another name.
+    /// Formats this placeholder with another name.
     pub(super) fn renamed(&self, name: &str) -> String {
         match self.filter {
             Some(filter) => format!("{{{name}:{filter}}}"),
@@ -144,18 +140,18 @@ impl Placeholder<'_> {
     }
 }
 
-/// The text with each placeholder replaced by what `replacement` returns for it.
+/// Replaces each placeholder by the result of `replacement`.
 pub(super) fn replace(mut text: &str, replacement: impl Fn(&Placeholder<'_>) -> String) -> String {
     let mut out = String::with_capacity(text.len() + 16);
-    while let Some(place) = next_place(text) {
-        out.push_str(place.before);
-        out.push_str(&replacement(&place));
-        text = place.rest;
+    while let Some(placeholder) = next_placeholder(text) {
+        out.push_str(placeholder.before);
+        out.push_str(&replacement(&placeholder));
+        text = placeholder.rest;
     }
     out + text
 }
 
-/// The names of all places of a JSON value, in its keys too.
+/// Returns the names of all placeholders in a JSON value, including its keys.
 pub(super) fn names_in(json: &Json) -> Vec<&str> {
     match json {
         Json::String(text) => names(text),
@@ -167,7 +163,7 @@ pub(super) fn names_in(json: &Json) -> Vec<&str> {
     }
 }
 
-/// A value as text; nothing is the empty text.
+/// Formats a value without quotes; `null` is the empty string.
 pub(crate) fn plain(value: &Json) -> String {
     match value {
         Json::Null => String::new(),
@@ -184,25 +180,27 @@ fn filtered(value: Json, filter: Option<&str>) -> Json {
     }
 }
 
-/// The text with its values.
+/// Expands a template.
 pub(super) fn text(template: &str, values: Values<'_>) -> String {
-    replace(template, |place| plain(&place.value(values)))
+    replace(template, |placeholder| plain(&placeholder.value(values)))
 }
 
-/// The same for an address, in which values are encoded; `raw` has the name of one that is not.
+/// Expands a URL template. Values are percent-encoded, except that of the name `raw`.
 pub(super) fn url(template: &str, values: Values<'_>, raw: &str) -> String {
-    replace(template, |place| match plain(&place.value(values)) {
-        value if place.name == raw => value,
+    replace(template, |placeholder| match plain(&placeholder.value(values)) {
+        value if placeholder.name == raw => value,
         value => utf8_percent_encode(&value, NON_ALPHANUMERIC).to_string(),
     })
 }
 
-/// The JSON value with its values. A text that is nothing but a place becomes the value itself,
-/// `null` for nothing.
+/// Expands a JSON template. A string that is a single placeholder becomes the value itself, with
+/// its JSON type.
 pub(super) fn json(template: &Json, values: Values<'_>) -> Json {
     match template {
-        Json::String(text) => match next_place(text) {
-            Some(place @ Placeholder { before: "", rest: "", .. }) => place.value(values),
+        Json::String(text) => match next_placeholder(text) {
+            Some(placeholder @ Placeholder { before: "", rest: "", .. }) => {
+                placeholder.value(values)
+            }
             _ => Json::String(self::text(text, values)),
         },
         Json::Array(items) => items.iter().map(|item| json(item, values)).collect(),
@@ -229,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn only_names_in_braces_are_places() {
+    fn only_names_in_braces_are_placeholders() {
         assert_eq!(names(r#"{"k": {value}} {} {key:base64} {A} { key }"#), ["value", "key"]);
         assert_eq!(text(r#"{"{key}": {value}}"#, &values), r#"{"s/1": 7}"#);
         assert_eq!(url("/kv/{key}?v={value}", &values, "value"), "/kv/s%2F1?v=7");
@@ -244,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_alone_is_the_value_itself() {
+    fn a_lone_placeholder_keeps_its_json_type() {
         let template = json!({ "{key}": ["{value}", "{value:number}", "{expect}", "={expect}"] });
         assert_eq!(json(&template, &values), json!({ "s/1": ["7", 7, null, "="] }));
         assert_eq!(json(&json!("{value:base64}"), &values), json!("Nw=="));
