@@ -1,15 +1,15 @@
-//! A bank: every read of all accounts has the same sum, and no account holds more or less than the transfers
-//! until then can have left there.
+//! Jepsen's bank test: every read of all accounts has the same total, and every balance is within
+//! the range that the transfers so far allow.
 //!
-//! A read may be old, and need not fit to other reads. So in our workload it may find no accounts, as before
-//! their opening, unless it is a final read; such a read is no evidence. The sum is that of the transaction
-//! that opened the accounts, which can succeed only once. Accounts may be overdrawn, unless they are those of
-//! another tool's bank that does not allow it. Called through `workload` and by `recording`.
+//! Reads may be stale and need not agree with each other. In the built-in workload a read may
+//! therefore find no accounts, as before they were opened. Such a read proves nothing unless it is
+//! a final read. The expected total is that of the transaction that opened the accounts, which can
+//! succeed only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings, Rank};
+use super::support::findings::{Candidate, Findings};
 use super::unjudged;
 use crate::history::Kind;
 use crate::history::{History, Operation, OperationId, SEQ_MAX};
@@ -19,18 +19,19 @@ use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(super) const NAME: &str = "bank";
 
-/// Adds up every read of all accounts, and holds each account against all transfers. `unknown` without one, or if nobody tried to open accounts.
+/// Judges a bank that allows negative balances. The verdict is `unknown` if no client tried to open
+/// the accounts, or if no read found them.
 pub fn check(history: &History) -> Judgement {
     judge(history, false)
 }
 
-/// The same of a bank that lets nobody overdraw an account, as Jepsen's does unless it is told
-/// `:negative-balances? true`, and in which no account holds `nil` (`jepsen.tests.bank`).
+/// Judges a bank in which no balance may be negative or `nil`. That is the default of
+/// `jepsen.tests.bank`.
 pub fn check_solvent(history: &History) -> Judgement {
     judge(history, true)
 }
 
-/// The same of either bank; `None` of a history of something else.
+/// Judges a bank of either kind. Returns `None` if the history is not that of a bank.
 pub(super) fn check_either(history: &History) -> Option<Judgement> {
     match history.header.kind {
         Kind::Bank => Some(check(history)),
@@ -43,7 +44,7 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let opening = history.operations.iter().find_map(opened);
+    let opening = history.operations.iter().find_map(as_opening);
     let Some((opening, total, accounts)) = opening else {
         return Judgement::unknown(
             NAME,
@@ -52,42 +53,49 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
     };
     let mut findings = Findings::new();
     let mut reads = 0;
-    let proof =
-        Proof { opening, total, sum: total, lowest: 0, absent: 0, unknown: 0, balance: None };
-    let mut report = |kind, culprit: OperationId, proof| {
-        let rank = Rank { operations: 2, span: u64::from(culprit.0) };
-        findings.push(Candidate { kind, culprit, rank, proof });
+    let proof = BankViolation {
+        opening,
+        total,
+        sum: total,
+        lowest: 0,
+        absent: 0,
+        unknown: 0,
+        balance: None,
     };
-    // The accounts of another tool's bank are there from the beginning.
+    let mut report = |kind, culprit: OperationId, proof| {
+        findings.add(kind, culprit, (2, u64::from(culprit.0)), proof);
+    };
+    // The accounts of an imported history exist from the start.
     let is_imported = history.operation(opening).client == ClientId::INITIAL;
-    // The first opening that succeeded, and when the accounts were first known to be there.
-    let (mut opened_by, mut there_since) = (None, SEQ_MAX);
+    // The first successful opening, and the first time at which the accounts were known to exist.
+    let (mut opened_by, mut open_since) = (None, SEQ_MAX);
     for operation in &history.operations {
         let ended = operation.ended().unwrap_or(SEQ_MAX);
-        if opened(operation).is_some()
+        if as_opening(operation).is_some()
             && matches!(operation.reply(), Some(Reply::Transacted { succeeded: true, .. }))
         {
-            there_since = there_since.min(ended);
+            open_since = open_since.min(ended);
             let opening = *opened_by.get_or_insert(operation.id);
             if opening != operation.id {
-                report(AnomalyKind::LostUpdate, operation.id, Proof { opening, ..proof });
+                report(AnomalyKind::LostUpdate, operation.id, BankViolation { opening, ..proof });
             }
         }
-        let Some(read) = read(operation).filter(|read| is_imported || read.accounts == accounts)
+        let Some(read) = totals(operation).filter(|read| is_imported || read.accounts == accounts)
         else {
             continue;
         };
-        let unknown = if is_imported { unknown(operation, history.operation(opening)) } else { 0 };
+        let unknown =
+            if is_imported { unknown_accounts(operation, history.operation(opening)) } else { 0 };
         let is_empty = read.absent == read.accounts;
         if !is_empty {
-            there_since = there_since.min(ended);
-        } else if !(is_imported || operation.is_final && there_since < operation.invoked.seq) {
+            open_since = open_since.min(ended);
+        } else if !(is_imported || operation.is_final && open_since < operation.invoked.seq) {
             continue;
         }
         reads += 1;
-        let Read { sum, lowest, .. } = read;
+        let ReadTotals { sum, lowest, .. } = read;
         let absent = (read.absent + accounts + unknown).saturating_sub(read.accounts);
-        let proof = Proof { sum, lowest, absent, unknown, ..proof };
+        let proof = BankViolation { sum, lowest, absent, unknown, ..proof };
         if sum != total || is_empty || is_solvent && absent + unknown > 0 {
             report(AnomalyKind::WrongTotal, operation.id, proof);
         } else if is_solvent && lowest < 0 {
@@ -96,11 +104,10 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
     }
     // A wrong total does not show which account is wrong.
     if findings.is_empty()
-        && let Some((culprit, balance)) = unexplained(history, opening)
+        && let Some((culprit, balance)) = find_impossible_balance(history, opening)
     {
-        let proof = Proof { balance: Some(balance), ..proof };
-        let rank = Rank { operations: 2, span: 0 };
-        findings.push(Candidate { kind: AnomalyKind::Phantom, culprit, rank, proof });
+        let proof = BankViolation { balance: Some(balance), ..proof };
+        findings.add(AnomalyKind::Phantom, culprit, (2, 0), proof);
     }
     let (verdict, summary) = match reads {
         0 => {
@@ -114,75 +121,79 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
             )
         }
     };
-    let mut judgement =
-        findings.judge(NAME, verdict, summary, |candidate| tell(history, candidate));
-    judgement.counts = BTreeMap::from([("reads".to_string(), reads)]);
-    judgement
+    findings
+        .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
+        .with_counts(&[("reads", reads)])
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Proof {
+struct BankViolation {
     opening: OperationId,
     total: i128,
     sum: i128,
     lowest: i64,
-    /// Accounts without a balance, and accounts that the bank does not have.
+    /// The number of accounts without a balance, and of accounts that were never opened.
     absent: usize,
     unknown: usize,
-    balance: Option<Balance>,
+    balance: Option<ImpossibleBalance>,
 }
 
-/// An account that holds what no transfers can have left there.
+/// A balance outside the range that the transfers allow.
 #[derive(Clone, Copy, Debug)]
-struct Balance {
-    /// Its place among those that were read.
+struct ImpossibleBalance {
+    /// The index of the account among the steps of the read.
     account: usize,
     held: i128,
-    least: i128,
-    most: i128,
+    min: i128,
+    max: i128,
 }
 
-/// What an account held at first, and how far transfers can have changed that.
+/// An account's initial balance, and the sums of all possible withdrawals (negative) and deposits.
 #[derive(Clone, Copy, Default)]
-struct Bounds {
+struct BalanceRange {
     first: i128,
-    taken: i128,
-    given: i128,
+    withdrawn: i128,
+    deposited: i128,
 }
 
-/// The first read of an account that no choice of the transfers until then explains, whatever their order.
-fn unexplained(history: &History, opening: OperationId) -> Option<(OperationId, Balance)> {
+/// Returns the first read of a balance that no subset of the earlier transfers explains.
+fn find_impossible_balance(
+    history: &History,
+    opening: OperationId,
+) -> Option<(OperationId, ImpossibleBalance)> {
     let opened = history.operation(opening);
     let Op::Transaction(opened_by) = &opened.op else { return None };
-    let mut bounds: BTreeMap<&Key, Bounds> = BTreeMap::new();
+    let mut bounds: BTreeMap<&Key, BalanceRange> = BTreeMap::new();
     for step in &opened_by.then {
         let Step::Write(key, value) = step else { continue };
-        bounds.insert(key, Bounds { first: i128::from(value.0), ..Bounds::default() });
+        bounds.insert(key, BalanceRange { first: i128::from(value.0), ..BalanceRange::default() });
     }
-    let mut transfers = history.operations.iter().filter(|it| it.id != opening).peekable();
-    let mut apply = |until: u64, bounds: &mut BTreeMap<&Key, Bounds>| {
-        while let Some(transfer) = transfers.next_if(|it| it.invoked.seq < until) {
-            for (key, change) in changes(transfer) {
+    let mut transfers = history.operations.iter().filter(|other| other.id != opening).peekable();
+    let mut apply = |until: u64, bounds: &mut BTreeMap<&Key, BalanceRange>| {
+        while let Some(transfer) = transfers.next_if(|next| next.invoked.seq < until) {
+            for (key, change) in balance_changes(transfer) {
                 let Some(bounds) = bounds.get_mut(key) else { continue };
-                bounds.taken += change.min(0);
-                bounds.given += change.max(0);
+                bounds.withdrawn += change.min(0);
+                bounds.deposited += change.max(0);
             }
         }
     };
-    // What nobody opened held at first what the first answer says, which some transfers may have changed.
+    // An imported history takes its initial balances from the first read. Transfers before that
+    // read may or may not be included in them, so they widen the range in both directions.
     if opened.client == ClientId::INITIAL {
-        let reads = history.operations.iter().filter(|it| read(it).is_some());
-        let first = reads.min_by_key(|it| it.ended())?;
+        let reads = history.operations.iter().filter(|operation| totals(operation).is_some());
+        let first = reads.min_by_key(|read| read.ended())?;
         apply(first.ended()?, &mut bounds);
-        for it in bounds.values_mut() {
-            (it.taken, it.given) = (it.taken - it.given, it.given - it.taken);
+        for range in bounds.values_mut() {
+            (range.withdrawn, range.deposited) =
+                (range.withdrawn - range.deposited, range.deposited - range.withdrawn);
         }
-        let (Op::Transaction(asked), Some(Reply::Transacted { results, .. })) =
+        let (Op::Transaction(request), Some(Reply::Transacted { results, .. })) =
             (&first.op, first.reply())
         else {
             return None;
         };
-        for (step, seen) in asked.then.iter().zip(results) {
+        for (step, seen) in request.then.iter().zip(results) {
             if *seen == StepReply::Read(None) {
                 bounds.remove(step.key());
             }
@@ -192,24 +203,28 @@ fn unexplained(history: &History, opening: OperationId) -> Option<(OperationId, 
     for operation in &history.operations {
         let Some(Reply::Transacted { results, succeeded }) = operation.reply() else { continue };
         let Op::Transaction(transaction) = &operation.op else { continue };
-        // Those before any later end are no fewer than those before this one.
+        // Transfers are only ever added, so use the latest end so far. That can only widen the
+        // range.
         ended = ended.max(operation.ended().unwrap_or(SEQ_MAX));
         apply(ended, &mut bounds);
         for (account, (step, seen)) in transaction.side(*succeeded).iter().zip(results).enumerate()
         {
             let (Step::Read(key), StepReply::Read(Some(held))) = (step, seen) else { continue };
-            let Some(Bounds { first, taken, given }) = bounds.get(key).copied() else { continue };
-            let (held, least, most) = (i128::from(held.0), first + taken, first + given);
-            if !(least..=most).contains(&held) {
-                return Some((operation.id, Balance { account, held, least, most }));
+            let Some(BalanceRange { first, withdrawn, deposited }) = bounds.get(key).copied()
+            else {
+                continue;
+            };
+            let (held, min, max) = (i128::from(held.0), first + withdrawn, first + deposited);
+            if !(min..=max).contains(&held) {
+                return Some((operation.id, ImpossibleBalance { account, held, min, max }));
             }
         }
     }
     None
 }
 
-/// What a transfer that may have been done adds to accounts.
-fn changes(operation: &Operation) -> impl Iterator<Item = (&Key, i128)> {
+/// Returns the amounts that a transfer adds to accounts, unless it certainly had no effect.
+fn balance_changes(operation: &Operation) -> impl Iterator<Item = (&Key, i128)> {
     let is_done = match &operation.outcome {
         Outcome::Ok(Reply::Transacted { succeeded, .. }) => *succeeded,
         Outcome::Ok(_) | Outcome::Info(_) => true,
@@ -223,7 +238,7 @@ fn changes(operation: &Operation) -> impl Iterator<Item = (&Key, i128)> {
         transaction.then.iter().filter_map(move |step| match step {
             Step::Increment(key, by) => Some((key, i128::from(*by))),
             Step::Write(key, value) => {
-                let held = transaction.conditions.iter().find(|it| it.0 == *key)?.1?;
+                let held = transaction.conditions.iter().find(|condition| condition.0 == *key)?.1?;
                 Some((key, i128::from(value.0) - i128::from(held.0)))
             }
             _ => None,
@@ -231,9 +246,9 @@ fn changes(operation: &Operation) -> impl Iterator<Item = (&Key, i128)> {
     })
 }
 
-/// A transaction that writes accounts that must all be absent: the sum and how many there are.
-/// Every one of a run writes the same.
-fn opened(operation: &Operation) -> Option<(OperationId, i128, usize)> {
+/// Recognizes a transaction that opens the accounts, and returns its ID, the total and the number
+/// of accounts. All openings of a run write the same balances.
+fn as_opening(operation: &Operation) -> Option<(OperationId, i128, usize)> {
     let Op::Transaction(transaction) = &operation.op else { return None };
     let must_be_absent = transaction.conditions.iter().all(|condition| condition.1.is_none());
     if transaction.conditions.is_empty() || !must_be_absent {
@@ -246,8 +261,8 @@ fn opened(operation: &Operation) -> Option<(OperationId, i128, usize)> {
     Some((operation.id, amounts.clone().sum(), amounts.count()))
 }
 
-/// How many of the accounts of a read were not opened.
-fn unknown(read: &Operation, opening: &Operation) -> usize {
+/// Counts the accounts of a read that the opening did not create.
+fn unknown_accounts(read: &Operation, opening: &Operation) -> usize {
     let (Op::Transaction(read), Op::Transaction(opening)) = (&read.op, &opening.op) else {
         return 0;
     };
@@ -259,17 +274,18 @@ fn unknown(read: &Operation, opening: &Operation) -> usize {
     read.filter(|account| !opened.contains(account)).count()
 }
 
-struct Read {
+struct ReadTotals {
     sum: i128,
     lowest: i64,
     accounts: usize,
     absent: usize,
 }
 
-/// What a transaction that only read saw, also one whose condition to open did not hold.
-fn read(operation: &Operation) -> Option<Read> {
+/// Adds up a transaction that only read. An opening whose condition was false is such a
+/// transaction.
+fn totals(operation: &Operation) -> Option<ReadTotals> {
     let Some(Reply::Transacted { results, .. }) = operation.reply() else { return None };
-    let mut read = Read { sum: 0, lowest: i64::MAX, accounts: 0, absent: 0 };
+    let mut read = ReadTotals { sum: 0, lowest: i64::MAX, accounts: 0, absent: 0 };
     for result in results {
         let StepReply::Read(held) = result else { return None };
         read.accounts += 1;
@@ -284,21 +300,21 @@ fn read(operation: &Operation) -> Option<Read> {
     Some(read)
 }
 
-fn tell(history: &History, candidate: &Candidate<Proof>) -> Anomaly {
-    let Proof { opening, total, sum, lowest, absent, unknown, balance } = candidate.proof;
+fn explain(history: &History, candidate: &Candidate<BankViolation>) -> Anomaly {
+    let BankViolation { opening, total, sum, lowest, absent, unknown, balance } = candidate.proof;
     let read = history.operation(candidate.culprit);
-    let account = |place: usize| match &read.op {
-        Op::Transaction(transaction) => transaction.then.get(place).map(Step::key),
+    let account = |index: usize| match &read.op {
+        Op::Transaction(transaction) => transaction.then.get(index).map(Step::key),
         _ => None,
     };
     let explanation = vec![
         format!("{}.", explanation::operation(read)),
         match (balance, candidate.kind) {
-            (Some(Balance { account: place, held, least, most }), _) => {
-                let account = account(place).unwrap_or(read.op.key());
+            (Some(ImpossibleBalance { account: index, held, min, max }), _) => {
+                let account = account(index).unwrap_or(read.op.key());
                 format!(
                     "Account {account} holds {held}, but whichever transfers were done until then, it can \
-                     only hold {least} to {most}."
+                     only hold {min} to {max}."
                 )
             }
             (_, AnomalyKind::Overdraft) => format!(
@@ -323,15 +339,5 @@ fn tell(history: &History, candidate: &Candidate<Proof>) -> Anomaly {
             ),
         },
     ];
-    let mut operations = vec![opening, candidate.culprit];
-    operations.sort_unstable();
-    operations.dedup();
-    Anomaly {
-        kind: candidate.kind,
-        key: read.op.key().clone(),
-        culprit: candidate.culprit,
-        operations,
-        swaps: Vec::new(),
-        explanation,
-    }
+    candidate.anomaly(read.op.key(), [opening], explanation)
 }

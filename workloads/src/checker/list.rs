@@ -1,35 +1,32 @@
-//! Lists that grow at the end, key by key: every element is appended once, every read sees all.
+//! Linearizability of append-only lists with unique elements, key by key.
 //!
-//! The longest read is the order of the elements, and every other read must be a beginning of it.
-//! That fixes the order of the operations but for reads that saw the same:
+//! The longest read gives the order of the elements, and every other read must be a prefix of it.
+//! That forces the order of all operations, except among reads with the same result:
 //!
 //! ```text
 //!   reads of []   append 7   reads of [7]   append 3   reads of [7 3]   ...   appends nobody saw
 //! ```
 //!
-//! so the history of a key is linearizable exactly if no operation ended before one of an earlier
-//! place began. One pass finds that out, in the size of the reads. A step of a transaction is taken
-//! as an operation as long as its transaction: what holds between several keys is the business of
-//! [`super::transactions`]. Called through `workload`.
-
-use std::collections::BTreeMap;
+//! A key is therefore linearizable exactly if no operation ended before one at an earlier position
+//! began. Checking this takes one pass, linear in the size of the reads. Each step of a transaction
+//! counts as an operation that lasts as long as the transaction; [`super::transactions`] checks
+//! constraints between keys.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings, Rank};
-use super::support::time::{LogicalTime, NEVER, begin, end};
+use super::support::findings::{Candidate, Findings};
+use super::support::time::{ForcedOrder, Interval, NEVER};
 use super::unjudged;
 use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-/// The name of the checker.
 pub(super) const NAME: &str = "list";
 
-/// Judges all lists of a history. Complete: it passes exactly the histories of which each key alone
-/// is linearizable. `unknown` if an element was appended by two different requests.
+/// Judges all lists of a history, and passes exactly if each key is linearizable. The verdict is
+/// `unknown` if two different requests appended the same element.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -39,25 +36,25 @@ pub fn check(history: &History) -> Judgement {
         Err(why) => return Judgement::unknown(NAME, why),
     };
     let judged = || lists.iter().filter(|list| list.undecided.is_none());
-    let is_acknowledged = |added: &&Added| added.is_acknowledged();
-    let appends = judged().map(|it| it.added.values().filter(is_acknowledged).count() as u64);
+    let is_acknowledged = |append: &&Append| append.is_acknowledged();
+    let appends = judged().map(|list| list.appends.values().filter(is_acknowledged).count() as u64);
     let reads = judged().map(|list| list.reads.len() as u64);
     let counts = Counts { appends: appends.sum(), reads: reads.sum(), lists: lists.len() as u64 };
     counts.judge(history, &lists)
 }
 
-/// What there is to judge.
+/// The size of a history of lists, for the summary.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Counts {
-    /// Those that were acknowledged.
+    /// The number of acknowledged appends.
     pub(super) appends: u64,
     pub(super) reads: u64,
     pub(super) lists: u64,
 }
 
 impl Counts {
-    /// Judges some lists, after somebody else has found an order of all others. `nodes` are all operations that
-    /// can say something of them, in their order.
+    /// Judges only the lists in `open`; the caller has proven the others linearizable. `nodes` are
+    /// the IDs of all operations on these lists, in order of invocation.
     pub(super) fn judge_some(
         self,
         history: &History,
@@ -73,14 +70,15 @@ impl Counts {
 
     fn judge(self, history: &History, lists: &[List<'_>]) -> Judgement {
         let mut findings = Findings::new();
-        for (index, list) in lists.iter().enumerate().filter(|(_, it)| it.undecided.is_none()) {
-            Keyed { list, index, findings: &mut findings }.check();
+        for (index, list) in lists.iter().enumerate().filter(|(_, list)| list.undecided.is_none()) {
+            ListChecker { list, index, findings: &mut findings }.check();
         }
         let undecided = lists.iter().find_map(|list| list.undecided.clone());
         if let Some(why) = undecided.filter(|_| findings.is_empty()) {
             return Judgement::unknown(NAME, why);
         }
-        let tell = |it: &Candidate<Found>| tell(history, &lists[it.proof.list], it);
+        let explain =
+            |found: &Candidate<KeyedViolation>| explain(history, &lists[found.proof.0], found);
         let Counts { appends, reads, lists } = self;
         let (verdict, summary) = match reads {
             0 => (Verdict::Unknown, "no list was read, so nothing can be checked".to_string()),
@@ -93,81 +91,78 @@ impl Counts {
                 (Verdict::Pass, summary)
             }
         };
-        let mut judgement = findings.judge(NAME, verdict, summary, tell);
-        judgement.counts = BTreeMap::from([
-            ("appends".to_string(), appends),
-            ("lists".to_string(), lists),
-            ("reads".to_string(), reads),
-        ]);
-        judgement
+        findings.judge(NAME, verdict, summary, explain).with_counts(&[
+            ("appends", appends),
+            ("lists", lists),
+            ("reads", reads),
+        ])
     }
 }
 
-/// Everything about one key.
+/// The appends and reads of one key.
 pub(super) struct List<'h> {
     pub(super) key: Key,
-    pub(super) added: FxHashMap<Value, Added>,
-    pub(super) reads: Vec<Seen<'h>>,
-    /// Why it cannot be judged, which says nothing of other lists.
+    pub(super) appends: FxHashMap<Value, Append>,
+    pub(super) reads: Vec<ListRead<'h>>,
+    /// The reason why this list cannot be judged. Other lists are not affected.
     undecided: Option<String>,
 }
 
-/// An element, and the operation that appended it.
+/// The append of one element.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Added {
-    pub(super) by: OperationId,
-    pub(super) begin: LogicalTime,
-    /// [`NEVER`] of one whose outcome is unknown.
-    pub(super) end: LogicalTime,
+pub(super) struct Append {
+    /// Ends at [`NEVER`] unless the append was acknowledged.
+    pub(super) time: Interval,
     pub(super) failed: bool,
 }
 
-impl Added {
+impl Append {
     pub(super) fn is_acknowledged(&self) -> bool {
-        !self.failed && self.end != NEVER
+        !self.failed && self.time.end != NEVER
     }
 }
 
 /// One read of the whole list.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Seen<'h> {
-    pub(super) by: OperationId,
-    pub(super) begin: LogicalTime,
-    pub(super) end: LogicalTime,
+pub(super) struct ListRead<'h> {
+    pub(super) time: Interval,
     pub(super) values: &'h [Value],
 }
 
 impl<'h> List<'h> {
-    /// The read that fixes the order: the longest, of several the first.
-    pub(super) fn longest(&self) -> Option<&Seen<'h>> {
+    /// Returns the first of the longest reads.
+    pub(super) fn longest(&self) -> Option<&ListRead<'h>> {
         self.reads.iter().rev().max_by_key(|read| read.values.len())
     }
 
-    /// Takes in an append. One that is sent again under its idempotency key lasts from its first
-    /// sending to the first answer.
+    /// Records an append. A request that is retried with its idempotency key lasts from its first
+    /// invocation to its first acknowledgement.
     fn add(&mut self, operation: &Operation, value: Value) {
         let failed = matches!(operation.outcome, Outcome::Fail(_));
-        let (begin, end) = (begin(operation), if failed { NEVER } else { end(operation) });
-        let added = Added { by: operation.id, begin, end, failed };
-        let Some(before) = self.added.get_mut(&value) else {
-            self.added.insert(value, added);
+        let mut append = Append { time: Interval::of(operation), failed };
+        if failed {
+            append.time.end = NEVER;
+        }
+        let Some(before) = self.appends.get_mut(&value) else {
+            self.appends.insert(value, append);
             return;
         };
-        // What failed left nothing, so the element is of the other one.
+        // A failed append had no effect, so it does not make the element ambiguous.
         if !before.failed && !failed && !matches!(operation.op, Op::Once { .. }) {
             self.undecided = Some(format!("{value} was appended to {} twice: undecided", self.key));
         }
-        // Whichever was acknowledged names the element in stories.
+        // Explanations name the attempt that was acknowledged first.
         if before.failed {
-            // It certainly did nothing, so the element is of the later sending alone.
-            *before = added;
-        } else if !failed && added.end < before.end {
-            *before = Added { begin: before.begin.min(begin), ..added };
+            *before = append;
+        } else if !failed && append.time.end < before.time.end {
+            append.time.begin = append.time.begin.min(before.time.begin);
+            *before = append;
         }
     }
 }
 
-/// The lists of a history, keys in order of first use, if all of them can be judged. Local reads are left out.
+/// Returns the lists of a history in order of first use, without local reads. Fails if one of them
+/// cannot be judged.
 pub(super) fn lists(history: &History) -> Result<Vec<List<'_>>, String> {
     let lists = all_lists(history.operations.iter(), |_| true)?;
     match lists.iter().find_map(|list| list.undecided.clone()) {
@@ -176,30 +171,27 @@ pub(super) fn lists(history: &History) -> Result<Vec<List<'_>>, String> {
     }
 }
 
-/// The lists of some keys.
+/// Collects the lists of the selected keys. Fails if one of them was deleted.
 fn all_lists<'h>(
     operations: impl Iterator<Item = &'h Operation>,
-    is_asked: impl Fn(&Key) -> bool,
+    is_selected: impl Fn(&Key) -> bool,
 ) -> Result<Vec<List<'h>>, String> {
     let mut index: FxHashMap<&str, usize> = FxHashMap::default();
     let mut lists: Vec<List<'_>> = Vec::new();
     let mut deleted: FxHashSet<&str> = FxHashSet::default();
     for operation in operations.filter(|operation| !operation.op.is_local()) {
         deleted.extend(deletes(operation).map(Key::as_str));
-        for (key, access) in accesses(operation).into_iter().filter(|(key, _)| is_asked(key)) {
-            let place = *index.entry(key.as_str()).or_insert_with(|| {
-                let (added, reads) = (FxHashMap::default(), Vec::new());
-                lists.push(List { key: key.clone(), added, reads, undecided: None });
+        for (key, access) in accesses(operation).into_iter().filter(|(key, _)| is_selected(key)) {
+            let position = *index.entry(key.as_str()).or_insert_with(|| {
+                let (appends, reads) = (FxHashMap::default(), Vec::new());
+                lists.push(List { key: key.clone(), appends, reads, undecided: None });
                 lists.len() - 1
             });
             match access {
-                Access::Append(value) => lists[place].add(operation, value),
-                Access::Read(values) => lists[place].reads.push(Seen {
-                    by: operation.id,
-                    begin: begin(operation),
-                    end: end(operation),
-                    values,
-                }),
+                Access::Append(value) => lists[position].add(operation, value),
+                Access::Read(values) => {
+                    lists[position].reads.push(ListRead { time: Interval::of(operation), values })
+                }
             }
         }
     }
@@ -209,14 +201,14 @@ fn all_lists<'h>(
     }
 }
 
-/// What an operation deletes, or may have deleted.
+/// Returns the keys that an operation may have deleted.
 fn deletes(operation: &Operation) -> impl Iterator<Item = &Key> {
     let mut op = &operation.op;
     while let Op::Once { op: inner, .. } = op {
         op = inner;
     }
     let happened = !matches!(operation.outcome, Outcome::Fail(_));
-    let whole = if let Op::Delete { key } = op { Some(key) } else { None };
+    let describe = if let Op::Delete { key } = op { Some(key) } else { None };
     let steps = match op {
         Op::Transaction(transaction) => [&transaction.then[..], &transaction.otherwise[..]],
         _ => [&[][..], &[][..]],
@@ -225,18 +217,18 @@ fn deletes(operation: &Operation) -> impl Iterator<Item = &Key> {
         Step::Delete(key) => Some(key),
         _ => None,
     });
-    whole.into_iter().chain(in_steps).filter(move |_| happened)
+    describe.into_iter().chain(in_steps).filter(move |_| happened)
 }
 
-/// What an operation did to a list, or may have done.
+/// An access to a list.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Access<'h> {
     Append(Value),
     Read(&'h [Value]),
 }
 
-/// All accesses of an operation to lists, in its order. What a transaction of unknown outcome read
-/// nobody knows; what it appends if its conditions hold, it may have appended.
+/// Returns an operation's accesses to lists, in order. For a transaction of unknown outcome these
+/// are the appends that it makes if its conditions hold; its reads are not known.
 pub(super) fn accesses(operation: &Operation) -> Vec<(&Key, Access<'_>)> {
     let mut op = &operation.op;
     while let Op::Once { op: inner, .. } = op {
@@ -271,71 +263,62 @@ fn appended(step: &Step) -> Option<(&Key, Access<'_>)> {
     }
 }
 
-/// Why the answers about a list cannot all be right.
-#[derive(Clone, Copy, Debug)]
-struct Found {
-    list: usize,
-    proof: Proof,
-}
+/// The index of a list, and a violation in it.
+type KeyedViolation = (usize, ListViolation);
 
 #[derive(Clone, Copy, Debug)]
-enum Proof {
+enum ListViolation {
     /// A read saw an element twice.
-    Twice { read: OperationId, value: Value, by: Option<OperationId> },
+    Duplicate { read: OperationId, value: Value, by: Option<OperationId> },
     /// A read saw an element that was never appended, or whose append failed.
     Unwritten { read: OperationId, value: Value, failed: Option<OperationId> },
-    /// Two reads go different ways from the same place on.
-    Forked { one: OperationId, other: OperationId, values: (Value, Value) },
+    /// Two reads differ at the same position.
+    IncompatibleOrder { one: OperationId, other: OperationId, values: (Value, Value) },
     /// A read saw an element whose append began only after it.
-    Early { read: OperationId, by: OperationId, value: Value },
-    /// A read lacks an element that was appended before it began, and others have it.
-    Behind { read: OperationId, by: OperationId, value: Value, seen: OperationId },
+    FutureRead { read: OperationId, by: OperationId, value: Value },
+    /// A read lacks an element that was appended before it began and that another read contains.
+    MissedAppend { read: OperationId, by: OperationId, value: Value, seen: OperationId },
     /// A read lacks what an earlier read saw.
-    Back { read: OperationId, earlier: OperationId, value: Value },
-    /// An element stands before one that was appended before it was sent.
-    Misplaced { first: (OperationId, Value), second: (OperationId, Value), read: OperationId },
-    /// An element that was acknowledged is in no read, though one began later.
+    MissedEarlierRead { read: OperationId, earlier: OperationId, value: Value },
+    /// An element precedes one that was acknowledged before it was sent.
+    OutOfOrder { first: (OperationId, Value), second: (OperationId, Value), read: OperationId },
+    /// An acknowledged element is in no read, although a read began after it.
     Lost { by: OperationId, value: Value, read: OperationId },
 }
 
-/// The check of one key.
-struct Keyed<'a, 'h> {
+/// The state of the check of one list.
+struct ListChecker<'a, 'h> {
     list: &'a List<'h>,
     index: usize,
-    findings: &'a mut Findings<Found>,
+    findings: &'a mut Findings<KeyedViolation>,
 }
 
-/// An operation in its forced place.
+/// The position of an operation in the order that the reads force.
 #[derive(Clone, Copy)]
-struct Placed {
-    begin: LogicalTime,
-    end: LogicalTime,
-    by: OperationId,
-    /// How many elements were there after it.
+struct Position {
+    /// The length of the list after the operation.
     length: usize,
     is_read: bool,
 }
 
-impl Keyed<'_, '_> {
+impl ListChecker<'_, '_> {
     fn check(&mut self) {
         let list = self.list;
         let Some(longest) = list.longest() else { return };
-        let mut is_chain = true;
+        let mut is_one_order = true;
         for read in &list.reads {
-            if read.values.len() <= longest.values.len()
-                && longest.values[..read.values.len()] == *read.values
-            {
+            if longest.values.starts_with(read.values) {
                 continue;
             }
-            is_chain = false;
-            self.fork(longest, read);
-            self.elements(read);
+            is_one_order = false;
+            self.report_fork(longest, read);
+            self.check_elements(read);
         }
-        is_chain &= self.elements(longest);
-        self.lost(longest);
-        // Without one order there is nothing to hold the times against.
-        if is_chain {
-            self.order(longest);
+        is_one_order &= self.check_elements(longest);
+        self.check_lost(longest);
+        // If the reads disagree, there is no forced order to compare with real time.
+        if is_one_order {
+            self.check_order(longest);
         }
     }
 
@@ -343,207 +326,196 @@ impl Keyed<'_, '_> {
         &mut self,
         kind: AnomalyKind,
         culprit: OperationId,
-        operations: u64,
-        span: u64,
-        proof: Proof,
+        rank: (u64, u64),
+        proof: ListViolation,
     ) {
-        let proof = Found { list: self.index, proof };
-        self.findings.push(Candidate { kind, culprit, rank: Rank { operations, span }, proof });
+        self.findings.add(kind, culprit, rank, (self.index, proof));
     }
 
-    fn fork(&mut self, longest: &Seen<'_>, read: &Seen<'_>) {
+    fn report_fork(&mut self, longest: &ListRead<'_>, read: &ListRead<'_>) {
         let at = longest.values.iter().zip(read.values).position(|(one, other)| one != other);
-        // It is no longer than the longest and no beginning of it.
         let Some(at) = at else { return };
         let values = (longest.values[at], read.values[at]);
-        let is_right = |value| self.list.added.get(&value).is_some_and(|added| !added.failed);
-        // An element that should not be there at all says more than where it stands.
-        if !is_right(values.0) || !is_right(values.1) {
+        let is_valid = |value| self.list.appends.get(&value).is_some_and(|append| !append.failed);
+        // A phantom or an aborted read is a clearer explanation than the order.
+        if !is_valid(values.0) || !is_valid(values.1) {
             return;
         }
-        let (one, other) = (longest.by, read.by);
-        let culprit = if read.begin > longest.begin { other } else { one };
-        let span = read.begin.abs_diff(longest.begin);
+        let (one, other) = (longest.time.by, read.time.by);
+        let culprit = if read.time.begin > longest.time.begin { other } else { one };
+        let span = read.time.begin.abs_diff(longest.time.begin);
         self.push(
             AnomalyKind::IncompatibleOrder,
             culprit,
-            4,
-            span,
-            Proof::Forked { one, other, values },
+            (4, span),
+            ListViolation::IncompatibleOrder { one, other, values },
         );
     }
 
-    /// Looks at the elements of one read; says whether each was appended once and may be there.
-    fn elements(&mut self, read: &Seen<'_>) -> bool {
+    /// Reports the duplicate, failed and unwritten elements of a read. Returns whether it has none.
+    fn check_elements(&mut self, read: &ListRead<'_>) -> bool {
         let mut seen: FxHashSet<Value> = FxHashSet::default();
-        let mut is_right = true;
+        let mut is_valid = true;
         for value in read.values {
-            let added = self.list.added.get(value).copied();
+            let append = self.list.appends.get(value).copied();
             if !seen.insert(*value) {
-                is_right = false;
-                // What nobody appended is a phantom, however often it is there.
-                if added.is_none() {
+                is_valid = false;
+                // An element that was never appended is reported as a phantom, not as a duplicate.
+                if append.is_none() {
                     continue;
                 }
-                // The first who saw it twice.
-                let read = self.first_twice(*value).unwrap_or(*read);
-                let by = added.map(|added| added.by);
-                let proof = Proof::Twice { read: read.by, value: *value, by };
-                self.push(AnomalyKind::Duplicate, read.by, 2, 0, proof);
+                let read = self.first_read_with_duplicate(*value).unwrap_or(*read);
+                let by = append.map(|append| append.time.by);
+                let proof = ListViolation::Duplicate { read: read.time.by, value: *value, by };
+                self.push(AnomalyKind::Duplicate, read.time.by, (2, 0), proof);
                 continue;
             }
-            let failed = match added {
-                Some(added) if !added.failed => continue,
-                Some(added) => Some(added.by),
+            let failed = match append {
+                Some(append) if !append.failed => continue,
+                Some(append) => Some(append.time.by),
                 None => None,
             };
-            is_right = false;
+            is_valid = false;
             let kind = match failed {
                 Some(_) => AnomalyKind::AbortedRead,
                 None => AnomalyKind::Phantom,
             };
-            let proof = Proof::Unwritten { read: read.by, value: *value, failed };
-            self.push(kind, read.by, 1 + u64::from(failed.is_some()), 0, proof);
+            let proof = ListViolation::Unwritten { read: read.time.by, value: *value, failed };
+            self.push(kind, read.time.by, (1 + u64::from(failed.is_some()), 0), proof);
         }
-        is_right
+        is_valid
     }
 
-    fn first_twice(&self, value: Value) -> Option<Seen<'_>> {
-        let twice = |read: &&Seen<'_>| read.values.iter().filter(|it| **it == value).count() > 1;
+    fn first_read_with_duplicate(&self, value: Value) -> Option<ListRead<'_>> {
+        let twice =
+            |read: &&ListRead<'_>| read.values.iter().filter(|other| **other == value).count() > 1;
         self.list.reads.iter().find(twice).copied()
     }
 
-    /// Acknowledged elements that the longest read lacks, although some read began after them. If
-    /// the reads fork, one that no read has.
-    fn lost(&mut self, longest: &Seen<'_>) {
-        let Some(last) = self.list.reads.iter().max_by_key(|read| read.begin).copied() else {
+    /// Reports acknowledged elements that no read contains, although a read began after them.
+    fn check_lost(&mut self, longest: &ListRead<'_>) {
+        let Some(last) = self.list.reads.iter().max_by_key(|read| read.time.begin).copied() else {
             return;
         };
         let mut seen: FxHashSet<Value> = FxHashSet::default();
         for read in &self.list.reads {
-            // Beginnings of the longest add nothing.
-            if read.by == longest.by || !longest.values.starts_with(read.values) {
+            // Prefixes of the longest read add no elements.
+            if read.time.by == longest.time.by || !longest.values.starts_with(read.values) {
                 seen.extend(read.values);
             }
         }
-        for (value, added) in &self.list.added {
-            if added.is_acknowledged() && !seen.contains(value) && added.end < last.begin {
-                let (by, span) = (added.by, last.begin - added.begin);
-                let proof = Proof::Lost { by, value: *value, read: last.by };
-                self.push(AnomalyKind::LostWrite, by, 2, span, proof);
+        for (value, append) in &self.list.appends {
+            if append.is_acknowledged()
+                && !seen.contains(value)
+                && append.time.end < last.time.begin
+            {
+                let (by, span) = (append.time.by, last.time.begin - append.time.begin);
+                let proof = ListViolation::Lost { by, value: *value, read: last.time.by };
+                self.push(AnomalyKind::LostWrite, by, (2, span), proof);
             }
         }
     }
 
-    /// Holds the forced order against the times.
-    fn order(&mut self, longest: &Seen<'_>) {
-        let mut reads: Vec<Vec<Seen<'_>>> = vec![Vec::new(); longest.values.len() + 1];
+    /// Compares the order that the reads force with real time.
+    fn check_order(&mut self, longest: &ListRead<'_>) {
+        let mut reads: Vec<Vec<ListRead<'_>>> = vec![Vec::new(); longest.values.len() + 1];
         for read in &self.list.reads {
             reads[read.values.len()].push(*read);
         }
-        let mut latest: Option<Placed> = None;
+        let mut order = ForcedOrder::new();
         for (length, reads) in reads.iter().enumerate() {
-            let mut group = Vec::new();
-            if let Some(value) = length.checked_sub(1).map(|at| longest.values[at]) {
-                let Added { begin, end, by, .. } = self.list.added[&value];
-                self.against(longest, latest, Placed { begin, end, by, length, is_read: false });
-                latest = later(latest, Placed { begin, end, by, length, is_read: false });
-            }
-            for Seen { by, begin, end, .. } in reads {
-                let placed = Placed { begin: *begin, end: *end, by: *by, length, is_read: true };
-                self.against(longest, latest, placed);
-                group.push(placed);
-            }
-            for placed in group {
-                latest = later(latest, placed);
-            }
+            let append = length.checked_sub(1).map(|last| self.list.appends[&longest.values[last]]);
+            let append = append.map(|append| (append.time, Position { length, is_read: false }));
+            let reads = reads.iter().map(|read| (read.time, Position { length, is_read: true }));
+            order.push_group(append, |ended, began| self.report_inversion(longest, ended, began));
+            order.push_group(reads, |ended, began| self.report_inversion(longest, ended, began));
         }
-        // Acknowledged appends that no read saw come behind all others.
+        // Acknowledged appends that no read saw come after all others.
         let seen: FxHashSet<Value> = longest.values.iter().copied().collect();
-        let unseen = self
-            .list
-            .added
-            .iter()
-            .filter(|(value, added)| added.is_acknowledged() && !seen.contains(value));
-        let unseen: Vec<(Value, Added)> = unseen.map(|(value, added)| (*value, *added)).collect();
-        for (value, added) in unseen {
-            let Some(latest) = latest.filter(|latest| !latest.is_read && added.end < latest.begin)
-            else {
-                continue;
-            };
-            let second = (added.by, value);
-            let first = (latest.by, longest.values[latest.length - 1]);
-            let span = latest.begin - added.begin;
-            let proof = Proof::Misplaced { first, second, read: longest.by };
-            self.push(AnomalyKind::OutOfOrder, latest.by, 3, span, proof);
+        for (value, unseen) in &self.list.appends {
+            if unseen.is_acknowledged()
+                && !seen.contains(value)
+                && let Some((began, Position { length, is_read: false })) =
+                    order.began_after(unseen.time.end)
+            {
+                let (first, second) =
+                    ((began.by, longest.values[length - 1]), (unseen.time.by, *value));
+                let proof = ListViolation::OutOfOrder { first, second, read: longest.time.by };
+                self.push(
+                    AnomalyKind::OutOfOrder,
+                    began.by,
+                    (3, began.begin - unseen.time.begin),
+                    proof,
+                );
+            }
         }
     }
 
-    /// One operation against the latest that must come before it.
-    fn against(&mut self, longest: &Seen<'_>, latest: Option<Placed>, now: Placed) {
-        let Some(before) = latest.filter(|before| now.end < before.begin) else { return };
-        let span = before.begin - now.end;
+    /// Reports that `ended` has a later position than `began`, but ended before `began` began.
+    fn report_inversion(
+        &mut self,
+        longest: &ListRead<'_>,
+        (ended, later): (Interval, Position),
+        (began, earlier): (Interval, Position),
+    ) {
         let element = |length: usize| longest.values[length - 1];
-        let (kind, culprit, operations, proof) = match (before.is_read, now.is_read) {
-            // `before` began after `now` ended, and saw or made less.
+        let (kind, culprit, operations, proof) = match (earlier.is_read, later.is_read) {
             (true, false) => {
-                let (by, value) = (now.by, element(now.length));
-                let proof = Proof::Behind { read: before.by, by, value, seen: longest.by };
-                (AnomalyKind::StaleRead, before.by, 3, proof)
+                let (by, value) = (ended.by, element(later.length));
+                let proof = ListViolation::MissedAppend {
+                    read: began.by,
+                    by,
+                    value,
+                    seen: longest.time.by,
+                };
+                (AnomalyKind::StaleRead, began.by, 3, proof)
             }
             (true, true) => {
-                let value = element(before.length + 1);
-                let proof = Proof::Back { read: before.by, earlier: now.by, value };
-                (AnomalyKind::StaleRead, before.by, 3, proof)
+                let value = element(earlier.length + 1);
+                let proof =
+                    ListViolation::MissedEarlierRead { read: began.by, earlier: ended.by, value };
+                (AnomalyKind::StaleRead, began.by, 3, proof)
             }
             (false, true) => {
-                let value = element(before.length);
-                let proof = Proof::Early { read: now.by, by: before.by, value };
-                (AnomalyKind::FutureRead, now.by, 2, proof)
+                let value = element(earlier.length);
+                let proof = ListViolation::FutureRead { read: ended.by, by: began.by, value };
+                (AnomalyKind::FutureRead, ended.by, 2, proof)
             }
             (false, false) => {
-                let first = (before.by, element(before.length));
-                let second = (now.by, element(now.length));
-                let proof = Proof::Misplaced { first, second, read: longest.by };
-                (AnomalyKind::OutOfOrder, before.by, 3, proof)
+                let first = (began.by, element(earlier.length));
+                let second = (ended.by, element(later.length));
+                let proof = ListViolation::OutOfOrder { first, second, read: longest.time.by };
+                (AnomalyKind::OutOfOrder, began.by, 3, proof)
             }
         };
-        self.push(kind, culprit, operations, span, proof);
+        self.push(kind, culprit, (operations, began.begin - ended.end), proof);
     }
 }
 
-/// Of two operations the one that began later.
-fn later(latest: Option<Placed>, now: Placed) -> Option<Placed> {
-    match latest {
-        Some(latest) if latest.begin >= now.begin => Some(latest),
-        _ => Some(now),
-    }
-}
-
-fn tell(history: &History, list: &List<'_>, candidate: &Candidate<Found>) -> Anomaly {
-    let whole = |id: OperationId| explanation::operation(history.operation(id));
+fn explain(history: &History, list: &List<'_>, candidate: &Candidate<KeyedViolation>) -> Anomaly {
+    let describe = |id: OperationId| explanation::operation(history.operation(id));
     let saw = |id: OperationId| explanation::saw(history.operation(id));
     let later = |id: OperationId| explanation::later(history.operation(id));
-    let by = |value: Value| list.added.get(&value).map(|added| added.by);
-    let (operations, text) = match candidate.proof.proof {
-        Proof::Twice { read, value, by } => {
-            let added = by.map(|by| format!("{}; ", whole(by))).unwrap_or_default();
-            let once = by.and_then(|by| sent_again(history, by));
+    let by = |value: Value| list.appends.get(&value).map(|append| append.time.by);
+    let (operations, sentence): (Vec<OperationId>, _) = match candidate.proof.1 {
+        ListViolation::Duplicate { read, value, by } => {
+            let append = by.map(|by| format!("{}; ", describe(by))).unwrap_or_default();
+            let once = by.and_then(|by| describe_retries(history, by));
             let once = once.unwrap_or_else(|| "it was appended once".to_string());
             (
                 [Some(read), by].into_iter().flatten().collect(),
-                format!("{added}{}, which includes {value} twice, although {once}.", saw(read)),
+                format!("{append}{}, which includes {value} twice, although {once}.", saw(read)),
             )
         }
-        Proof::Unwritten { read, value, failed: None } => (
+        ListViolation::Unwritten { read, value, failed: None } => (
             vec![read],
             format!("{}, which includes {value}, but nobody ever appended it.", saw(read)),
         ),
-        Proof::Unwritten { read, value, failed: Some(failed) } => (
+        ListViolation::Unwritten { read, value, failed: Some(failed) } => (
             vec![read, failed],
-            format!("{}; {}, which includes {value}.", whole(failed), saw(read)),
+            format!("{}; {}, which includes {value}.", describe(failed), saw(read)),
         ),
-        Proof::Forked { one, other, values: (left, right) } => (
+        ListViolation::IncompatibleOrder { one, other, values: (left, right) } => (
             [Some(one), Some(other), by(left), by(right)].into_iter().flatten().collect(),
             format!(
                 "{}; {}: both begin alike, but then one continues with {left} and the other with \
@@ -552,20 +524,20 @@ fn tell(history: &History, list: &List<'_>, candidate: &Candidate<Found>) -> Ano
                 saw(other)
             ),
         ),
-        Proof::Early { read, by, value } => (
+        ListViolation::FutureRead { read, by, value } => (
             vec![read, by],
             format!("{}, which includes {value}; only then {}.", saw(read), later(by)),
         ),
-        Proof::Behind { read, by, value, seen } => (
+        ListViolation::MissedAppend { read, by, value, seen } => (
             vec![read, by, seen],
             format!(
-                "{}; {}, without {value}, which {} contains.",
-                whole(by),
+                "{}; {}, without {value}, which the read of {} contains.",
+                describe(by),
                 saw(read),
-                who(history, seen)
+                history.operation(seen).client
             ),
         ),
-        Proof::Back { read, earlier, value } => (
+        ListViolation::MissedEarlierRead { read, earlier, value } => (
             [Some(read), Some(earlier), by(value)].into_iter().flatten().collect(),
             format!(
                 "{}; then {}, without {value}, which the earlier read contained.",
@@ -573,48 +545,34 @@ fn tell(history: &History, list: &List<'_>, candidate: &Candidate<Found>) -> Ano
                 saw(read)
             ),
         ),
-        Proof::Misplaced { first, second, read } => (
+        ListViolation::OutOfOrder { first, second, read } => (
             vec![first.0, second.0, read],
             format!(
                 "{}; only then {}; but {}, with {} before {}.",
-                whole(second.0),
+                describe(second.0),
                 later(first.0),
                 saw(read),
                 first.1,
                 second.1
             ),
         ),
-        Proof::Lost { by, value, read } => (
+        ListViolation::Lost { by, value, read } => (
             vec![by, read],
-            format!("{}; {}, without {value}, and no read contains it.", whole(by), saw(read)),
+            format!("{}; {}, without {value}, and no read contains it.", describe(by), saw(read)),
         ),
     };
-    let mut operations: Vec<OperationId> = operations;
-    operations.sort_unstable();
-    operations.dedup();
-    Anomaly {
-        kind: candidate.kind,
-        key: list.key.clone(),
-        culprit: candidate.culprit,
-        operations,
-        swaps: Vec::new(),
-        explanation: vec![text],
-    }
+    candidate.anomaly(&list.key, operations, vec![sentence])
 }
 
-/// That a request was sent more than once, if so: it is to be done once all the same.
-fn sent_again(history: &History, by: OperationId) -> Option<String> {
+/// Describes the retries of a request with an idempotency key, if there were any.
+fn describe_retries(history: &History, by: OperationId) -> Option<String> {
     let Op::Once { request, .. } = &history.operation(by).op else { return None };
-    let is_same = |it: &&Operation| matches!(&it.op, Op::Once { request: of, .. } if of == request);
+    let is_same =
+        |other: &&Operation| matches!(&other.op, Op::Once { request: of, .. } if of == request);
     match history.operations.iter().filter(is_same).count() {
         0 | 1 => None,
         times => Some(format!(
             "{request} was sent {times} times, but is the same request and must be done once"
         )),
     }
-}
-
-/// "the read of c3".
-fn who(history: &History, id: OperationId) -> String {
-    format!("the read of {}", history.operation(id).client)
 }

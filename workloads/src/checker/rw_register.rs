@@ -1,11 +1,12 @@
-//! Transactions that read and write registers: whether one order of them explains every answer.
+//! Strict serializability of transactions that read and write registers.
 //!
-//! Where values are unique, [`transactions`] finds it out. Where they repeat, the general search tries
-//! orders of whole transactions, which takes long where many overlap. Called through `workload`, and by
-//! `witness`.
+//! If written values are unique, [`transactions`] decides it. Otherwise the general search tries
+//! orders of whole transactions, which is slow if many of them overlap.
 
-use super::search::{self, Budget, Decision};
+use super::search::Core;
+use super::search::adapter::{self, SearchResult};
 use super::support::explanation;
+use super::support::findings::with_anomalies;
 use super::transactions;
 use super::transactions::Analysis;
 use crate::history::{History, Operation, OperationId};
@@ -13,9 +14,9 @@ use crate::model::multi_register::{MultiRegister, ReadValues, Step as ModelStep,
 use crate::model::{Call, CallOf};
 use crate::names::counted;
 use crate::operation::{ClientId, Op, Outcome, Reply, Step, StepReply, Value};
-use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+use crate::verdict::{Anomaly, Judgement, Verdict};
 
-/// What an absent register holds, for the model. No value is shown so.
+/// The model's value for an absent register. No real value is displayed like this.
 const ABSENT: &str = "nil";
 
 /// Judges the transactions by strict serializability.
@@ -23,7 +24,7 @@ pub fn check(history: &History) -> Judgement {
     check_and_keep(history).0
 }
 
-/// The same, with what was read of the history, for other levels.
+/// Like [`check`], but also returns the analysis of the history, to be reused for other levels.
 pub(crate) fn check_and_keep(history: &History) -> (Judgement, Option<Analysis<'_>>) {
     transactions::check_unique(history).unwrap_or_else(|_| (search(history), None))
 }
@@ -32,7 +33,7 @@ pub(crate) fn check_and_keep(history: &History) -> (Judgement, Option<Analysis<'
 fn search(history: &History) -> Judgement {
     let calls = match calls(history) {
         Ok(calls) => calls,
-        Err(what) => return Judgement::unknown(transactions::NAME, what),
+        Err(why) => return Judgement::unknown(transactions::NAME, why),
     };
     let is_answered = |(id, call): &(OperationId, CallOf<MultiRegister>)| {
         call.output.is_some() && history.operation(*id).client != ClientId::INITIAL
@@ -41,71 +42,53 @@ fn search(history: &History) -> Judgement {
         let why = "no operation was answered, so nothing can be checked";
         return Judgement::unknown(transactions::NAME, why);
     }
-    let (ids, calls): (Vec<OperationId>, Vec<CallOf<MultiRegister>>) = calls.into_iter().unzip();
-    let model = model();
-    let refusal = match search::decide(&model, &calls, Budget::default()) {
-        Decision::Possible => {
-            if let Some(doubt) = &history.header.no_pass_reason {
-                return Judgement::unknown(transactions::NAME, doubt);
-            }
-            let transactions = counted(calls.len() as u64, "transaction");
-            let order = format!("one order of {transactions} explains every answer");
-            let judgement = Judgement::unknown(transactions::NAME, order);
-            return Judgement { verdict: Verdict::Pass, ..judgement };
+    let transactions = counted(calls.len() as u64, "transaction");
+    let result = adapter::search(&model(), history, calls, |anomaly, Core { refusal, .. }, _| {
+        let culprit = explanation::operation(history.operation(anomaly.culprit));
+        let mut explanation = vec![format!("No order explains these operations: {culprit}.")];
+        let states: Vec<&str> = refusal.last.iter().map(|last| last.state.as_str()).collect();
+        if refusal.states == states.len() && !states.is_empty() {
+            explanation.push(format!("Before it the registers were {}.", states.join(", or ")));
         }
-        Decision::Undecided(overrun) => return Judgement::unknown(transactions::NAME, overrun.why),
-        Decision::Impossible(refusal) => refusal,
-    };
-    let core = search::core(&model, &calls, &refusal);
-    let mut operations: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
-    operations.sort_unstable();
-    let culprit = ids[core.refusal.refused];
-    let refused = history.operation(culprit);
-    let mut explanation =
-        vec![format!("No order explains these operations: {}.", explanation::operation(refused))];
-    let states = core.refusal.last.iter().map(|last| last.state.as_str()).collect::<Vec<_>>();
-    if core.refusal.states == states.len() && !states.is_empty() {
-        explanation.push(format!("Before it the registers were {}.", states.join(", or ")));
-    }
-    let mut judgement = Judgement::unknown(transactions::NAME, "1 non-linearizable");
-    judgement.verdict = Verdict::Fail;
-    judgement.count(AnomalyKind::NonLinearizable, culprit);
-    judgement.anomalies.push(Anomaly {
-        kind: AnomalyKind::NonLinearizable,
-        key: refused.op.key().clone(),
-        culprit,
-        operations,
-        swaps: Vec::new(),
-        explanation,
+        Anomaly { explanation, ..anomaly }
     });
-    judgement
+    let unknown = |summary: &str| Judgement::unknown(transactions::NAME, summary);
+    match (result, &history.header.no_pass_reason) {
+        (SearchResult::Violation(anomaly), _) => with_anomalies(unknown(""), vec![anomaly]),
+        (SearchResult::Undecided(overrun), _) => unknown(&overrun.why),
+        (SearchResult::Linearizable, Some(doubt)) => unknown(doubt),
+        (SearchResult::Linearizable, None) => {
+            let summary = format!("one order of {transactions} explains every answer");
+            Judgement { verdict: Verdict::Pass, ..unknown(&summary) }
+        }
+    }
 }
 
-/// Registers that all begin absent.
+/// Returns the model in which all registers are absent at first.
 pub(crate) fn model() -> MultiRegister {
     MultiRegister { otherwise: Some(Text::from(ABSENT)), ..MultiRegister::default() }
 }
 
-/// The transactions as calls of the model, without those that did not happen or say nothing.
-///
-/// # Errors
-///
-/// An operation that is no such transaction.
+/// Translates the transactions to calls of the model, and omits failed and empty ones. Fails if an
+/// operation is not an unconditional transaction of reads, writes and deletes.
 pub(crate) fn calls(
     history: &History,
 ) -> Result<Vec<(OperationId, CallOf<MultiRegister>)>, String> {
-    let calls = history.operations.iter().filter_map(|it| Some((it.id, call(it).transpose()?)));
+    let calls = history
+        .operations
+        .iter()
+        .filter_map(|operation| Some((operation.id, call(operation).transpose()?)));
     calls.map(|(id, call)| Ok((id, call?))).collect()
 }
 
 fn call(operation: &Operation) -> Result<Option<CallOf<MultiRegister>>, String> {
-    let unfit = || {
+    let unsupported = || {
         let op = &operation.op;
         Err(format!("expected transactions that read and write registers, got \"{op}\""))
     };
-    let Op::Transaction(transaction) = &operation.op else { return unfit() };
+    let Op::Transaction(transaction) = &operation.op else { return unsupported() };
     if !transaction.conditions.is_empty() || !transaction.otherwise.is_empty() {
-        return unfit();
+        return unsupported();
     }
     let text = |value: Option<Value>| {
         value.map_or_else(|| Text::from(ABSENT), |value| Text::from(value.to_string()))
@@ -116,7 +99,7 @@ fn call(operation: &Operation) -> Result<Option<CallOf<MultiRegister>>, String> 
             Step::Read(key) => ModelStep::Read(key.clone()),
             Step::Write(key, value) => ModelStep::Write(key.clone(), text(Some(*value))),
             Step::Delete(key) => ModelStep::Write(key.clone(), text(None)),
-            _ => return unfit(),
+            _ => return unsupported(),
         });
     }
     let output: Option<ReadValues> = match &operation.outcome {

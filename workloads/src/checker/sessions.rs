@@ -1,4 +1,5 @@
-//! Sessions: what one client may expect of what it has read and written before, whatever others see.
+//! Session guarantees (D. Terry and others, "Session guarantees for weakly consistent replicated
+//! data", 1994).
 //!
 //! | promise | broken when a session |
 //! |---|---|
@@ -6,18 +7,18 @@
 //! | monotonic reads | reads something older than it has read before |
 //! | monotonic writes | sees a later write of a session, but not an earlier one |
 //!
-//! And no session reads what nobody has written, or not yet.
-//! (D. Terry and others, "Session guarantees for weakly consistent replicated data", 1994.) Every key
-//! has one writer, so its values have one order, and each read is one look at how far that writer's
-//! writes have come. A local read is held against earlier local reads alone: the node that answers it
-//! need not have heard of the session's own write, nor of what another node knew. One pass with a binary search per read. Called through `workload`.
+//! No session may read a value that was never written, or not yet.
+//!
+//! Every key has a single writer, so each read reveals a position in that writer's sequence of
+//! writes. The check is one pass with a binary search per read. A local read is compared only with
+//! earlier local reads, because the node that answers it need not have the session's own writes.
 
 use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings, Rank};
+use super::support::findings::{Candidate, Findings};
 use super::unjudged;
 use crate::history::{History, Operation, OperationId, SEQ_MAX};
 use crate::names::counted;
@@ -26,197 +27,133 @@ use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(super) const NAME: &str = "sessions";
 
-/// Judges every session. Complete for these three promises; `unknown` if two clients wrote one key, a
-/// value was written twice or a client had two operations open at once.
+/// Judges all three guarantees. The verdict is `unknown` if two clients wrote one key, a value was
+/// written twice, or a client had two operations open at once.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let written = match Written::of(history) {
-        Ok(written) => written,
-        Err(why) => return Judgement::unknown(NAME, why),
+    judge(history, None)
+}
+
+/// Judges a single guarantee. [`check`] reports a read that breaks several guarantees only once.
+pub(super) fn check_one(history: &History, guarantee: AnomalyKind) -> Judgement {
+    judge(history, Some(guarantee))
+}
+
+/// A position in a writer's sequence of writes that a session has reached, and the operation with
+/// which it did.
+type Floor = (usize, OperationId);
+
+fn judge(history: &History, only: Option<AnomalyKind>) -> Judgement {
+    let name = only.map_or(NAME, AnomalyKind::name);
+    let order = match WriteOrder::of(history) {
+        Ok(order) => order,
+        Err(why) => return Judgement::unknown(name, why),
     };
     let mut findings = Findings::new();
-    // Per session, writer and kind of read, how far its writes had come when it last looked, and who
-    // looked.
-    let mut floors: FxHashMap<(ClientId, ClientId, bool), (usize, OperationId)> =
+    // By session, writer, and whether the reads are local. A single guarantee needs one floor for
+    // each key; all guarantees together need only the highest, which has the key `None`.
+    let mut floors: FxHashMap<(ClientId, ClientId, bool), BTreeMap<Option<&Key>, Floor>> =
         FxHashMap::default();
     let (mut reads, mut writes) = (0, 0);
-    for operation in &history.operations {
-        // The local reads at the end go to every node in turn: they are no session.
-        if operation.is_final && operation.op.is_local() {
-            continue;
-        }
+    for operation in history.operations.iter().filter(|operation| is_in_session(operation)) {
+        let (id, client, key) = (operation.id, operation.client, operation.op.key());
+        let scope = only.and(Some(key));
         match (&operation.op, &operation.outcome) {
             (Op::Write { value, .. }, Outcome::Ok(_)) => {
                 writes += 1;
-                let (_, place) = written.by_value[value];
-                let own = (operation.client, operation.client, false);
-                let floor = floors.entry(own).or_insert((0, operation.id));
-                // It may have read what it only wrote later, which then is what it must see.
-                if place >= floor.0 {
-                    *floor = (place, operation.id);
+                if only.is_none_or(|only| only == AnomalyKind::ReadYourWrites) {
+                    let own = (order.by_value[value].1, id);
+                    let floor = floors.entry((client, client, false)).or_default().entry(scope);
+                    floor.and_modify(|floor| *floor = own.max(*floor)).or_insert(own);
                 }
             }
-            (Op::Read { key, .. }, Outcome::Ok(Reply::Read(value))) => {
+            (Op::Read { .. }, Outcome::Ok(Reply::Read(value))) => {
                 reads += 1;
-                let Some(writer) = written.writers.get(key) else {
+                let writer = order.writers.get(key).copied();
+                let seen = writer.and_then(|writer| order.position(key, writer, *value));
+                let Some((writer, seen)) = writer.zip(seen) else {
                     if value.is_some() {
-                        push(&mut findings, AnomalyKind::Phantom, operation.id, None);
+                        push(&mut findings, AnomalyKind::Phantom, id, None);
                     }
                     continue;
                 };
-                let Some(seen) = written.place(key, *writer, *value) else {
-                    push(&mut findings, AnomalyKind::Phantom, operation.id, None);
-                    continue;
-                };
-                if let Some((_, write)) = seen.checked_sub(1).map(|last| &written.all[writer][last])
-                    && history.operation(*write).invoked.seq > operation.ended().unwrap_or(SEQ_MAX)
+                if only.is_none()
+                    && let Some(write) = seen.checked_sub(1).map(|last| order.all[&writer][last].1)
+                    && history.operation(write).invoked.seq > operation.ended().unwrap_or(SEQ_MAX)
                 {
-                    let proof = Missed { by: *write, seen: *write, write: *write, older: None };
-                    push(&mut findings, AnomalyKind::FutureRead, operation.id, Some(proof));
+                    let proof = MissedWrite { by: write, seen: write, write, older: None };
+                    push(&mut findings, AnomalyKind::FutureRead, id, Some(proof));
                     continue;
                 }
-                let looked = (operation.client, *writer, operation.op.is_local());
-                let floor = floors.entry(looked).or_insert((0, operation.id));
-                let least = written.latest(key, floor.0);
-                if seen < least {
-                    let by = history.operation(floor.1);
-                    let kind = match &by.op {
+                let is_local = only.is_none() && operation.op.is_local();
+                let floors = floors.entry((client, writer, is_local)).or_default();
+                let other_keys = only == Some(AnomalyKind::MonotonicWrites);
+                let binding = floors.iter().filter(|(other, _)| (**other != scope) == other_keys);
+                if let Some(floor) = binding.map(|(_, floor)| *floor).max()
+                    && let least = order.latest(key, floor.0)
+                    && seen < least
+                {
+                    let kind = only.unwrap_or(match &history.operation(floor.1).op {
                         Op::Write { .. } => AnomalyKind::ReadYourWrites,
                         other if other.key() == key => AnomalyKind::MonotonicReads,
                         _ => AnomalyKind::MonotonicWrites,
-                    };
-                    let proof = written.missed(*writer, *floor, least, seen);
-                    push(&mut findings, kind, operation.id, Some(proof));
+                    });
+                    push(&mut findings, kind, id, Some(order.missed(writer, floor, least, seen)));
                 }
-                if seen > floor.0 {
-                    *floor = (seen, operation.id);
-                }
-            }
-            _ => {}
-        }
-    }
-    judged(
-        NAME,
-        history,
-        findings,
-        reads,
-        writes,
-        "saw their session's own writes and never went back",
-    )
-}
-
-/// Judges every session by one of the three promises alone. A read that breaks several is named
-/// once by [`check`], and by each of them here.
-pub(super) fn check_one(history: &History, promise: AnomalyKind) -> Judgement {
-    let written = match Written::of(history) {
-        Ok(written) => written,
-        Err(why) => return Judgement::unknown(promise.name(), why),
-    };
-    let mut findings = Findings::new();
-    // Per session and writer, how far its writes had come by each key that the session saw, and who
-    // looked; of what it wrote itself, by its last write.
-    let mut floors: FxHashMap<(ClientId, ClientId), BTreeMap<Key, (usize, OperationId)>> =
-        FxHashMap::default();
-    let (mut reads, mut writes) = (0, 0);
-    for operation in &history.operations {
-        if operation.is_final && operation.op.is_local() {
-            continue;
-        }
-        let client = operation.client;
-        match (&operation.op, &operation.outcome) {
-            (Op::Write { key, value }, Outcome::Ok(_)) => {
-                writes += 1;
-                if promise == AnomalyKind::ReadYourWrites {
-                    let (_, place) = written.by_value[value];
-                    let floors = floors.entry((client, client)).or_default();
-                    floors.insert(key.clone(), (place, operation.id));
-                }
-            }
-            (Op::Read { key, .. }, Outcome::Ok(Reply::Read(value))) => {
-                reads += 1;
-                let seen = match (written.writers.get(key), value) {
-                    (None, None) => continue,
-                    (None, Some(_)) => None,
-                    (Some(writer), value) => {
-                        written.place(key, *writer, *value).map(|place| (*writer, place))
-                    }
-                };
-                let Some((writer, seen)) = seen else {
-                    push(&mut findings, AnomalyKind::Phantom, operation.id, None);
-                    continue;
-                };
-                let floors = floors.entry((client, writer)).or_default();
-                let is_of_another = promise == AnomalyKind::MonotonicWrites;
-                let counts = floors.iter().filter(|(of, _)| (*of != key) == is_of_another);
-                if let Some((place, by)) = counts.map(|(_, floor)| *floor).max() {
-                    let least = written.latest(key, place);
-                    if seen < least {
-                        let proof = written.missed(writer, (place, by), least, seen);
-                        push(&mut findings, promise, operation.id, Some(proof));
-                    }
-                }
-                let floor = floors.get(key).map_or(0, |floor| floor.0);
-                if promise != AnomalyKind::ReadYourWrites && seen > floor {
-                    floors.insert(key.clone(), (seen, operation.id));
+                let is_higher = seen > floors.get(&scope).map_or(0, |floor| floor.0);
+                if is_higher && only != Some(AnomalyKind::ReadYourWrites) {
+                    floors.insert(scope, (seen, id));
                 }
             }
             _ => {}
         }
     }
-    judged(promise.name(), history, findings, reads, writes, "kept the promise")
-}
-
-fn judged(
-    name: &str,
-    history: &History,
-    findings: Findings<Proof>,
-    reads: u64,
-    writes: u64,
-    kept: &str,
-) -> Judgement {
-    let (verdict, summary) = match (reads, writes) {
-        (0, _) | (_, 0) => (
-            Verdict::Unknown,
-            "nothing was read or nothing was written, so nothing can be checked".to_string(),
-        ),
-        _ => (Verdict::Pass, format!("{} {kept}", counted(reads, "read"))),
+    let kept =
+        only.map_or("saw their session's own writes and never went back", |_| "kept the promise");
+    let (verdict, summary) = match reads == 0 || writes == 0 {
+        true => {
+            let why = "nothing was read or nothing was written, so nothing can be checked";
+            (Verdict::Unknown, why.to_string())
+        }
+        false => (Verdict::Pass, format!("{} {kept}", counted(reads, "read"))),
     };
-    let mut judgement =
-        findings.judge(name, verdict, summary, |candidate| tell(history, candidate));
-    judgement.counts =
-        BTreeMap::from([("reads".to_string(), reads), ("writes".to_string(), writes)]);
-    judgement
+    let judgement = findings.judge(name, verdict, summary, |candidate| explain(history, candidate));
+    judgement.with_counts(&[("reads", reads), ("writes", writes)])
 }
 
-/// What a read should have seen; without it the value itself is wrong.
-type Proof = Option<Missed>;
+/// The final local reads visit every node in turn, so they belong to no session.
+fn is_in_session(operation: &Operation) -> bool {
+    !(operation.is_final && operation.op.is_local())
+}
 
 #[derive(Clone, Copy, Debug)]
-struct Missed {
-    /// What the session knew before: a write of its own, or a read.
+struct MissedWrite {
+    /// The session's earlier write or read that it contradicts.
     by: OperationId,
-    /// The write that this was or saw.
+    /// The write that `by` made or saw.
     seen: OperationId,
-    /// The last write by then of the key that was read.
+    /// The newest write of the read's key up to `seen`; the read should have returned it.
     write: OperationId,
-    /// The earlier one that was read in its place; `None` if nothing was there.
+    /// The write that the read returned instead; `None` if it found the key absent.
     older: Option<OperationId>,
 }
 
-fn push(findings: &mut Findings<Proof>, kind: AnomalyKind, culprit: OperationId, proof: Proof) {
+fn push(
+    findings: &mut Findings<Option<MissedWrite>>,
+    kind: AnomalyKind,
+    culprit: OperationId,
+    proof: Option<MissedWrite>,
+) {
     let span = proof.map_or(0, |proof| u64::from(culprit.0.saturating_sub(proof.by.0)));
-    let rank = Rank { operations: 3, span };
-    findings.push(Candidate { kind, culprit, rank, proof });
+    findings.add(kind, culprit, (3, span), proof);
 }
 
-/// Whether each session did one thing after the other, as it must for anything to be before or after.
-fn one_by_one(history: &History) -> Result<(), String> {
+/// Fails if a session has concurrent operations, because its order is then undefined.
+fn expect_sequential(history: &History) -> Result<(), String> {
     let mut ends: FxHashMap<ClientId, Option<u64>> = FxHashMap::default();
-    // The local reads at the end are no session.
-    let is_session = |it: &&Operation| !(it.is_final && it.op.is_local());
-    for operation in history.operations.iter().filter(is_session) {
+    for operation in history.operations.iter().filter(|operation| is_in_session(operation)) {
         let before = ends.insert(operation.client, operation.ended());
         if before.is_some_and(|end| end.is_none_or(|end| end > operation.invoked.seq)) {
             let client = operation.client;
@@ -228,26 +165,26 @@ fn one_by_one(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// What every session wrote, in its order. Places count from one; zero is before all.
-struct Written {
+/// The sequence of writes of each session. Positions count from one; zero is the initial state.
+struct WriteOrder {
     writers: FxHashMap<Key, ClientId>,
-    /// Who wrote a value, and at which place.
+    /// The writer and the position of each value.
     by_value: FxHashMap<Value, (ClientId, usize)>,
-    /// Per session its writes, without those that certainly failed.
+    /// The writes of each session, without those that certainly failed.
     all: FxHashMap<ClientId, Vec<(Key, OperationId)>>,
-    /// The places of the writes of each key.
+    /// The positions of the writes of each key.
     by_key: FxHashMap<Key, Vec<usize>>,
 }
 
-impl Written {
-    fn of(history: &History) -> Result<Written, String> {
-        let mut written = Written {
+impl WriteOrder {
+    fn of(history: &History) -> Result<WriteOrder, String> {
+        let mut order = WriteOrder {
             writers: FxHashMap::default(),
             by_value: FxHashMap::default(),
             all: FxHashMap::default(),
             by_key: FxHashMap::default(),
         };
-        one_by_one(history)?;
+        expect_sequential(history)?;
         for operation in &history.operations {
             let (key, value) = match &operation.op {
                 Op::Read { .. } => continue,
@@ -258,93 +195,94 @@ impl Written {
                 continue;
             }
             let client = operation.client;
-            if *written.writers.entry(key.clone()).or_insert(client) != client {
+            if *order.writers.entry(key.clone()).or_insert(client) != client {
                 return Err(format!(
                     "two clients wrote {key}, so the order of its values is not known"
                 ));
             }
-            let all = written.all.entry(client).or_default();
+            let all = order.all.entry(client).or_default();
             all.push((key.clone(), operation.id));
-            written.by_key.entry(key.clone()).or_default().push(all.len());
-            if written.by_value.insert(value, (client, all.len())).is_some() {
+            order.by_key.entry(key.clone()).or_default().push(all.len());
+            if order.by_value.insert(value, (client, all.len())).is_some() {
                 return Err(format!("{value} was written twice: undecided"));
             }
         }
-        Ok(written)
+        Ok(order)
     }
 
-    /// The place of a value of a key; `None` if its writer never wrote it there.
-    fn place(&self, key: &Key, writer: ClientId, value: Option<Value>) -> Option<usize> {
+    /// Returns the position of a key's value, or `None` if `writer` never wrote it to that key.
+    fn position(&self, key: &Key, writer: ClientId, value: Option<Value>) -> Option<usize> {
         let Some(value) = value else { return Some(0) };
-        let (by, place) = *self.by_value.get(&value)?;
-        let (of, _) = self.all[&writer].get(place - 1)?;
-        (by == writer && of == key).then_some(place)
+        let (by, position) = *self.by_value.get(&value)?;
+        let (of, _) = self.all[&writer].get(position - 1)?;
+        (by == writer && of == key).then_some(position)
     }
 
-    /// What a read of the place `seen` missed, as the session had been at `floor`, and so had to be at
+    /// Describes a read that returned position `seen`, although `floor` obliged it to return
     /// `least`.
     fn missed(
         &self,
         writer: ClientId,
-        (floor, by): (usize, OperationId),
+        (floor, by): Floor,
         least: usize,
         seen: usize,
-    ) -> Missed {
-        let at = |place: usize| self.all[&writer][place - 1].1;
+    ) -> MissedWrite {
+        let at = |position: usize| self.all[&writer][position - 1].1;
         let older = (seen > 0).then(|| at(seen));
-        Missed { by, seen: at(floor), write: at(least), older }
+        MissedWrite { by, seen: at(floor), write: at(least), older }
     }
 
-    /// The last write of a key among the first so many of its writer.
+    /// Returns the position of the last write of `key` at or before `floor`, or zero.
     fn latest(&self, key: &Key, floor: usize) -> usize {
-        let Some(places) = self.by_key.get(key) else { return 0 };
-        let count = places.partition_point(|place| *place <= floor);
-        count.checked_sub(1).map_or(0, |last| places[last])
+        let Some(positions) = self.by_key.get(key) else { return 0 };
+        let count = positions.partition_point(|position| *position <= floor);
+        count.checked_sub(1).map_or(0, |last| positions[last])
     }
 }
 
-fn tell(history: &History, candidate: &Candidate<Proof>) -> Anomaly {
+fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Anomaly {
     let read = history.operation(candidate.culprit);
-    let key = read.op.key().clone();
-    let (mut operations, text) = match candidate.proof {
+    let key = read.op.key();
+    let (operations, sentences) = match candidate.proof {
         None => (
             vec![read.id],
             vec![format!("{}, a value that nobody wrote to {key}.", explanation::saw(read))],
         ),
-        Some(Missed { by, seen, write, older }) => {
-            let [by_it, seen_it, missed] = [by, seen, write].map(|id| history.operation(id));
-            let older_it = older.map(|id| history.operation(id));
+        Some(MissedWrite { by, seen, write, older }) => {
+            let [earlier, seen_write, missed] = [by, seen, write].map(|id| history.operation(id));
+            let older_write = older.map(|id| history.operation(id));
             let mut operations = vec![read.id, write];
             operations.extend(older);
             let saw = explanation::saw(read);
-            let text = match candidate.kind {
+            let sentences = match candidate.kind {
                 AnomalyKind::FutureRead => {
                     vec![format!("{saw}; only then {}.", explanation::later(missed))]
                 }
                 AnomalyKind::ReadYourWrites => {
-                    let older = older_it
-                        .map_or_else(String::new, |it| format!("{}; ", explanation::changed(it)));
+                    let older = older_write.map_or_else(String::new, |older| {
+                        format!("{}; ", explanation::changed(older))
+                    });
                     vec![format!("{older}{}; then {saw}.", explanation::changed(missed))]
                 }
-                // It had seen another key.
+                // The session had seen a later write to another key.
                 _ if seen != write => {
                     operations.extend([by, seen]);
                     vec![
                         format!(
                             "{}; then {}.",
                             explanation::changed(missed),
-                            explanation::later(seen_it)
+                            explanation::later(seen_write)
                         ),
                         format!(
                             "{}, the second of them; then {saw}, without the first.",
-                            explanation::operation(by_it)
+                            explanation::operation(earlier)
                         ),
                     ]
                 }
                 _ => {
                     operations.push(by);
-                    let before = explanation::operation(by_it);
-                    match older_it {
+                    let before = explanation::operation(earlier);
+                    match older_write {
                         Some(older) => vec![
                             format!(
                                 "{}; then {}.",
@@ -360,17 +298,8 @@ fn tell(history: &History, candidate: &Candidate<Proof>) -> Anomaly {
                     }
                 }
             };
-            (operations, text)
+            (operations, sentences)
         }
     };
-    operations.sort_unstable();
-    operations.dedup();
-    Anomaly {
-        kind: candidate.kind,
-        key,
-        culprit: candidate.culprit,
-        operations,
-        swaps: Vec::new(),
-        explanation: text,
-    }
+    candidate.anomaly(key, operations, sentences)
 }

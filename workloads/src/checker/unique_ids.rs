@@ -1,20 +1,17 @@
-//! Unique ids: what increments were answered with is given out as ids, and none may come twice.
-//! That is all that is asked: not the order, not that none is left out. Called through `workload`.
-
-use std::collections::BTreeMap;
+//! Checks that no two increments of a key returned the same ID. Gaps and any order are allowed.
 
 use rustc_hash::FxHashMap;
 
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings, Rank};
+use super::support::findings::Findings;
 use super::unjudged;
 use crate::history::{History, OperationId};
 use crate::operation::{Key, Reply, Value};
-use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
 pub(super) const NAME: &str = "unique-ids";
 
-/// Judges all ids of a history. Complete: it asks one question and answers it.
+/// Judges all IDs of a history. The verdict is `unknown` if no increment was acknowledged.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -27,32 +24,22 @@ pub fn check(history: &History) -> Judgement {
         count += 1;
         if let Some(before) = given.insert((operation.op.key(), *id), operation.id) {
             let span = u64::from(operation.id.0 - before.0);
-            let (kind, culprit) = (AnomalyKind::Duplicate, operation.id);
-            let rank = Rank { operations: 2, span };
-            findings.push(Candidate { kind, culprit, rank, proof: (before, *id) });
+            findings.add(AnomalyKind::Duplicate, operation.id, (2, span), (before, *id));
         }
     }
     let (verdict, summary) = match count {
         0 => (Verdict::Unknown, "no ID was given out, so nothing can be checked".to_string()),
         _ => (Verdict::Pass, format!("{count} IDs, none of them given out twice")),
     };
-    let mut judgement = findings.judge(NAME, verdict, summary, |candidate| {
+    let judgement = findings.judge(NAME, verdict, summary, |candidate| {
         let (before, id) = candidate.proof;
-        let (one, two) = (history.operation(before), history.operation(candidate.culprit));
+        let (first, second) = (history.operation(before), history.operation(candidate.culprit));
         let explanation = format!(
             "{}; {}: {id} was given out twice.",
-            explanation::operation(one),
-            explanation::operation(two)
+            explanation::operation(first),
+            explanation::operation(second)
         );
-        Anomaly {
-            kind: candidate.kind,
-            key: two.op.key().clone(),
-            culprit: candidate.culprit,
-            operations: vec![before, candidate.culprit],
-            swaps: Vec::new(),
-            explanation: vec![explanation],
-        }
+        candidate.anomaly(second.op.key(), [before], vec![explanation])
     });
-    judgement.counts = BTreeMap::from([("ids".to_string(), count)]);
-    judgement
+    judgement.with_counts(&[("ids", count)])
 }

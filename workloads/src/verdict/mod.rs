@@ -211,6 +211,12 @@ impl Judgement {
         culprits.insert(culprits.partition_point(|other| *other <= culprit), culprit);
     }
 
+    /// Sets [`Judgement::counts`].
+    pub(crate) fn with_counts(mut self, counts: &[(&str, u64)]) -> Self {
+        self.counts = counts.iter().map(|(name, count)| (name.to_string(), *count)).collect();
+        self
+    }
+
     /// Creates an undecided judgement.
     pub fn unknown(checker: &str, summary: impl Into<String>) -> Self {
         Judgement {

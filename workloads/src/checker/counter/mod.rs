@@ -1,49 +1,49 @@
-//! Counters: increments by one that answer with the sum, and reads.
+//! Linearizability of counters whose increments add one and return the new sum.
 //!
-//! The sums number the increments, so the order of everything is forced but for reads of one value:
+//! The sums number the increments. That forces the order of all operations, except among reads of
+//! the same value:
 //!
 //! ```text
 //!   reads of 0   the increment to 1   reads of 1   the increment to 2   ...
 //! ```
 //!
-//! A sum that two increments were answered with is an update lost. The increment to a sum that nobody
-//! was answered with must be one that was answered without a sum, or never: one that began before
-//! anybody saw as much. Of these the one that ended first is taken, because whoever can come later may
-//! wait. The history is linearizable exactly if this gives every sum its increment, no increment ended
-//! before its turn, and no operation ended before one of an earlier place began: each increment may
-//! take one of several places that follow one another, and for such a choice the earliest deadline
-//! first is exact (scheduling of unit jobs; F. Glover, "Maximum matching in a convex bipartite graph",
-//! 1967).
+//! Two increments that return the same sum are a lost update. A sum that no increment returned must
+//! come from an increment whose result is unknown, and which began before any operation that saw at
+//! least this sum ended. The checker assigns the candidate that ended first, since the others can
+//! wait. Each such increment can take a contiguous range of positions, so earliest deadline first
+//! is exact (F. Glover, "Maximum matching in a convex bipartite graph", 1967). The history is
+//! linearizable exactly if every sum gets an increment, and no operation ended before one at an
+//! earlier position began.
 //!
-//! [`check`] judges our own counters and is called through `workload`. [`additions`] judges those of
-//! other tools, which answer increments without a sum.
+//! [`check`] judges the built-in workload. [`additions`] judges imported counters, whose increments
+//! return no sum.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings, Rank};
-use super::support::time::{LogicalTime, NEVER, begin, end};
+use super::support::findings::{Candidate, Findings};
+use super::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
 use super::unjudged;
-use crate::history::{History, OperationId};
+use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
-use crate::operation::{Key, Op, Outcome, Reply};
+use crate::operation::{Op, Outcome, Reply};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub mod additions;
 
 pub(super) const NAME: &str = "counter";
 
-/// Judges all counters of a history. Complete for increments by one; with others `unknown`, as
-/// which of them made up a sum is then a puzzle (subset sum) and not a question of order.
+/// Judges all counters of a history. The verdict is `unknown` if an increment adds anything but
+/// one, because attributing a sum to increments is then the subset-sum problem.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let mut counters: BTreeMap<&str, Counter> = BTreeMap::new();
+    let mut counters: BTreeMap<&str, CounterHistory> = BTreeMap::new();
     for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
         let counter = counters.entry(operation.op.key().as_str()).or_default();
-        if let Err(why) = counter.take(operation) {
+        if let Err(why) = counter.record(operation) {
             return Judgement::unknown(NAME, why);
         }
     }
@@ -64,66 +64,53 @@ pub fn check(history: &History) -> Judgement {
             (Verdict::Pass, format!("one order of {increments} and {reads} exists"))
         }
     };
-    let mut judgement =
-        findings.judge(NAME, verdict, summary, |candidate| tell(history, candidate));
-    judgement.counts =
-        BTreeMap::from([("increments".to_string(), increments), ("reads".to_string(), reads)]);
-    judgement
+    findings
+        .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
+        .with_counts(&[("increments", increments), ("reads", reads)])
 }
 
-/// What happened to one counter.
+/// The operations on one counter.
 #[derive(Default)]
-struct Counter {
-    /// Answered increments and reads by the value they saw last.
-    seen: BTreeMap<i64, Vec<Seen>>,
+struct CounterHistory {
+    /// The acknowledged increments and reads, by the sum that they returned.
+    by_sum: BTreeMap<i64, Vec<SumObservation>>,
     /// Increments whose sum is not known.
-    unnumbered: Vec<Unnumbered>,
+    unnumbered: Vec<Interval>,
     increments: u64,
     reads: u64,
 }
 
 #[derive(Clone, Copy)]
-struct Seen {
-    begin: LogicalTime,
-    end: LogicalTime,
-    by: OperationId,
+struct SumObservation {
+    time: Interval,
     is_read: bool,
     is_final: bool,
 }
 
-/// An increment whose sum is not known. One that was never answered ends at [`NEVER`].
-#[derive(Clone, Copy)]
-struct Unnumbered {
-    begin: LogicalTime,
-    end: LogicalTime,
-    by: OperationId,
-}
-
 #[derive(Clone, Copy, Debug)]
-enum Proof {
+enum CounterViolation {
     /// Two increments made the same sum.
-    Same { one: OperationId, other: OperationId },
-    /// More was seen than increments were sent before.
-    TooMuch { seen: OperationId, sent: u64 },
-    /// Less than nothing, or nothing after an increment.
-    TooLittle { seen: OperationId },
-    /// Less than somebody had seen before; at the end, an increment is gone.
-    Back { earlier: OperationId, later: OperationId },
-    /// Less than the increments that had ended before.
-    Missed { seen: OperationId },
+    SameSum { one: OperationId, other: OperationId },
+    /// A sum exceeds the number of increments sent so far.
+    TooHigh { seen: OperationId, sent: u64 },
+    /// A sum is negative, or an increment returned zero.
+    TooLow { seen: OperationId },
+    /// A sum is lower than one that an earlier operation returned.
+    Decrease { earlier: OperationId, later: OperationId },
+    /// A sum is lower than the number of increments that had ended before.
+    MissedIncrement { seen: OperationId },
 }
 
-impl Counter {
-    fn take(&mut self, operation: &crate::history::Operation) -> Result<(), String> {
-        let (begin, end, by) = (begin(operation), end(operation), operation.id);
-        let seen = |is_read| Seen { begin, end, by, is_read, is_final: operation.is_final };
+impl CounterHistory {
+    fn record(&mut self, operation: &Operation) -> Result<(), String> {
+        let time = Interval::of(operation);
         let (value, is_read) = match (&operation.op, &operation.outcome) {
             (_, Outcome::Fail(_)) => return Ok(()),
             (Op::Increment { by, .. }, _) if *by != 1 => {
                 return Err(format!("an increment by {by}: only those by one can be told apart"));
             }
             (Op::Increment { .. }, Outcome::Info(_)) => {
-                self.unnumbered.push(Unnumbered { begin, end: NEVER, by });
+                self.unnumbered.push(time);
                 return Ok(());
             }
             (Op::Read { .. }, Outcome::Info(_)) => return Ok(()),
@@ -134,157 +121,158 @@ impl Counter {
             (other, _) => return Err(format!("a counter with \"{other}\" is undecided")),
         };
         *(if is_read { &mut self.reads } else { &mut self.increments }) += 1;
-        self.seen.entry(value).or_default().push(seen(is_read));
+        self.by_sum.entry(value).or_default().push(SumObservation {
+            time,
+            is_read,
+            is_final: operation.is_final,
+        });
         Ok(())
     }
 
-    fn check(&self, findings: &mut Findings<Proof>) {
-        let mut push = |kind, culprit, operations, span, proof| {
-            findings.push(Candidate { kind, culprit, rank: Rank { operations, span }, proof });
-        };
+    fn check(&self, findings: &mut Findings<CounterViolation>) {
         let mut unnumbered = self.unnumbered.clone();
-        unnumbered.sort_unstable_by_key(|it| (it.begin, it.by));
+        unnumbered.sort_unstable_by_key(|increment| (increment.begin, increment.by));
         let mut unnumbered = unnumbered.into_iter().peekable();
-        // Those that have begun, the one that ends first on top.
+        // The unassigned increments that have begun, earliest end first.
         let mut waiting: BinaryHeap<Reverse<(LogicalTime, OperationId)>> = BinaryHeap::new();
-        let mut latest: Option<Seen> = None;
-        // How many increments are known or taken to be at or below the value.
+        let mut order = ForcedOrder::new();
+        // The previous sum: this many increments have been assigned.
         let mut below = 0;
-        // The end of whoever saw a value first is when all increments below must have begun.
-        let mut soonest: Vec<(i64, LogicalTime, OperationId)> = Vec::new();
+        // For each sum, the first end of an operation that saw at least that sum. All increments up
+        // to the sum must have begun by then.
+        let mut deadlines: Vec<(i64, LogicalTime, OperationId)> = Vec::new();
         let mut first = (NEVER, OperationId(0));
-        for (value, seen) in self.seen.iter().rev() {
-            for it in seen {
-                first = first.min((it.end, it.by));
+        for (value, seen) in self.by_sum.iter().rev() {
+            for SumObservation { time, .. } in seen {
+                first = first.min((time.end, time.by));
             }
-            soonest.push((*value, first.0, first.1));
+            deadlines.push((*value, first.0, first.1));
         }
-        soonest.reverse();
+        deadlines.reverse();
         let mut is_broken = false;
-        for ((value, seen), (_, deadline, by)) in self.seen.iter().zip(soonest) {
-            let mut increments: Vec<&Seen> = seen.iter().filter(|it| !it.is_read).collect();
-            increments.sort_unstable_by_key(|it| it.begin);
+        for ((value, seen), (_, deadline, by)) in self.by_sum.iter().zip(deadlines) {
+            let group = |is_read| seen.iter().filter(move |other| other.is_read == is_read);
+            let mut increments: Vec<Interval> =
+                group(false).map(|increment| increment.time).collect();
+            increments.sort_unstable_by_key(|increment| increment.begin);
             for pair in increments.windows(2) {
                 let (one, other) = (pair[0].by, pair[1].by);
                 let span = pair[1].begin - pair[0].begin;
-                push(AnomalyKind::LostUpdate, other, 2, span, Proof::Same { one, other });
+                findings.add(
+                    AnomalyKind::LostUpdate,
+                    other,
+                    (2, span),
+                    CounterViolation::SameSum { one, other },
+                );
                 is_broken = true;
             }
             let least = if increments.is_empty() { 0 } else { 1 };
             if *value < least {
-                let by = seen.iter().find(|it| it.is_read == (least == 0)).map_or(by, |it| it.by);
-                push(AnomalyKind::Phantom, by, 1, 0, Proof::TooLittle { seen: by });
+                let by = group(least == 0).next().map_or(by, |first| first.time.by);
+                findings.add(
+                    AnomalyKind::Phantom,
+                    by,
+                    (1, 0),
+                    CounterViolation::TooLow { seen: by },
+                );
                 is_broken = true;
             }
-            // Values that nobody was answered with, this one too if it was only read.
+            // The sums that no increment returned, including this one if it was only read.
             let known = i64::from(!increments.is_empty());
             let missing = value - below - known;
             for filled in 0..missing {
                 if is_broken {
                     break;
                 }
-                while let Some(it) = unnumbered.next_if(|it| it.begin <= deadline) {
-                    waiting.push(Reverse((it.end, it.by)));
+                while let Some(increment) =
+                    unnumbered.next_if(|increment| increment.begin <= deadline)
+                {
+                    waiting.push(Reverse((increment.end, increment.by)));
                 }
-                match (waiting.pop(), latest) {
-                    (Some(Reverse((end, _))), Some(latest)) if end < latest.begin => {
-                        push(
-                            AnomalyKind::StaleRead,
-                            latest.by,
-                            3,
-                            0,
-                            Proof::Missed { seen: latest.by },
-                        );
-                        is_broken = true;
-                    }
-                    (Some(_), _) => {}
-                    (None, _) => {
+                match waiting.pop() {
+                    Some(Reverse((end, _))) => is_broken = report_missed(&order, end, findings),
+                    None => {
                         let sent = u64::try_from(below + filled).unwrap_or(0);
-                        let proof = Proof::TooMuch { seen: by, sent };
-                        push(AnomalyKind::Phantom, by, 1, 0, proof);
+                        let proof = CounterViolation::TooHigh { seen: by, sent };
+                        findings.add(AnomalyKind::Phantom, by, (1, 0), proof);
                         is_broken = true;
                     }
                 }
             }
             below = *value;
             // The increment to a value comes before the reads of it.
-            let (increments, reads): (Vec<&Seen>, Vec<&Seen>) =
-                seen.iter().partition(|it| !it.is_read);
-            for group in [increments, reads] {
-                for now in &group {
-                    if let Some(later) = latest.filter(|latest| now.end < latest.begin) {
-                        let span = later.begin - now.end;
-                        let (kind, culprit) = match (later.is_final, now.is_read) {
-                            // What is there at the end lacks an increment that was acknowledged.
-                            (true, false) => (AnomalyKind::LostWrite, now.by),
-                            _ => (AnomalyKind::StaleRead, later.by),
-                        };
-                        let proof = Proof::Back { earlier: now.by, later: later.by };
-                        push(kind, culprit, 2, span, proof);
-                    }
-                }
-                for now in group {
-                    if latest.is_none_or(|latest| latest.begin < now.begin) {
-                        latest = Some(*now);
-                    }
-                }
+            for is_read in [false, true] {
+                let members = group(is_read).map(|member| (member.time, member.is_final));
+                order.push_group(members, |(earlier, _), (later, is_final)| {
+                    let (kind, culprit) = match is_final && !is_read {
+                        true => (AnomalyKind::LostWrite, earlier.by),
+                        false => (AnomalyKind::StaleRead, later.by),
+                    };
+                    let proof = CounterViolation::Decrease { earlier: earlier.by, later: later.by };
+                    findings.add(kind, culprit, (2, later.begin - earlier.end), proof);
+                });
             }
         }
-        // The others come after all that was seen.
-        waiting.extend(unnumbered.map(|it| Reverse((it.end, it.by))));
-        if let (Some(Reverse((end, _))), Some(latest)) = (waiting.pop(), latest)
-            && end < latest.begin
-            && !is_broken
-        {
-            push(AnomalyKind::StaleRead, latest.by, 3, 0, Proof::Missed { seen: latest.by });
+        // The unassigned increments come after all observed sums.
+        waiting.extend(unnumbered.map(|increment| Reverse((increment.end, increment.by))));
+        if let Some(Reverse((end, _))) = waiting.pop().filter(|_| !is_broken) {
+            report_missed(&order, end, findings);
         }
     }
 }
 
-fn tell(history: &History, candidate: &Candidate<Proof>) -> Anomaly {
-    let whole = |id: OperationId| explanation::operation(history.operation(id));
-    let (mut operations, text) = match candidate.proof {
-        Proof::Same { one, other } => (
+/// Reports an operation in `order` that began after an increment that it does not include had ended
+/// at `end`. Returns whether there is one.
+fn report_missed(
+    order: &ForcedOrder<bool>,
+    end: LogicalTime,
+    findings: &mut Findings<CounterViolation>,
+) -> bool {
+    let Some((Interval { by, .. }, _)) = order.began_after(end) else { return false };
+    findings.add(
+        AnomalyKind::StaleRead,
+        by,
+        (3, 0),
+        CounterViolation::MissedIncrement { seen: by },
+    );
+    true
+}
+
+fn explain(history: &History, candidate: &Candidate<CounterViolation>) -> Anomaly {
+    let describe = |id: OperationId| explanation::operation(history.operation(id));
+    let (operations, sentence) = match candidate.proof {
+        CounterViolation::SameSum { one, other } => (
             vec![one, other],
             format!(
                 "{}; {}: both added one, but both got the same result.",
-                whole(one),
-                whole(other)
+                describe(one),
+                describe(other)
             ),
         ),
-        Proof::TooMuch { seen, sent } => {
+        CounterViolation::TooHigh { seen, sent } => {
             let sent = counted(sent, "increment");
-            let text = format!("{}, but only {sent} had been sent before.", whole(seen));
-            (vec![seen], text)
+            let sentence = format!("{}, but only {sent} had been sent before.", describe(seen));
+            (vec![seen], sentence)
         }
-        Proof::TooLittle { seen } => {
-            (vec![seen], format!("{}, but every increment adds only one.", whole(seen)))
+        CounterViolation::TooLow { seen } => {
+            (vec![seen], format!("{}, but every increment adds only one.", describe(seen)))
         }
-        Proof::Missed { seen } => {
-            let text = format!("{}, but more increments had ended before.", whole(seen));
-            (vec![seen], text)
+        CounterViolation::MissedIncrement { seen } => {
+            let sentence = format!("{}, but more increments had ended before.", describe(seen));
+            (vec![seen], sentence)
         }
-        Proof::Back { earlier, later } => {
+        CounterViolation::Decrease { earlier, later } => {
             let then = match candidate.kind {
                 AnomalyKind::LostWrite => "at the end",
                 _ => "then",
             };
-            let text = format!(
+            let sentence = format!(
                 "{}; {then} {}, which is less.",
-                whole(earlier),
+                describe(earlier),
                 explanation::later(history.operation(later))
             );
-            (vec![earlier, later], text)
+            (vec![earlier, later], sentence)
         }
     };
-    operations.sort_unstable();
-    let key: Key = history.operation(candidate.culprit).op.key().clone();
-    Anomaly {
-        kind: candidate.kind,
-        key,
-        culprit: candidate.culprit,
-        operations,
-        swaps: Vec::new(),
-        explanation: vec![text],
-    }
+    candidate.anomaly(history.operation(candidate.culprit).op.key(), operations, vec![sentence])
 }

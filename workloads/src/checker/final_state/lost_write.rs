@@ -1,29 +1,30 @@
-//! Lost writes: which acknowledged writes are gone at the end, with nothing that overwrote them.
+//! Finds acknowledged writes that are missing from the final state although nothing overwrote them.
 //!
-//! It trusts only the final reads, so it also judges stores whose other reads may be stale, and it
-//! takes one pass: no search, no timeout. Of a register whose final read says `v`, an acknowledged
-//! write `b` of another value is lost
+//! The check trusts only the final reads, so it also applies to stores whose other reads may be
+//! stale. It takes one pass and no search. If the final read of a register returns `v`, an
+//! acknowledged write `b` of another value is lost
 //!
-//! - if `v` comes, by compare-and-sets, from something that `b` came from as well: then `b` would
-//!   have had to be between the two;
-//! - or if something that `v` comes from was certainly in place before `b` was sent:
+//! - if `v` and `b` descend from a common version by compare-and-sets, but `v` does not descend
+//!   from `b`;
+//! - or if `v` or one of its ancestors had certainly taken effect before `b` was sent:
 //!
 //! ```text
 //!   |--write v--|                                  |--final read: v--|
 //!                   |--write b--| acknowledged
 //! ```
 //!
-//! Otherwise `v` may have overwritten it, and it counts as superseded. An element of a set is lost
-//! if the final list does not hold it. Called through `workload`; reports call [`lost_writes`] for
-//! the recovery point.
+//! Otherwise `v` may have overwritten `b`, which then counts as superseded. An element of a set or
+//! list is lost if the final read does not contain it.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::checker::linearizable::{Touch, close};
 use crate::checker::support::explanation::{self, Times};
-use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::support::findings::{Candidate, Findings};
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
-use crate::checker::support::versions::{Parent, VersionId, Versions, beyond_registers, by_key};
+use crate::checker::support::versions::{
+    ABSENT, Parent, Version, VersionId, Versions, beyond_registers, by_key,
+};
 use crate::checker::{list, unjudged};
 use crate::history::{History, Kind, Operation, OperationId};
 use crate::names::counted;
@@ -32,45 +33,44 @@ use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(crate) const NAME: &str = "lost-write";
 
-/// What became of the writes of a history.
+/// The fate of the writes of a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LostWrites {
-    /// The acknowledged writes that are gone, in order of invocation: all of them, where a
-    /// judgement lists the first hundred.
+    /// All lost writes, in order of invocation. A judgement lists only the first hundred.
     pub lost: Vec<OperationId>,
-    /// Writes, swaps and adds that were acknowledged.
+    /// The number of acknowledged writes, compare-and-sets, adds and appends.
     pub acknowledged: u64,
-    /// Acknowledged, and there at the end.
+    /// Acknowledged writes that the final read returned.
     pub observed: u64,
-    /// Acknowledged, and overwritten by what is there at the end, or possibly so.
+    /// Acknowledged writes that the final value may have overwritten.
     pub superseded: u64,
-    /// Acknowledged, and not judged: their key had no final read that says anything.
+    /// Acknowledged writes whose key has no usable final read.
     pub unjudged: u64,
-    /// Of unknown outcome, and seen by somebody.
+    /// Writes of unknown outcome that an operation observed.
     pub indeterminate_applied: u64,
-    /// Of unknown outcome, and seen by nobody.
+    /// Writes of unknown outcome that no operation observed.
     pub indeterminate_absent: u64,
 }
 
-/// Counts and names the lost writes of a history of registers, lists or a set, told apart by the
-/// workload in its header. A history without a final read has none that are known.
+/// Classifies the writes of a history of registers, lists or a set. Without final reads no write
+/// counts as lost.
 pub fn lost_writes(history: &History) -> LostWrites {
     let mut result = match history.header.kind {
-        Kind::Set => Outcomes::of_set(history).writes,
-        Kind::Append | Kind::IdempotentRetry => Outcomes::of_lists(history).writes,
-        _ => Outcomes::of_registers(history).0.writes,
+        Kind::Set => WriteAudit::of_set(history).writes,
+        Kind::Append | Kind::IdempotentRetry => WriteAudit::of_lists(history).writes,
+        _ => WriteAudit::of_registers(history).0.writes,
     };
     result.lost.sort_unstable();
     result
 }
 
-/// Whether lost writes are known of a workload: whether its final reads say what became of a write.
+/// Returns whether the final reads of this kind of history reveal lost writes.
 pub fn applies_to(kind: &Kind) -> bool {
     matches!(kind, Kind::Register | Kind::Set | Kind::Append | Kind::IdempotentRetry)
 }
 
-/// Judges registers. `unknown` if a key with acknowledged writes has no final read, or one that
-/// cannot be explained, or deletes or repeated values.
+/// Judges registers. The verdict is `unknown` if a key with acknowledged writes has deletes,
+/// repeated values, no final read, or a final value that was never written.
 pub fn check_registers(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -78,73 +78,74 @@ pub fn check_registers(history: &History) -> Judgement {
     if let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
     }
-    let (outcomes, keys) = Outcomes::of_registers(history);
-    outcomes.judge(|candidate| tell_register(history, &keys, candidate))
+    let (audit, keys) = WriteAudit::of_registers(history);
+    audit.judge(|candidate| explain_register(history, &keys, candidate))
 }
 
-/// Judges a set. `unknown` if no final list was answered.
+/// Judges a set. The verdict is `unknown` if no final read was answered.
 pub fn check_set(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    Outcomes::of_set(history).judge(|candidate| tell_element(history, candidate))
+    WriteAudit::of_set(history).judge(|candidate| explain_element(history, candidate))
 }
 
-/// Judges lists. `unknown` if a list with acknowledged appends has no final read.
+/// Judges lists. The verdict is `unknown` if a list with acknowledged appends has no final read.
 pub fn check_lists(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    Outcomes::of_lists(history).judge(|candidate| tell_element(history, candidate))
+    WriteAudit::of_lists(history).judge(|candidate| explain_element(history, candidate))
 }
 
-/// Why a write is lost.
+/// The proof that a write is lost.
 #[derive(Clone, Copy, Debug)]
 struct Loss {
-    /// Index of the key; of a set, zero.
+    /// The index of the register; zero for sets and lists.
     key: usize,
     lost: OperationId,
-    last: OperationId,
-    /// What showed that something the final value comes from was in place; `None` if the chain of
-    /// the lost write itself says it, or the initial absence.
+    final_read: OperationId,
+    /// The operation by whose end the final value or an ancestor had taken effect. `None` if the
+    /// chain of the lost write proves the loss, or if the final value descends from the initial
+    /// absence.
     in_place: Option<Touch>,
     /// The version that the final read saw.
-    remains: VersionId,
+    final_version: VersionId,
 }
 
-struct Outcomes {
+struct WriteAudit {
     writes: LostWrites,
     findings: Findings<Loss>,
-    /// Why something is unjudged: the first reason.
+    /// The first reason why a write could not be judged.
     why: Option<String>,
 }
 
-impl Outcomes {
+impl WriteAudit {
     fn new() -> Self {
-        Outcomes { writes: LostWrites::default(), findings: Findings::new(), why: None }
+        WriteAudit { writes: LostWrites::default(), findings: Findings::new(), why: None }
     }
 
     fn of_registers(history: &History) -> (Self, Vec<Option<Versions<'_>>>) {
         let last_reads = last_reads(history);
-        let mut outcomes = Outcomes::new();
+        let mut audit = WriteAudit::new();
         let mut keys = Vec::new();
         for (index, (key, operations)) in by_key(history).into_iter().enumerate() {
             let acknowledged =
                 operations.iter().filter(|id| is_acknowledged(history.operation(**id))).count();
-            outcomes.writes.acknowledged += acknowledged as u64;
+            audit.writes.acknowledged += acknowledged as u64;
             match Versions::of(history, key.clone(), &operations) {
                 Err(_) => {
                     let why = format!("{key} has deletes, or values that were written twice");
-                    outcomes.leave(acknowledged, why);
+                    audit.skip(acknowledged, why);
                     keys.push(None);
                 }
                 Ok(versions) => {
-                    outcomes.judge_key(&versions, index, &last_reads, acknowledged);
+                    audit.judge_key(&versions, index, &last_reads, acknowledged);
                     keys.push(Some(versions));
                 }
             }
         }
-        (outcomes, keys)
+        (audit, keys)
     }
 
     fn judge_key(
@@ -164,41 +165,41 @@ impl Outcomes {
             }
         }
         let key = &versions.key;
-        let Some(last) = last_reads.get(key.as_str()).copied() else {
-            return self.leave(acknowledged, format!("no final read of {key} was answered"));
+        let Some(final_read) = last_reads.get(key.as_str()).copied() else {
+            return self.skip(acknowledged, format!("no final read of {key} was answered"));
         };
-        let last = versions.operation(last);
-        let Some(Reply::Read(value)) = last.reply() else { return };
-        let Some(remains) = versions.version_of(*value) else {
+        let final_read = versions.operation(final_read);
+        let Some(Reply::Read(value)) = final_read.reply() else { return };
+        let Some(final_version) = versions.version_of(*value) else {
             let why = format!(
                 "the final read of {key} returned {}, which was never written",
                 explanation::value(*value)
             );
-            return self.leave(acknowledged, why);
+            return self.skip(acknowledged, why);
         };
-        let remaining = Remaining::of(versions, remains);
-        let mut judge = Ancestors::new(versions, &remaining.path);
+        let lineage = FinalLineage::of(versions, final_version);
+        let mut ancestors = SharedAncestry::new(versions, &lineage.path);
         for (version, at) in versions.versions.iter().enumerate().skip(1) {
             let Some(writer) = at.writer.filter(|_| at.end != NEVER) else { continue };
-            if at.end >= begin(last) {
-                self.leave(1, format!("a write of {key} was acknowledged after its final read"));
-            } else if version == remains {
+            if at.end >= begin(final_read) {
+                self.skip(1, format!("a write of {key} was acknowledged after its final read"));
+            } else if version == final_version {
                 self.writes.observed += 1;
-            } else if remaining.path.contains_key(&version) {
+            } else if lineage.path.contains(&version) {
                 self.writes.superseded += 1;
             } else {
-                let in_place = match judge.shares_chain(version) {
+                let in_place = match ancestors.shares_chain(version) {
                     true => Some(None),
-                    false if remaining.since < at.begin => Some(remaining.in_place),
+                    false if lineage.since < at.begin => Some(lineage.in_place),
                     false => None,
                 };
                 match in_place {
                     None => self.writes.superseded += 1,
                     Some(in_place) => {
-                        let last = last.id;
-                        self.lose(
+                        let final_read = final_read.id;
+                        self.record_loss(
                             versions.history,
-                            Loss { key: index, lost: writer, last, in_place, remains },
+                            Loss { key: index, lost: writer, final_read, in_place, final_version },
                         );
                     }
                 }
@@ -207,12 +208,12 @@ impl Outcomes {
     }
 
     fn of_set(history: &History) -> Self {
-        let mut outcomes = Outcomes::new();
-        let last = last_list(history);
+        let mut audit = WriteAudit::new();
+        let final_read = last_list(history);
         let mut seen: FxHashMap<Value, bool> = FxHashMap::default();
         for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
             if let Some(Reply::Listed(values)) = operation.reply() {
-                let is_last = Some(operation.id) == last;
+                let is_last = Some(operation.id) == final_read;
                 for value in values {
                     *seen.entry(*value).or_default() |= is_last;
                 }
@@ -223,96 +224,97 @@ impl Outcomes {
             match &operation.outcome {
                 Outcome::Fail(_) => {}
                 Outcome::Info(_) if seen.contains_key(value) => {
-                    outcomes.writes.indeterminate_applied += 1;
+                    audit.writes.indeterminate_applied += 1;
                 }
-                Outcome::Info(_) => outcomes.writes.indeterminate_absent += 1,
+                Outcome::Info(_) => audit.writes.indeterminate_absent += 1,
                 Outcome::Ok(_) => {
-                    outcomes.writes.acknowledged += 1;
-                    let Some(last) = last else {
-                        outcomes.leave(1, "no final list was answered".to_string());
+                    audit.writes.acknowledged += 1;
+                    let Some(final_read) = final_read else {
+                        audit.skip(1, "no final list was answered".to_string());
                         continue;
                     };
                     if seen.get(value) == Some(&true) {
-                        outcomes.writes.observed += 1;
-                    } else if end(operation) >= begin(history.operation(last)) {
+                        audit.writes.observed += 1;
+                    } else if end(operation) >= begin(history.operation(final_read)) {
                         let why = "an add was acknowledged after the final list began";
-                        outcomes.leave(1, why.to_string());
+                        audit.skip(1, why.to_string());
                     } else {
                         let lost = operation.id;
-                        outcomes
-                            .lose(history, Loss { key: 0, lost, last, in_place: None, remains: 0 });
+                        audit.record_loss(
+                            history,
+                            Loss { key: 0, lost, final_read, in_place: None, final_version: 0 },
+                        );
                     }
                 }
             }
         }
-        outcomes
+        audit
     }
 
     fn of_lists(history: &History) -> Self {
-        let mut outcomes = Outcomes::new();
+        let mut audit = WriteAudit::new();
         let lists = match list::lists(history) {
             Ok(lists) => lists,
             Err(why) => {
-                outcomes.leave(1, why);
-                return outcomes;
+                audit.skip(1, why);
+                return audit;
             }
         };
         for list in &lists {
-            let is_final = |read: &&list::Seen<'_>| history.operation(read.by).is_final;
-            let last = list.reads.iter().filter(is_final).max_by_key(|read| read.begin);
+            let is_final = |read: &&list::ListRead<'_>| history.operation(read.time.by).is_final;
+            let final_read = list.reads.iter().filter(is_final).max_by_key(|read| read.time.begin);
             let seen: FxHashSet<Value> =
                 list.reads.iter().flat_map(|read| read.values).copied().collect();
             let held: FxHashSet<Value> =
-                last.map(|read| read.values.iter().copied().collect()).unwrap_or_default();
-            let writes = &mut outcomes.writes;
-            for (value, added) in list.added.iter().filter(|(_, added)| !added.failed) {
-                match (added.is_acknowledged(), seen.contains(value)) {
+                final_read.map(|read| read.values.iter().copied().collect()).unwrap_or_default();
+            let writes = &mut audit.writes;
+            for (value, append) in list.appends.iter().filter(|(_, append)| !append.failed) {
+                match (append.is_acknowledged(), seen.contains(value)) {
                     (true, _) => writes.acknowledged += 1,
                     (false, true) => writes.indeterminate_applied += 1,
                     (false, false) => writes.indeterminate_absent += 1,
                 }
             }
-            for (value, added) in list.added.iter().filter(|(_, added)| added.is_acknowledged()) {
+            for (value, append) in
+                list.appends.iter().filter(|(_, append)| append.is_acknowledged())
+            {
                 let key = &list.key;
-                match last {
-                    None => outcomes.leave(1, format!("no final read of {key} was answered")),
-                    Some(_) if held.contains(value) => outcomes.writes.observed += 1,
-                    Some(last) if added.end >= last.begin => {
+                match final_read {
+                    None => audit.skip(1, format!("no final read of {key} was answered")),
+                    Some(_) if held.contains(value) => audit.writes.observed += 1,
+                    Some(final_read) if append.time.end >= final_read.time.begin => {
                         let why =
                             format!("an append to {key} was acknowledged after its final read");
-                        outcomes.leave(1, why);
+                        audit.skip(1, why);
                     }
-                    Some(last) => {
-                        let (lost, last) = (added.by, last.by);
-                        outcomes
-                            .lose(history, Loss { key: 0, lost, last, in_place: None, remains: 0 });
+                    Some(final_read) => {
+                        let (lost, final_read) = (append.time.by, final_read.time.by);
+                        audit.record_loss(
+                            history,
+                            Loss { key: 0, lost, final_read, in_place: None, final_version: 0 },
+                        );
                     }
                 }
             }
         }
-        outcomes
+        audit
     }
 
-    fn lose(&mut self, history: &History, loss: Loss) {
+    fn record_loss(&mut self, history: &History, loss: Loss) {
         self.writes.lost.push(loss.lost);
-        let span = begin(history.operation(loss.last)) - begin(history.operation(loss.lost));
+        let span = begin(history.operation(loss.final_read)) - begin(history.operation(loss.lost));
         let operations = 2 + 2 * u64::from(loss.in_place.is_some());
-        self.findings.push(Candidate {
-            kind: AnomalyKind::LostWrite,
-            culprit: loss.lost,
-            rank: Rank { operations, span },
-            proof: loss,
-        });
+        self.findings.add(AnomalyKind::LostWrite, loss.lost, (operations, span), loss);
     }
 
-    fn leave(&mut self, acknowledged: usize, why: String) {
+    fn skip(&mut self, acknowledged: usize, why: String) {
         if acknowledged > 0 {
             self.writes.unjudged += acknowledged as u64;
             self.why.get_or_insert(why);
         }
     }
 
-    fn judge(self, tell: impl FnMut(&Candidate<Loss>) -> Anomaly) -> Judgement {
+    fn judge(self, explain: impl FnMut(&Candidate<Loss>) -> Anomaly) -> Judgement {
         let writes = &self.writes;
         let (verdict, summary) = if let Some(why) = &self.why {
             let writes = counted(writes.unjudged, "acknowledged write");
@@ -332,62 +334,59 @@ impl Outcomes {
             ("indeterminate-applied", writes.indeterminate_applied),
             ("indeterminate-absent", writes.indeterminate_absent),
         ];
-        let mut judgement = self.findings.judge(NAME, verdict, summary, tell);
+        let mut judgement = self.findings.judge(NAME, verdict, summary, explain);
         if judgement.verdict == Verdict::Fail {
             let (lost, all) = (self.writes.lost.len(), self.writes.acknowledged);
-            // A transaction can lose several appends. Every count of this checker is one of writes.
+            // A transaction can lose several appends, and this checker counts writes, not
+            // operations.
             judgement.found.insert(AnomalyKind::LostWrite, lost as u64);
             let are = if lost == 1 { "is" } else { "are" };
             judgement.summary =
                 format!("{lost} of {} {are} lost", counted(all, "acknowledged write"));
         }
-        judgement.counts =
-            counts.into_iter().map(|(name, count)| (name.to_string(), count)).collect();
-        judgement
+        judgement.with_counts(&counts)
     }
 }
 
-/// What the final value comes from.
-struct Remaining {
-    /// The versions from the final one back to the beginning of its chain.
-    path: FxHashMap<VersionId, ()>,
-    /// When the first operation ended that proves one of them in place.
+/// The final version and its ancestors.
+struct FinalLineage {
+    path: FxHashSet<VersionId>,
+    /// The earliest time by which one of these versions had certainly taken effect.
     since: LogicalTime,
     in_place: Option<Touch>,
 }
 
-impl Remaining {
-    fn of(versions: &Versions<'_>, remains: VersionId) -> Self {
-        let mut remaining = Remaining { path: FxHashMap::default(), since: NEVER, in_place: None };
-        for version in versions.ancestry(remains) {
-            remaining.path.insert(version, ());
+impl FinalLineage {
+    fn of(versions: &Versions<'_>, final_version: VersionId) -> Self {
+        let mut lineage = FinalLineage { path: FxHashSet::default(), since: NEVER, in_place: None };
+        for version in versions.ancestry(final_version) {
+            lineage.path.insert(version);
             let at = &versions.versions[version];
             for (end, operation) in [(at.end, at.writer), at.first_read_end] {
-                if end < remaining.since {
-                    remaining.since = end;
-                    remaining.in_place = operation.map(|operation| Touch { operation, version });
+                if end < lineage.since {
+                    lineage.since = end;
+                    lineage.in_place = operation.map(|operation| Touch { operation, version });
                 }
             }
         }
-        remaining
+        lineage
     }
 }
 
-/// Answers which versions come from one of the path of the final value, each question in the time
-/// of the new part of its chain.
-struct Ancestors<'v, 'h> {
+/// A memoized test of whether a version descends from the final version or one of its ancestors.
+struct SharedAncestry<'v, 'h> {
     versions: &'v Versions<'h>,
-    /// Per version what is known; the path shares itself.
+    /// The results so far, by version.
     known: Vec<Option<bool>>,
 }
 
-impl<'v, 'h> Ancestors<'v, 'h> {
-    fn new(versions: &'v Versions<'h>, path: &FxHashMap<VersionId, ()>) -> Self {
+impl<'v, 'h> SharedAncestry<'v, 'h> {
+    fn new(versions: &'v Versions<'h>, path: &FxHashSet<VersionId>) -> Self {
         let mut known = vec![None; versions.versions.len()];
-        for version in path.keys() {
+        for version in path {
             known[*version] = Some(true);
         }
-        Ancestors { versions, known }
+        SharedAncestry { versions, known }
     }
 
     fn shares_chain(&mut self, version: VersionId) -> bool {
@@ -398,7 +397,7 @@ impl<'v, 'h> Ancestors<'v, 'h> {
                 break known;
             }
             walked.push(at);
-            // For now, so that a cycle ends.
+            // A provisional result, so that the walk ends in a cycle.
             self.known[at] = Some(false);
             match self.versions.versions[at].parent {
                 Parent::From(parent) => at = parent,
@@ -412,7 +411,7 @@ impl<'v, 'h> Ancestors<'v, 'h> {
     }
 }
 
-/// The last answered final read of each key.
+/// Returns the last answered final read of each key.
 fn last_reads(history: &History) -> FxHashMap<&str, OperationId> {
     final_reads(history)
         .filter(|operation| matches!(operation.op, Op::Read { .. }))
@@ -437,14 +436,11 @@ fn is_acknowledged(operation: &Operation) -> bool {
     matches!(operation.reply(), Some(Reply::Written | Reply::Compared { swapped: true, .. }))
 }
 
-fn is_indeterminate(
-    versions: &Versions<'_>,
-    version: &crate::checker::support::versions::Version,
-) -> bool {
+fn is_indeterminate(versions: &Versions<'_>, version: &Version) -> bool {
     version.writer.is_some_and(|id| matches!(versions.operation(id).outcome, Outcome::Info(_)))
 }
 
-fn tell_register(
+fn explain_register(
     history: &History,
     keys: &[Option<Versions<'_>>],
     candidate: &Candidate<Loss>,
@@ -454,7 +450,7 @@ fn tell_register(
     let lost = versions.written_by(loss.lost).expect("what is lost was written");
     let touches: Vec<Touch> = [
         Some(Touch { operation: loss.lost, version: lost }),
-        Some(Touch { operation: loss.last, version: loss.remains }),
+        Some(Touch { operation: loss.final_read, version: loss.final_version }),
         loss.in_place,
     ]
     .into_iter()
@@ -463,52 +459,43 @@ fn tell_register(
     let (operations, swaps) = close(versions, &touches);
     let key: Key = versions.key.clone();
     let written = explanation::value(versions.versions[lost].value);
-    let remains = explanation::value(versions.versions[loss.remains].value);
+    let final_version = explanation::value(versions.versions[loss.final_version].value);
     let because = match loss.in_place {
-        Some(touch) if touch.version == loss.remains => {
-            format!("although {remains} was there before {written} was sent")
+        Some(touch) if touch.version == loss.final_version => {
+            format!("although {final_version} was there before {written} was sent")
         }
         Some(touch) => format!(
             "which came by compare-and-sets from {}, which was there before {written} was sent",
             explanation::value(versions.versions[touch.version].value)
         ),
-        None if loss.remains == crate::checker::support::versions::ABSENT => {
-            "although nothing was deleted".to_string()
-        }
+        None if loss.final_version == ABSENT => "although nothing was deleted".to_string(),
         None => format!("which did not come from {written}"),
     };
     let explanation = vec![format!(
         "{}; at the end {}, {because}: {written} is gone and nothing overwrote it.",
         explanation::changed(history.operation(loss.lost)),
-        explanation::saw(history.operation(loss.last)),
+        explanation::saw(history.operation(loss.final_read)),
     )];
     let Candidate { kind, culprit, .. } = *candidate;
     Anomaly { kind, key, culprit, operations, swaps, explanation }
 }
 
-fn tell_element(history: &History, candidate: &Candidate<Loss>) -> Anomaly {
-    let Loss { lost, last, .. } = candidate.proof;
-    let (add, list) = (history.operation(lost), history.operation(last));
+fn explain_element(history: &History, candidate: &Candidate<Loss>) -> Anomaly {
+    let Loss { lost, final_read, .. } = candidate.proof;
+    let (add, list) = (history.operation(lost), history.operation(final_read));
     let value = match &add.op {
         Op::Write { value, .. } | Op::Append { value, .. } => value.to_string(),
         _ => "the appended element".to_string(),
     };
-    let (add_told, key) = match &list.op {
+    let (append, key) = match &list.op {
         Op::List { prefix, .. } => {
             (explanation::added(add, prefix, Times::End), Key::new(explanation::set(prefix)))
         }
         other => (explanation::changed(add), other.key().clone()),
     };
     let explanation =
-        vec![format!("{add_told}; at the end {}, without {value}.", explanation::saw(list))];
-    Anomaly {
-        kind: candidate.kind,
-        key,
-        culprit: candidate.culprit,
-        operations: vec![lost, last],
-        swaps: Vec::new(),
-        explanation,
-    }
+        vec![format!("{append}; at the end {}, without {value}.", explanation::saw(list))];
+    candidate.anomaly(&key, [final_read], explanation)
 }
 
 #[cfg(test)]
@@ -517,7 +504,7 @@ mod tests {
     use crate::checker::testing;
 
     #[test]
-    fn what_became_of_every_write_is_counted() {
+    fn every_write_of_a_register_is_classified() {
         let history = testing::history(
             "register",
             "
@@ -537,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn what_became_of_every_element_of_a_set_is_counted() {
+    fn every_element_of_a_set_is_classified() {
         let history = testing::history(
             "set",
             "

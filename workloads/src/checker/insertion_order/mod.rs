@@ -1,9 +1,8 @@
-//! Elements that must appear in the order of their insertion: whoever sees one sees all that had been
-//! inserted before.
+//! Checks that a read that contains an element also contains all elements inserted before it.
 //!
-//! A read may be old, but of any age it is a beginning of one order of all inserts, which keeps to real
-//! time. That is the level `consistent-prefix`, of each set by itself; a set that was never read keeps it.
-//! Jepsen's workload `causal-reverse` asks for the same, but does not compare reads with each other.
+//! Reads may be stale, but each must be a prefix of one order of all inserts that respects real
+//! time. That is the level `consistent-prefix`, applied to each set separately. Jepsen's
+//! `causal-reverse` workload checks the same, but does not compare reads with each other.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +17,8 @@ use crate::verdict::{Judgement, Verdict};
 
 pub(super) const NAME: &str = "insertion-order";
 
-/// Judges a history of sets: [`Op::Write`]s of elements under keys that begin with the name of their
-/// set and end with the element, and [`Op::List`]s of the names. It takes the time of `linearizable`.
+/// Judges a history of sets, in the same time as `linearizable`. The key of an [`Op::Write`] is the
+/// set's name followed by the element, and the prefix of an [`Op::List`] is the name.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -34,58 +33,54 @@ pub fn check(history: &History) -> Judgement {
         match name {
             Some(name) => sets.entry(name).or_default().push(operation),
             None => {
-                let what = format!("a set with \"{}\" is undecided", operation.op);
-                return Judgement::unknown(NAME, what);
+                let why = format!("a set with \"{}\" is undecided", operation.op);
+                return Judgement::unknown(NAME, why);
             }
         }
     }
-    let is_read = |it: &&Operation| matches!(it.op, Op::List { .. }) && it.reply().is_some();
+    let is_read = |operation: &&Operation| {
+        matches!(operation.op, Op::List { .. }) && operation.reply().is_some()
+    };
     sets.retain(|_, operations| operations.iter().any(is_read));
-    let reads: usize = sets.values().map(|set| set.iter().filter(|it| is_read(it)).count()).sum();
-    let mut all = Judgement::unknown(NAME, "nothing was read, so nothing can be checked");
+    let reads: usize =
+        sets.values().map(|set| set.iter().filter(|operation| is_read(operation)).count()).sum();
+    let mut total = Judgement::unknown(NAME, "nothing was read, so nothing can be checked");
     if !sets.is_empty() {
         let (reads, sets) = (counted(reads as u64, "read"), counted(sets.len() as u64, "set"));
-        all.verdict = Verdict::Pass;
-        all.summary =
+        total.verdict = Verdict::Pass;
+        total.summary =
             format!("{reads} of {sets}, none without what had been inserted before the rest");
     }
     for (name, operations) in &sets {
-        add(&mut all, judge(history, operations), name);
+        merge(&mut total, judge(history, operations), name);
     }
-    all
+    total
 }
 
-/// Judges one set. Its operations have the ids of the whole history.
+/// Judges one set. The judgement refers to the operation IDs of the whole history.
 fn judge(history: &History, operations: &[&Operation]) -> Judgement {
-    let ids: Vec<OperationId> = operations.iter().map(|it| it.id).collect();
+    let ids: Vec<OperationId> = operations.iter().map(|operation| operation.id).collect();
     let numbered = (0..).map(OperationId).zip(operations);
     let own = numbered.map(|(id, &operation)| Operation { id, ..operation.clone() }).collect();
     let own = history.translated(Kind::Set, own);
-    let mut judgement = consistency::judge(&own, CONSISTENT_PREFIX.level());
-    let was = |id: &mut OperationId| *id = ids[id.0 as usize];
-    judgement.culprits.values_mut().flatten().for_each(was);
-    for anomaly in &mut judgement.anomalies {
-        was(&mut anomaly.culprit);
-        anomaly.operations.iter_mut().for_each(was);
-    }
-    judgement
+    findings::restore_ids(consistency::judge(&own, CONSISTENT_PREFIX.level()), &ids)
 }
 
-/// Adds what is said of one set.
-fn add(all: &mut Judgement, one: Judgement, name: &str) {
+/// Merges the judgement of the set `name` into the total.
+fn merge(total: &mut Judgement, judgement: Judgement, name: &str) {
     for (kind, culprit) in
-        one.culprits.iter().flat_map(|(kind, ids)| ids.iter().map(|id| (*kind, *id)))
+        judgement.culprits.iter().flat_map(|(kind, ids)| ids.iter().map(|id| (*kind, *id)))
     {
-        all.count(kind, culprit);
+        total.count(kind, culprit);
     }
-    let room = Judgement::ANOMALIES_MAX.saturating_sub(all.anomalies.len());
-    all.anomalies.extend(one.anomalies.into_iter().take(room));
-    if one.verdict == Verdict::Fail {
-        all.summary = findings::counted(&all.found);
-    } else if one.verdict == Verdict::Unknown && all.verdict == Verdict::Pass {
-        all.summary = format!("{}: {}", Key::new(name.trim_end_matches('/')), one.summary);
+    let room = Judgement::ANOMALIES_MAX.saturating_sub(total.anomalies.len());
+    total.anomalies.extend(judgement.anomalies.into_iter().take(room));
+    if judgement.verdict == Verdict::Fail {
+        total.summary = findings::summarize(&total.found);
+    } else if judgement.verdict == Verdict::Unknown && total.verdict == Verdict::Pass {
+        total.summary = format!("{}: {}", Key::new(name.trim_end_matches('/')), judgement.summary);
     }
-    all.verdict = all.verdict.and(one.verdict);
+    total.verdict = total.verdict.and(judgement.verdict);
 }
 
 #[cfg(test)]

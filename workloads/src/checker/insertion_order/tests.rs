@@ -1,4 +1,4 @@
-//! Tests of the checker of elements that appear in the order of their insertion.
+//! Compares the insertion-order checker with a search of all orders, on random histories.
 
 use rand::RngExt;
 
@@ -8,14 +8,14 @@ use crate::operation::{Op, Outcome, Reply};
 use crate::verdict::Verdict;
 
 #[test]
-fn random_histories_are_judged_as_every_order_of_the_inserts_says() {
+fn random_histories_agree_with_a_search_of_all_orders() {
     jepsen::try_all("insertion-order", |stream| {
         let count = stream.random_range(2..5);
         let mut order: Vec<usize> = (1..=count).collect();
         let mut operations: Vec<(usize, String)> = Vec::new();
         for value in 1..=count {
             let end = ["ok", "ok", "ok", "info", "fail"][stream.random_range(0..5)];
-            order.retain(|it| *it != value || end != "fail");
+            order.retain(|other| *other != value || end != "fail");
             operations.push((stream.random_range(0..3), format!("write {value} => {end}")));
         }
         for process in [3, 3, 4] {
@@ -30,7 +30,7 @@ fn random_histories_are_judged_as_every_order_of_the_inserts_says() {
         let ParsedHistory::Operations(history) = &recording else { unreachable!() };
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
         for operation in &history.operations {
-            let ended = operation.completed.map(|it| it.seq);
+            let ended = operation.completed.map(|stamp| stamp.seq);
             match (&operation.op, &operation.outcome) {
                 (_, Outcome::Fail(_)) => {}
                 (Op::Write { value, .. }, outcome) => {

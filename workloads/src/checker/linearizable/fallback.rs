@@ -1,10 +1,10 @@
 //! The keys that the near-linear algorithm leaves over, handed to the general search: values that
 //! repeat, deletes, and refusals that do not say what was seen. Called by `linearizable` alone.
 
-use crate::checker::search::adapter::SearchResult;
+use crate::checker::search::adapter::{self, SearchResult};
 use crate::checker::search::{self, Budget, Core, Decision, Overrun};
 use crate::checker::support::explanation;
-use crate::checker::support::findings::Findings;
+use crate::checker::support::findings::{Findings, restore_anomaly_ids};
 use crate::checker::support::versions::Versions;
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::model::register::{self, Register};
@@ -19,30 +19,18 @@ const STATES_TOLD: usize = 3;
 
 /// Searches for an order of the operations of one key.
 pub(super) fn search(history: &History, key: &Key, operations: &[OperationId]) -> SearchResult {
-    let (ids, calls): (Vec<OperationId>, Vec<CallOf<Register>>) =
-        register::calls(history, operations).into_iter().unzip();
-    match search::decide(&Register, &calls, Budget::default()) {
-        Decision::Possible => SearchResult::Linearizable,
-        Decision::Undecided(overrun) => SearchResult::overrun(overrun),
-        Decision::Impossible(refusal) => {
-            let core = search::core(&Register, &calls, &refusal);
-            let kept: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
-            let named = named(history, key, &kept, core.until).map(|anomaly| {
-                // The core leaves out writes that were sent too late to matter, but then it is no phantom.
-                let late = late_write(history, operations, &anomaly);
-                let with_late = late.map(|late| {
-                    let mut kept = [&kept[..], &[late]].concat();
-                    kept.sort_unstable();
-                    kept.dedup();
-                    kept
-                });
-                with_late.and_then(|kept| named(history, key, &kept, core.until)).unwrap_or(anomaly)
-            });
-            SearchResult::Violation(
-                named.unwrap_or_else(|| unnamed(history, key, &ids, &calls, &core)),
-            )
-        }
-    }
+    let calls = register::calls(history, operations);
+    adapter::search(&Register, history, calls, |found, core, calls| {
+        let Some(anomaly) = named(history, key, &found.operations, core.until) else {
+            return unnamed(history, found, calls, core);
+        };
+        // The core leaves out writes that were sent too late to matter, but then it is no phantom.
+        let Some(late) = late_write(history, operations, &anomaly) else { return anomaly };
+        let mut kept = [&found.operations[..], &[late]].concat();
+        kept.sort_unstable();
+        kept.dedup();
+        named(history, key, &kept, core.until).unwrap_or(anomaly)
+    })
 }
 
 /// Only whether an order of the operations of one key exists.
@@ -122,23 +110,19 @@ fn named(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Opti
         explain::tell(&versions, candidate)
     });
     let mut anomaly = judgement.anomalies.into_iter().next()?;
-    let original = |id: &mut OperationId| *id = kept[id.0 as usize];
-    original(&mut anomaly.culprit);
-    anomaly.operations.iter_mut().for_each(original);
-    anomaly.swaps.iter_mut().for_each(original);
+    restore_anomaly_ids(&mut anomaly, kept);
     Some(anomaly)
 }
 
 /// What is wrong, in the words of the search.
 fn unnamed(
     history: &History,
-    key: &Key,
-    ids: &[OperationId],
+    anomaly: Anomaly,
     calls: &[CallOf<Register>],
     core: &Core,
 ) -> Anomaly {
     let refusal = &core.refusal;
-    let culprit = ids[refusal.refused];
+    let (key, culprit) = (&anomaly.key, anomaly.culprit);
     let states: Vec<&str> = refusal.last.iter().map(|last| last.state.as_str()).collect();
     let states = match refusal.states > states.len() {
         true => format!("one of {} values", refusal.states),
@@ -168,18 +152,13 @@ fn unnamed(
                 .into(),
         );
     }
-    let mut operations: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
-    operations.sort_unstable();
     Anomaly {
         kind: match is_spurious && refusal.states == 1 {
             true => AnomalyKind::SpuriousMismatch,
             false => AnomalyKind::NonLinearizable,
         },
-        key: key.clone(),
-        culprit,
-        operations,
-        swaps: Vec::new(),
         explanation,
+        ..anomaly
     }
 }
 

@@ -24,9 +24,9 @@ mod zones;
 
 use rustc_hash::FxHashSet;
 
-use crate::checker::search::adapter::SearchResult;
+use crate::checker::search::adapter::{SearchResult, gave_up};
 use crate::checker::search::{Budget, Decision, Overrun, Refusal};
-use crate::checker::support::findings::{Candidate, Findings, Rank, with_searched};
+use crate::checker::support::findings::{Candidate, Findings, Rank, with_anomalies};
 use crate::checker::support::versions::{InvalidObservation, Versions, beyond_registers, by_key};
 use crate::checker::unjudged;
 use crate::history::{History, Operation, OperationId};
@@ -80,7 +80,9 @@ pub fn check_registers(history: &History) -> Judgement {
         match fallback::search(history, &key, &operations) {
             SearchResult::Linearizable => {}
             SearchResult::Violation(anomaly) => searched.push(anomaly),
-            SearchResult::Undecided(why) => open_questions.add_key(&key, why, operations.len()),
+            SearchResult::Undecided(overrun) => {
+                open_questions.add_key(&key, gave_up(&overrun), operations.len())
+            }
         }
     }
     open_questions.lists = screened.lists;
@@ -89,7 +91,7 @@ pub fn check_registers(history: &History) -> Judgement {
     let judgement = findings.judge(NAME, verdict, summary, |candidate| {
         explain::tell(&keys[candidate.proof.key], candidate)
     });
-    let mut judgement = with_searched(judgement, searched);
+    let mut judgement = with_anomalies(judgement, searched);
     judgement.counts = open_questions.counts(history);
     judgement
 }

@@ -20,7 +20,7 @@ use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::elements::Prefixes;
 use crate::checker::support::explanation::{self, Times};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
-use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
+use crate::checker::support::time::{ForcedOrder, Interval, LogicalTime, NEVER, begin, end};
 use crate::checker::unjudged;
 use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
@@ -344,28 +344,23 @@ impl<'h> Set<'h> {
         }
         // Lists of the same elements are one group, so an add is only compared with adds: every
         // pair with a list in it shows in one element, and was found there.
-        let mut latest: Option<(LogicalTime, usize, usize)> = None;
+        let mut order = ForcedOrder::new();
         for (place, group) in adds.iter().enumerate() {
-            for element in group {
-                let Some((begin, second, list)) = latest else { break };
-                if self.elements[*element].end < begin {
-                    let first = self.elements[*element].add;
-                    let (second, list) = (self.elements[second].add, self.lists[chain[list]].id);
-                    let (kind, culprit) = match firsts[*element] {
-                        Some(_) => (AnomalyKind::StaleRead, list),
-                        None => (AnomalyKind::LostWrite, first),
-                    };
-                    let again = firsts[*element].map(|place| self.lists[chain[place]].id);
-                    let proof = Proof::Skipped { first, second, list, again };
-                    self.push(findings, kind, culprit, proof);
-                }
-            }
-            for element in group {
-                let begin = self.elements[*element].begin;
-                if latest.is_none_or(|(latest, _, _)| begin > latest) {
-                    latest = Some((begin, *element, place));
-                }
-            }
+            let group = group.iter().map(|index| {
+                let element = &self.elements[*index];
+                let time = Interval { begin: element.begin, end: element.end, by: element.add };
+                (time, (place, firsts[*index]))
+            });
+            order.push_group(group, |(first, (_, listed)), (second, (place, _))| {
+                let list = self.lists[chain[place]].id;
+                let (kind, culprit) = match listed {
+                    Some(_) => (AnomalyKind::StaleRead, list),
+                    None => (AnomalyKind::LostWrite, first.by),
+                };
+                let again = listed.map(|place| self.lists[chain[place]].id);
+                let proof = Proof::Skipped { first: first.by, second: second.by, list, again };
+                self.push(findings, kind, culprit, proof);
+            });
         }
     }
 

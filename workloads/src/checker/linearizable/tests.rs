@@ -16,7 +16,7 @@ use crate::seed::Seed;
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 use crate::workload::WorkloadSpec;
 
-/// Enough to meet every kind of anomaly often, in some seconds.
+/// Enough cases to produce every anomaly often, within seconds.
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(40_000));
 
 fn checker(name: &str, workload: &str) -> Checker {
@@ -30,7 +30,7 @@ fn checker(name: &str, workload: &str) -> Checker {
     Checker { name: "under-test", check, finds: &[] }
 }
 
-/// Whether the brute force confirms that the first anomalies prove themselves.
+/// Asserts that the brute force confirms the minimal histories of the first anomalies.
 fn confirm(history: &History, judgement: &Judgement) {
     let checker = checker(&judgement.checker, history.header.kind.name());
     for anomaly in judgement.anomalies.iter().take(3) {
@@ -39,12 +39,12 @@ fn confirm(history: &History, judgement: &Judgement) {
         assert!(anomaly.operations.is_sorted(), "{anomaly:#?}");
         assert!(!anomaly.explanation.is_empty());
         let small = minimal::minimal(history, anomaly, &checker);
-        let text = file(&small);
-        let judged = brute_force::judge_file(&text).unwrap();
-        assert!(!judged.possible, "{anomaly:#?}\n{text}\nof\n{}", file(history));
+        let contents = file(&small);
+        let judged = brute_force::judge_file(&contents).unwrap();
+        assert!(!judged.possible, "{anomaly:#?}\n{contents}\nof\n{}", file(history));
         let again = run(&checker, &small);
         let same = again.found.contains_key(&anomaly.kind);
-        assert!(same || anomaly.kind == AnomalyKind::FlipFlop, "{anomaly:#?}\n{text}");
+        assert!(same || anomaly.kind == AnomalyKind::FlipFlop, "{anomaly:#?}\n{contents}");
     }
 }
 
@@ -54,8 +54,8 @@ fn agrees_with_brute_force(name: &str, model: impl Fn(usize) -> Model) {
     let (mut illegal, mut lost) = (0, 0);
     for case in 0..*CASES {
         let history = random(&mut stream, model(case));
-        let text = file(&history);
-        let truth = brute_force::judge_file(&text).unwrap();
+        let contents = file(&history);
+        let truth = brute_force::judge_file(&contents).unwrap();
         let judgements = judge(&history);
         let linearizable = &judgements[0];
         let agreed = match linearizable.verdict {
@@ -65,16 +65,18 @@ fn agrees_with_brute_force(name: &str, model: impl Fn(usize) -> Model) {
                 truth.possible && linearizable.summary.contains("nothing can be checked")
             }
         };
-        assert!(agreed, "case {case}: {linearizable:#?}, {truth:?}\n{text}");
+        assert!(agreed, "case {case}: {linearizable:#?}, {truth:?}\n{contents}");
         confirm(&history, linearizable);
         for kind in linearizable.found.keys() {
             *kinds.entry(*kind).or_default() += 1;
         }
         illegal += usize::from(!truth.possible);
-        // With right final reads, a lost write is no less a violation; here they may be wrong, and
-        // then the history is illegal as well.
+        // The final reads may be wrong here, but then the history is illegal too.
         let lost_write = &judgements[1];
-        assert!(lost_write.verdict != Verdict::Fail || !truth.possible, "{lost_write:#?}\n{text}");
+        assert!(
+            lost_write.verdict != Verdict::Fail || !truth.possible,
+            "{lost_write:#?}\n{contents}"
+        );
         confirm(&history, lost_write);
         lost += usize::from(lost_write.verdict == Verdict::Fail);
     }
@@ -88,17 +90,17 @@ fn agrees_with_brute_force(name: &str, model: impl Fn(usize) -> Model) {
 }
 
 #[test]
-fn registers_are_judged_as_the_brute_force_judges_them() {
+fn registers_agree_with_the_brute_force() {
     agrees_with_brute_force("register", |case| Model::Registers { keys: 1 + case % 2 });
 }
 
 #[test]
-fn sets_are_judged_as_the_brute_force_judges_them() {
+fn sets_agree_with_the_brute_force() {
     agrees_with_brute_force("set", |_| Model::Set);
 }
 
-/// A history of a right store with three nodes, one operation open at a time or overlapping.
-fn right_history(count: usize) -> History {
+/// Generates a history of a correct store with overlapping operations.
+fn correct_history(count: usize) -> History {
     use crate::operation::{ClientId, NodeId, Op, Outcome, Reply};
     let spec = WorkloadSpec::Register(Default::default());
     let mut generator = spec.generator(Seed(5));
@@ -129,12 +131,11 @@ fn right_history(count: usize) -> History {
             }
             other => panic!("{other}"),
         };
-        // Takes effect at one place and lasts around it, into that of its neighbors. The final
-        // reads come when all is quiet.
-        // Of one place the beginning comes first.
-        let at = |place: usize, is_end: bool| Stamp {
-            seq: 2 * place as u64 + u64::from(is_end),
-            at: Micros(place as u64),
+        // Each operation's interval surrounds its effect and overlaps its neighbors. The final
+        // reads begin after all others have ended. At the same instant, invocations come first.
+        let at = |instant: usize, is_end: bool| Stamp {
+            seq: 2 * instant as u64 + u64::from(is_end),
+            at: Micros(instant as u64),
         };
         let spread = if is_final { 2 } else { 3 + i % 10 };
         let middle = 20 + 10 * i + if is_final { 100 } else { 0 };
@@ -157,25 +158,25 @@ fn right_history(count: usize) -> History {
 }
 
 #[test]
-fn one_altered_read_is_named_whichever_read_it_is() {
+fn any_single_altered_read_is_the_culprit() {
     use crate::operation::{Op, Outcome, Reply, Value};
-    let history = right_history(600);
-    let right = judge(&history);
-    assert_eq!(right[0].verdict, Verdict::Pass, "{:?}", right[0]);
-    assert_eq!(right[1].verdict, Verdict::Pass, "{:?}", right[1]);
+    let history = correct_history(600);
+    let correct = judge(&history);
+    assert_eq!(correct[0].verdict, Verdict::Pass, "{:?}", correct[0]);
+    assert_eq!(correct[1].verdict, Verdict::Pass, "{:?}", correct[1]);
     let mut stale = 0;
     for read in 0..history.operations.len() {
         let operation = &history.operations[read];
         if !matches!(operation.outcome, Outcome::Ok(Reply::Read(_))) {
             continue;
         }
-        // The last but one value that was acknowledged and overwritten before the read began.
+        // The values whose writes were acknowledged before the read began.
         let acknowledged: Vec<Value> = history
             .operations
             .iter()
-            .filter(|it| it.op.key() == operation.op.key())
-            .filter(|it| it.completed.unwrap().seq < operation.invoked.seq)
-            .filter_map(|it| match (&it.op, it.reply()) {
+            .filter(|other| other.op.key() == operation.op.key())
+            .filter(|other| other.completed.unwrap().seq < operation.invoked.seq)
+            .filter_map(|other| match (&other.op, other.reply()) {
                 (Op::Write { value, .. }, _) => Some(*value),
                 (Op::CompareAndSet { value, .. }, Some(Reply::Compared { swapped: true, .. })) => {
                     Some(*value)
@@ -194,7 +195,7 @@ fn one_altered_read_is_named_whichever_read_it_is() {
         assert_eq!(phantom.verdict, Verdict::Fail);
         assert_eq!(phantom.anomalies[0].kind, AnomalyKind::Phantom);
         assert_eq!(phantom.anomalies[0].culprit, operation.id);
-        // Of the last ones one may be current: they may have been written around the same time.
+        // Either of the last two may be current, because their writes may be concurrent.
         for value in acknowledged.iter().rev().skip(2) {
             let judgement = altered(*value);
             assert_eq!(judgement.verdict, Verdict::Fail, "{read} {value}");
@@ -208,15 +209,15 @@ fn one_altered_read_is_named_whichever_read_it_is() {
 }
 
 #[test]
-fn repeated_values_deletes_and_silent_refusals_are_judged_as_the_brute_force_judges_them() {
+fn repeated_values_deletes_and_silent_refusals_agree_with_the_brute_force() {
     let mut stream = Seed(20_261_121).stream("residue");
     let mut kinds: BTreeMap<AnomalyKind, usize> = BTreeMap::new();
     let mut illegal = 0;
     let checker = checker("linearizable", "register");
     for case in 0..*CASES / 2 {
         let history = random(&mut stream, Model::Repeats { keys: 1 + case % 2 });
-        let text = file(&history);
-        let truth = brute_force::judge_file(&text).unwrap();
+        let contents = file(&history);
+        let truth = brute_force::judge_file(&contents).unwrap();
         let judgement = (checker.check)(&history);
         let agreed = match judgement.verdict {
             Verdict::Pass => truth.possible,
@@ -225,13 +226,13 @@ fn repeated_values_deletes_and_silent_refusals_are_judged_as_the_brute_force_jud
                 truth.possible && judgement.summary.contains("nothing can be checked")
             }
         };
-        assert!(agreed, "case {case}: {judgement:#?}, {truth:?}\n{text}");
+        assert!(agreed, "case {case}: {judgement:#?}, {truth:?}\n{contents}");
         for anomaly in &judgement.anomalies {
             *kinds.entry(anomaly.kind).or_default() += 1;
-            assert!(anomaly.operations.contains(&anomaly.culprit), "{anomaly:#?}\n{text}");
+            assert!(anomaly.operations.contains(&anomaly.culprit), "{anomaly:#?}\n{contents}");
             let small = file(&minimal::minimal(&history, anomaly, &checker));
             let judged = brute_force::judge_file(&small).unwrap();
-            assert!(!judged.possible, "{anomaly:#?}\n{small}\nof\n{text}");
+            assert!(!judged.possible, "{anomaly:#?}\n{small}\nof\n{contents}");
         }
         illegal += usize::from(!truth.possible);
     }
@@ -241,10 +242,10 @@ fn repeated_values_deletes_and_silent_refusals_are_judged_as_the_brute_force_jud
 }
 
 #[test]
-fn what_takes_too_long_to_search_is_undecided_and_says_where() {
+fn a_search_over_budget_is_undecided_and_reports_where() {
     let mut lines = "c1 n1 10-20 write r1=0\nc1 n1 30-40 write r1=0\n".to_string();
-    // Every value is left as often as it is reached, so the last one is the first one again. To see that,
-    // one must not try the orders.
+    // Every value is left as often as it is reached, so the last value must equal the first. Trying
+    // orders cannot show that within the budget.
     for client in 0..100 {
         let (begin, end, old) = (100 + client, 1000 + client, client % 20);
         let new = (old + [1, 3, 7, 9, 11][client / 20]) % 20;
@@ -260,7 +261,7 @@ fn what_takes_too_long_to_search_is_undecided_and_says_where() {
 }
 
 #[test]
-fn a_refusal_that_does_not_say_what_it_saw_still_counts() {
+fn a_refusal_without_an_observed_value_is_checked() {
     let mut history =
         testing::history("register", "c1 n1 10-20 write r=1\nc1 n1 30-40 cas r 1>2 saw 3");
     let mut operations = std::mem::take(&mut history.operations).into_vec();
@@ -271,7 +272,7 @@ fn a_refusal_that_does_not_say_what_it_saw_still_counts() {
 }
 
 #[test]
-fn the_random_histories_survive_their_file() {
+fn random_histories_survive_a_round_trip_through_their_file() {
     let mut stream = Seed(7).stream("files");
     for case in 0..500 {
         let model = if case % 2 == 0 { Model::Set } else { Model::Registers { keys: 2 } };

@@ -1,4 +1,5 @@
-//! Locks: one holder at a time, tokens that grow, and resources that heed them.
+//! Checks locks with a time to live: mutual exclusion, increasing fencing tokens, and resources
+//! that honor the tokens.
 //!
 //! | question | named |
 //! |---|---|
@@ -9,10 +10,9 @@
 //! | does an answer name a holder who never asked, or one who had given the lock back? | `phantom`, `future-read`, `stale-read`, `resurrected` |
 //! | was somebody refused for nothing? | `spurious-mismatch` |
 //!
-//! All of it is decided exactly, within the budget of the search where one is needed. [`tenure`] has the
-//! argument for any two grants, [`succession`] that for all of them, [`fencing`] that for tokens. What the
-//! protected values themselves must be is a matter of registers: [`check_values`] and [`check_lost`]
-//! judge them as such. Called through `workload`.
+//! All of this is decided exactly, within the budget of the search where one is needed. [`tenure`]
+//! compares grants in pairs, [`succession`] orders all of them, and [`fencing`] checks the
+//! resources. [`check_values`] and [`check_lost`] judge the protected values as registers.
 
 mod fencing;
 mod succession;
@@ -22,32 +22,32 @@ pub(super) mod tests;
 
 use std::collections::BTreeMap;
 
-use succession::{Wait, Why};
+use succession::{Blocker, EndReason};
 
 use super::final_state::lost_write;
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings, Rank, with_searched};
+use super::support::findings::{Candidate, Findings, with_anomalies};
 use super::support::time::{LogicalTime, NEVER};
 use super::{linearizable, unjudged};
-use crate::history::{History, Operation, OperationId, Operations};
+use crate::history::{History, Micros, Operation, OperationId, Operations};
 use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Token};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(super) const NAME: &str = "lock";
 
-/// Judges all locks of a history, and the tokens of what they protect. `unknown` where nothing was
-/// granted.
+/// Judges all locks of a history, and the fencing of their resources. The verdict is `unknown` if
+/// no lock was granted.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
     let mut findings = Findings::new();
     let clock = Clock::of(history);
-    let mut locks: BTreeMap<&Key, tenure::Lock> = BTreeMap::new();
+    let mut locks: BTreeMap<&Key, tenure::LockHistory> = BTreeMap::new();
     for operation in &history.operations {
         if matches!(operation.op, Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. }) {
-            locks.entry(operation.op.key()).or_default().take(operation);
+            locks.entry(operation.op.key()).or_default().record(operation);
         }
     }
     let mut counts = BTreeMap::new();
@@ -76,25 +76,24 @@ pub fn check(history: &History) -> Judgement {
             (Verdict::Pass, summary)
         }
     };
-    let judgement = findings.judge(NAME, verdict, summary, |found| tell(history, found));
-    let mut judgement = with_searched(judgement, fenced.searched);
+    let judgement = findings.judge(NAME, verdict, summary, |found| explain(history, found));
+    let mut judgement = with_anomalies(judgement, fenced.searched);
     judgement.counts = counts;
     judgement
 }
 
-/// Judges what the locks protect as registers, whoever held which lock.
+/// Checks that the protected resources are linearizable registers, regardless of the locks.
 pub fn check_values(history: &History) -> Judgement {
     linearizable::check_registers(&as_registers(history))
 }
 
-/// Looks for acknowledged writes to what the locks protect that are gone at the end.
+/// Finds lost writes to the protected resources.
 pub fn check_lost(history: &History) -> Judgement {
     lost_write::check_registers(&as_registers(history))
 }
 
-/// The same operations, under the same ids, with guarded writes and reads as plain ones. A write that
-/// was refused did not happen; what was done to the locks is left out, as a read of unknown outcome says
-/// nothing.
+/// Translates fenced writes and reads to plain ones, and keeps all IDs. A refused write becomes a
+/// failed one. A lock operation becomes a read of unknown outcome, which constrains nothing.
 fn as_registers(history: &History) -> History {
     let plain = |operation: &Operation| {
         let mut operation = operation.clone();
@@ -124,10 +123,10 @@ fn as_registers(history: &History) -> History {
     }
 }
 
-/// Which event was the first at or after a time.
+/// A map from clock times to logical times.
 struct Clock {
-    /// By place. Times of a file that go back are taken for the greatest before them, which makes the
-    /// holder of a lock hold it for shorter and never for longer.
+    /// The events in logical order. A clock time that goes backwards is raised to the greatest
+    /// before it, which can only shorten the time for which a lock counts as held.
     events: Vec<(LogicalTime, u64)>,
 }
 
@@ -149,232 +148,216 @@ impl Clock {
         Clock { events }
     }
 
-    /// The place of the first event at or after a time in microseconds; after everything if there is
-    /// none.
-    fn place(&self, at: u64) -> LogicalTime {
+    /// Returns the logical time of the first event at or after `at` microseconds, or [`NEVER`].
+    fn logical_time(&self, at: u64) -> LogicalTime {
         let index = self.events.partition_point(|event| event.1 < at);
         self.events.get(index).map_or(NEVER, |event| event.0)
     }
 }
 
-/// Why a lock is certainly held from one operation to another.
+/// The evidence that a lock was certainly held from one operation to another.
 #[derive(Clone, Copy, Debug)]
-struct Hold {
+struct CertainHold {
     holder: ClientId,
     token: Token,
-    /// The one by whose end it was held.
+    /// The operation by whose end the lock was held.
     first: OperationId,
-    /// The one at whose beginning it was still held, or with which its time to live began.
+    /// The operation at whose invocation the lock was still held, or which started its time to
+    /// live.
     last: OperationId,
-    /// With its time to live, in milliseconds, if that is why.
+    /// The time to live in milliseconds, if `last` started it.
     ttl_ms: Option<u32>,
-    /// The grant or renewal within whose time it was, if a release is the last one.
+    /// If `last` is a release, the grant or renewal whose time to live was still running.
     renewed: Option<OperationId>,
-    /// Who asked for it.
+    /// The holder's request.
     acquire: Option<OperationId>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Proof {
-    /// Held while another held it.
-    Overlap(Hold, Hold),
-    /// Said to be gone while it was held.
-    Gone(Hold),
+enum LockViolation {
+    /// Two holds overlap.
+    Overlap(CertainHold, CertainHold),
+    /// The lock was reported as not held during a hold.
+    LostEarly(CertainHold),
     /// Two grants with one token.
-    SameToken(Hold, Hold),
-    /// A grant with a greater token was over before this one was asked for.
-    Smaller { earlier: Hold, later: Hold },
-    /// An answer names a holder who did not ask for it, or not by then.
-    Unasked { holder: ClientId, token: Token, asked: Option<OperationId> },
-    /// An answer names a holder who had given it back.
-    GivenBack {
-        holder: ClientId,
-        token: Token,
-        acquire: Option<OperationId>,
-        released: OperationId,
-    },
+    SameToken(CertainHold, CertainHold),
+    /// A greater token had been granted before this one was requested.
+    SmallerToken { earlier: CertainHold, later: CertainHold },
+    /// An answer names a holder that had not requested the lock.
+    NoRequest { holder: ClientId, token: Token, asked: Option<OperationId> },
+    /// An answer names a holder that had released the lock.
+    Released { holder: ClientId, token: Token, acquire: Option<OperationId>, released: OperationId },
     /// A write was accepted although `newer` had shown a greater token; `written` is the write under
     /// that token, if `newer` is a read.
     Accepted { newer: OperationId, written: OperationId },
-    /// A read saw the value of an older token after the newer one was in place.
+    /// A read saw the value of an older token after a newer token had taken effect.
     Overwrote { newer: OperationId, written: OperationId, older: OperationId },
-    /// A write was refused although nobody had sent a greater token.
+    /// A write was refused although no greater token had been sent.
     Refused,
     /// A lock was denied to its own holder.
-    OwnLock,
-    /// Two releases under one token were answered that they gave it back.
-    GivenBackTwice { one: OperationId },
-    /// This holder had the lock under this token before another one can have given it back.
-    Succession { wait: Wait, acquire: Option<OperationId>, holder: ClientId, token: Token },
-    /// Found not held while it was held, whatever its tenure began with.
-    HeldThroughout { wait: Wait },
-    /// More tenures of one holder than it has asked for.
+    DeniedOwnLock,
+    /// Two releases with the same token succeeded.
+    ReleasedTwice { one: OperationId },
+    /// A holder had the lock before the tenure of a smaller token can have ended.
+    Succession { blocker: Blocker, acquire: Option<OperationId>, holder: ClientId, token: Token },
+    /// The lock was reported as not held during a tenure, whichever request started that.
+    HeldThroughout { blocker: Blocker },
+    /// A holder has more tenures than requests.
     TooFewRequests { holder: ClientId, token: Token },
-    /// No way to give requests without an answer to tenures explains all of them.
+    /// No assignment of unanswered requests to tenures explains all answers.
     NoOrder,
 }
 
-fn push(
-    findings: &mut Findings<Proof>,
-    kind: AnomalyKind,
-    culprit: OperationId,
-    (operations, span): (u64, u64),
-    proof: Proof,
-) {
-    findings.push(Candidate { kind, culprit, rank: Rank { operations, span }, proof });
-}
-
-fn tell(history: &History, found: &Candidate<Proof>) -> Anomaly {
+fn explain(history: &History, found: &Candidate<LockViolation>) -> Anomaly {
     let culprit = found.culprit;
-    let whole = |id: OperationId| explanation::operation(history.operation(id));
+    let describe = |id: OperationId| explanation::operation(history.operation(id));
     let after = |id: OperationId| explanation::later(history.operation(id));
-    let (mut operations, text) = match found.proof {
-        Proof::Overlap(one, other) => (
+    let (operations, sentences) = match found.proof {
+        LockViolation::Overlap(one, other) => (
             [one.operations(), other.operations()].concat(),
             vec![
-                format!("{}.", one.tell(history)),
+                format!("{}.", one.explain(history)),
                 format!(
                     "{}: {} and {} held it at the same time.",
-                    other.tell(history),
+                    other.explain(history),
                     one.holder,
                     other.holder
                 ),
             ],
         ),
-        Proof::Gone(hold) => (
+        LockViolation::LostEarly(hold) => (
             hold.operations(),
-            vec![format!("{}.", hold.tell(history)), format!("But {}.", whole(culprit))],
+            vec![format!("{}.", hold.explain(history)), format!("But {}.", describe(culprit))],
         ),
-        Proof::SameToken(one, other) => (
+        LockViolation::SameToken(one, other) => (
             [one.operations(), other.operations()].concat(),
             vec![format!(
                 "{}; {}: {} was given out twice.",
-                whole(one.first),
-                whole(other.first),
+                describe(one.first),
+                describe(other.first),
                 one.token
             )],
         ),
-        Proof::Smaller { earlier, later } => (
+        LockViolation::SmallerToken { earlier, later } => (
             [earlier.operations(), later.operations()].concat(),
             vec![format!(
                 "{}; only then {}, and token {} is smaller than {}.",
-                whole(earlier.first),
+                describe(earlier.first),
                 after(later.first),
                 later.token,
                 earlier.token
             )],
         ),
-        Proof::Unasked { holder, token, asked } => (
+        LockViolation::NoRequest { holder, token, asked } => (
             asked.into_iter().collect(),
             match asked {
-                Some(asked) => vec![format!("{}; only then {}.", whole(culprit), after(asked))],
+                Some(asked) => vec![format!("{}; only then {}.", describe(culprit), after(asked))],
                 None => vec![format!(
                     "{}; but no request of {holder} can have given it token {token}.",
-                    whole(culprit)
+                    describe(culprit)
                 )],
             },
         ),
-        Proof::GivenBack { holder, token, acquire, released } => (
+        LockViolation::Released { holder, token, acquire, released } => (
             [acquire, Some(released)].into_iter().flatten().collect(),
             vec![format!(
                 "{}; only then {}: {holder} had released the lock, and token {token} is never \
                  given out again.",
-                whole(released),
+                describe(released),
                 after(culprit)
             )],
         ),
-        Proof::Accepted { newer, written } => (
+        LockViolation::Accepted { newer, written } => (
             vec![newer, written],
             match newer == written {
-                true => vec![format!("{}; only then {}.", whole(newer), after(culprit))],
+                true => vec![format!("{}; only then {}.", describe(newer), after(culprit))],
                 false => vec![format!(
                     "{}, and {}; only then {}.",
-                    whole(written),
-                    whole(newer),
+                    describe(written),
+                    describe(newer),
                     after(culprit)
                 )],
             },
         ),
-        Proof::Overwrote { newer, written, older } => {
-            (vec![newer, written, older], overwrote(history, [older, written, newer, culprit]))
-        }
-        Proof::Refused => (
+        LockViolation::Overwrote { newer, written, older } => (
+            vec![newer, written, older],
+            explain_overwrite(history, [older, written, newer, culprit]),
+        ),
+        LockViolation::Refused => (
             Vec::new(),
-            vec![format!("{}; but nobody had sent a greater token before.", whole(culprit))],
+            vec![format!("{}; but nobody had sent a greater token before.", describe(culprit))],
         ),
-        Proof::OwnLock => {
-            (Vec::new(), vec![format!("{}: it was denied its own lock.", whole(culprit))])
+        LockViolation::DeniedOwnLock => {
+            (Vec::new(), vec![format!("{}: it was denied its own lock.", describe(culprit))])
         }
-        Proof::GivenBackTwice { one } => (
+        LockViolation::ReleasedTwice { one } => (
             vec![one],
-            vec![format!("{}; {}: the same lock was released twice.", whole(one), whole(culprit))],
+            vec![format!(
+                "{}; {}: the same lock was released twice.",
+                describe(one),
+                describe(culprit)
+            )],
         ),
-        Proof::Succession { wait, acquire, holder, token } => {
-            let (other, smaller, waits) = (wait.holder, wait.token, wait.tell(history));
-            let text = match found.kind {
+        LockViolation::Succession { blocker, acquire, holder, token } => {
+            let (other, smaller, blocked) =
+                (blocker.holder, blocker.token, blocker.explain(history));
+            let sentences = match found.kind {
                 AnomalyKind::TokenOrder => vec![
-                    format!("{}.", whole(culprit)),
+                    format!("{}.", describe(culprit)),
                     format!(
-                        "{waits}; but {smaller} is smaller than {token}, so {other} must have lost \
+                        "{blocked}; but {smaller} is smaller than {token}, so {other} must have lost \
                          the lock under {smaller} before {holder} got {token}."
                     ),
                 ],
                 AnomalyKind::LockLost => vec![
-                    format!("{waits}."),
+                    format!("{blocked}."),
                     format!(
                         "{}: {holder} held it under both tokens at the same time.",
-                        whole(culprit)
+                        describe(culprit)
                     ),
                 ],
                 _ => {
                     vec![
-                        format!("{waits}."),
+                        format!("{blocked}."),
                         format!(
                             "{}: {other} and {holder} held it at the same time.",
-                            whole(culprit)
+                            describe(culprit)
                         ),
                     ]
                 }
             };
-            (acquire.into_iter().chain(wait.operations()).collect(), text)
+            (acquire.into_iter().chain(blocker.operations()).collect(), sentences)
         }
-        Proof::HeldThroughout { wait } => (
-            wait.operations().collect(),
-            vec![format!("{}.", wait.tell(history)), format!("But {}.", whole(culprit))],
+        LockViolation::HeldThroughout { blocker } => (
+            blocker.operations().collect(),
+            vec![format!("{}.", blocker.explain(history)), format!("But {}.", describe(culprit))],
         ),
-        Proof::TooFewRequests { holder, token } => (
-            about(history, culprit, Some(holder)),
+        LockViolation::TooFewRequests { holder, token } => (
+            related_operations(history, culprit, Some(holder)),
             vec![format!(
                 "{}; but each token needs its own request, and every request of {holder} that can \
                  have led to {token} is needed for a smaller token.",
-                whole(culprit)
+                describe(culprit)
             )],
         ),
-        Proof::NoOrder => (
-            about(history, culprit, None),
+        LockViolation::NoOrder => (
+            related_operations(history, culprit, None),
             vec![format!(
                 "{}: no order of the requests allows this answer, whatever happened to the \
                  requests without an answer.",
-                whole(culprit)
+                describe(culprit)
             )],
         ),
     };
-    operations.push(culprit);
-    operations.sort_unstable();
-    operations.dedup();
-    Anomaly {
-        kind: found.kind,
-        key: history.operation(culprit).op.key().clone(),
-        culprit,
-        operations,
-        swaps: Vec::new(),
-        explanation: text,
-    }
+    found.anomaly(history.operation(culprit).op.key(), operations, sentences)
 }
 
-/// How a write under an older token came after one under a newer: `newer` shows that the newer was in
-/// place, and the read saw the value of the older.
-fn overwrote(history: &History, [older, written, newer, read]: [OperationId; 4]) -> Vec<String> {
+/// Explains that the write `older` took effect after `written`: `newer` shows the newer token in
+/// effect, and `read` later saw the value of `older`.
+fn explain_overwrite(
+    history: &History,
+    [older, written, newer, read]: [OperationId; 4],
+) -> Vec<String> {
     let operation = |id: OperationId| history.operation(id);
     let token = |id: OperationId| match &operation(id).op {
         Op::WriteGuarded { token, .. } => format!("token {}", token),
@@ -385,9 +368,9 @@ fn overwrote(history: &History, [older, written, newer, read]: [OperationId; 4])
     if newer != written {
         clauses.push(newer);
     }
-    let told: Vec<String> =
+    let clauses: Vec<String> =
         clauses.iter().map(|id| explanation::operation(operation(*id))).collect();
-    // A refusal shows some greater token, and not whose.
+    // A refusal shows that there was a greater token, but not which.
     let was_refused = operation(newer).reply() == Some(&Reply::StaleToken);
     let greater = if was_refused {
         "a write with a greater token".to_string()
@@ -395,7 +378,7 @@ fn overwrote(history: &History, [older, written, newer, read]: [OperationId; 4])
         format!("the write with {}", token(written))
     };
     vec![
-        format!("{}.", told.join("; ")),
+        format!("{}.", clauses.join("; ")),
         format!(
             "{}: the write with {} came after {greater}, and should have been refused.",
             explanation::operation(operation(read)),
@@ -404,9 +387,13 @@ fn overwrote(history: &History, [older, written, newer, read]: [OperationId; 4])
     ]
 }
 
-/// The operations on the lock of another one that are about a token no greater than its own or may be, of
-/// one holder or of all.
-fn about(history: &History, culprit: OperationId, holder: Option<ClientId>) -> Vec<OperationId> {
+/// Returns the operations on the culprit's lock that may concern its token or a smaller one, for
+/// one holder or for all.
+fn related_operations(
+    history: &History,
+    culprit: OperationId,
+    holder: Option<ClientId>,
+) -> Vec<OperationId> {
     let culprit = history.operation(culprit);
     let named = |operation: &Operation| match (&operation.op, operation.reply()) {
         (Op::Acquire { .. }, Some(Reply::Denied { holder, token })) => {
@@ -422,7 +409,7 @@ fn about(history: &History, culprit: OperationId, holder: Option<ClientId>) -> V
         _ => None,
     };
     let own = named(culprit).and_then(|(_, token)| token);
-    let of_it = history.operations.iter().filter(|operation| {
+    let related = history.operations.iter().filter(|operation| {
         let is_concerned = |(of, token): (ClientId, Option<Token>)| {
             token.is_none_or(|token| Some(token) <= own) && holder.is_none_or(|holder| of == holder)
         };
@@ -430,40 +417,44 @@ fn about(history: &History, culprit: OperationId, holder: Option<ClientId>) -> V
             && !matches!(operation.outcome, Outcome::Fail(_))
             && named(operation).is_some_and(is_concerned)
     });
-    of_it.map(|operation| operation.id).collect()
+    related.map(|operation| operation.id).collect()
 }
 
-impl Wait {
+impl Blocker {
     fn operations(&self) -> impl Iterator<Item = OperationId> {
-        [Some(self.begun), Some(self.first), Some(self.by)].into_iter().chain(self.shown).flatten()
+        [Some(self.begun), Some(self.first), Some(self.by)]
+            .into_iter()
+            .chain(self.evidence)
+            .flatten()
     }
 
-    /// Why the lock cannot have been given to the next one earlier.
-    fn tell(&self, history: &History) -> String {
-        let Wait { holder, token, by, first, begun, .. } = *self;
+    /// Explains why the lock cannot have passed to the next holder earlier.
+    fn explain(&self, history: &History) -> String {
+        let Blocker { holder, token, by, first, begun, .. } = *self;
         let [waits_for, shows] =
             [by, first].map(|id| explanation::operation(history.operation(id)));
         match self.why {
-            Why::Asked if first == by => format!("Only then {waits_for}"),
-            Why::Asked => format!("Only then {waits_for}, and {shows}"),
-            Why::Seen => format!("Only then {waits_for}"),
-            Why::Missed => {
+            EndReason::Requested if first == by => format!("Only then {waits_for}"),
+            EndReason::Requested => format!("Only then {waits_for}, and {shows}"),
+            EndReason::StillHeld => format!("Only then {waits_for}"),
+            EndReason::NotYetHeld => {
                 format!(
                     "Only then {waits_for}: it cannot have held the lock under {token} before, \
                      because {shows}"
                 )
             }
-            Why::GivenBack => format!("{shows}; only then {waits_for}"),
-            Why::TimeToLive(ttl_ms) => {
+            EndReason::Released => format!("{shows}; only then {waits_for}"),
+            EndReason::TimeToLive(ttl_ms) => {
                 let (ttl_ms, acquire) = (Some(ttl_ms), Some(begun));
                 let renewed = None;
-                Hold { holder, token, first, last: by, ttl_ms, renewed, acquire }.tell(history)
+                CertainHold { holder, token, first, last: by, ttl_ms, renewed, acquire }
+                    .explain(history)
             }
         }
     }
 }
 
-impl Hold {
+impl CertainHold {
     fn operations(&self) -> Vec<OperationId> {
         [self.acquire, Some(self.first), self.renewed, Some(self.last)]
             .into_iter()
@@ -471,16 +462,14 @@ impl Hold {
             .collect()
     }
 
-    /// "c1 acquired l0 under token 3 at n1, acknowledged at 1.2 s, and holds it until 1.6 s at least,
-    /// 400 ms from when it asked".
-    fn tell(&self, history: &History) -> String {
+    /// Describes when the hold began, and why it lasted at least until a certain time.
+    fn explain(&self, history: &History) -> String {
         let first = explanation::operation(history.operation(self.first));
         let last = history.operation(self.last);
         let (holder, begin) = (self.holder, explanation::at(last.invoked.at));
         match self.ttl_ms {
             Some(ttl) => {
-                let until =
-                    crate::history::Micros(last.invoked.at.0.saturating_add(u64::from(ttl) * 1000));
+                let until = Micros(last.invoked.at.0.saturating_add(u64::from(ttl) * 1000));
                 let what = match last.op {
                     Op::Renew { .. } => "when it asked to renew it",
                     _ => "when it asked for it",

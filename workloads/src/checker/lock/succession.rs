@@ -1,7 +1,7 @@
-//! The succession: all tenures of a lock together, one after the other.
+//! Checks that all tenures of a lock fit one after the other.
 //!
-//! Tokens grow from grant to grant, so they say in which order the tenures of a lock followed one another,
-//! and all that is left to choose is where each begins and ends:
+//! Tokens increase from grant to grant, so they give the order of the tenures. It only remains to
+//! choose where each begins and ends:
 //!
 //! ```text
 //!  token 3  |--granted--|      |--denied: c1 holds it--|
@@ -12,328 +12,334 @@
 //!                                                F7
 //! ```
 //!
-//! A tenure begins at its request at the earliest, once all before it are over; then come its answers; it is
-//! over when the last of them has begun, and its time to live has passed or it may have been given back. To
-//! begin as early and to end as early as that is never worse, since whatever follows only waits for it. So one
-//! walk in the order of tokens finds an order, or the first tenure that must have begun before those with
-//! smaller tokens can be over.
+//! A tenure begins no earlier than its request and the end of all earlier tenures. It can end once
+//! its last observation has been invoked, and its time to live has passed or it may have been
+//! released. Beginning and ending as early as possible is never worse, because later tenures only
+//! wait for it. So one pass in token order finds a schedule, or the first tenure that must begin
+//! before its predecessors can end.
 //!
-//! *An answer that it is not held* under a token belongs before that tenure or behind its end. Behind, if it
-//! ends late enough; else before, and the tenure begins no earlier than that question. This may put off its
-//! end, so it is asked again until nothing changes; each time the answer has no other place, so the earliest
-//! beginning is found. To others such an answer does no harm: it stands right before the first thing that
-//! waits for longer than it does.
+//! *An answer that the lock is not held* with a token must fall before or after that tenure. It
+//! falls after the tenure if it completes late enough. Otherwise it falls before, and the tenure
+//! begins no earlier than its invocation. That may delay the tenure's end, so the step repeats
+//! until nothing changes. Each delay is forced, so the result is the earliest beginning. Such an
+//! answer constrains no other tenure.
 //!
-//! *A request that was never answered* may be what one tenure began with. A tenure that no answer names
-//! explains nothing and is left out, and so is a renewal of unknown outcome. Of two such requests for the same
-//! time to live the earlier one is never worse. Where the times differ, each way is walked, and the better one
-//! of any two kept; there may be [`WAYS_MAX`] at once, beyond which the lock is undecided.
+//! *An unanswered request* may have started one tenure. A tenure that no answer names explains
+//! nothing and is ignored, and so is a renewal of unknown outcome. Of two unanswered requests with
+//! the same time to live, the earlier one is never worse. If the times differ, the pass follows
+//! every assignment that no other dominates. With more than [`ASSIGNMENTS_MAX`] at once the lock is
+//! undecided.
 //!
-//! But for those ways it takes O(n log n). The tests hold it against every order. Called by
-//! [`super::tenure`], for locks of which no two tenures contradict each other alone: a pair is the better
-//! explanation.
+//! With a single assignment the check takes O(n log n) time.
 
 use rustc_hash::FxHashMap;
 
-use super::{Clock, Proof};
+use super::{Clock, LockViolation};
 use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
-use crate::checker::support::time::LogicalTime;
+use crate::checker::support::time::{Interval, LogicalTime};
 use crate::history::OperationId;
 use crate::operation::{ClientId, Token};
 use crate::verdict::AnomalyKind;
 
-/// So many ways to give requests without an answer to tenures are walked side by side. A run has one: its
-/// clients ask for one time to live, and go on under a new name after a request that was not answered.
-const WAYS_MAX: usize = 1000;
+/// The limit on assignments that are followed at once. The built-in workload needs one: its clients
+/// always request the same time to live, and take a new ID after an unanswered request.
+const ASSIGNMENTS_MAX: usize = 1000;
 
-/// An operation and its places.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Asked {
-    pub(super) begin: LogicalTime,
-    pub(super) end: LogicalTime,
-    pub(super) by: OperationId,
-}
-
-/// A request that a tenure may have begun with.
+/// A request that may have started a tenure.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Request {
-    pub(super) asked: Asked,
-    /// When it was sent, in microseconds.
+    pub(super) time: Interval,
+    /// The send time in microseconds.
     pub(super) at: u64,
     pub(super) ttl_ms: u32,
 }
 
-/// One tenure, and everything that was said about it.
+/// A tenure with all evidence about it.
 #[derive(Clone, Debug)]
-pub(super) struct Turn {
+pub(super) struct TenureSummary {
     pub(super) holder: ClientId,
     pub(super) token: Token,
-    /// The answer by whose end it had begun.
-    pub(super) first: Asked,
-    /// The answer at whose beginning it was not over.
-    pub(super) last: Asked,
-    /// The last grant or renewal that was answered, and when it was sent.
+    /// The operation by whose completion the tenure had begun.
+    pub(super) first: Interval,
+    /// The operation at whose invocation the tenure had not ended.
+    pub(super) last: Interval,
+    /// The send time and the ID of the last acknowledged grant or renewal.
     pub(super) renewed: Option<(u64, OperationId)>,
-    /// The requests that were granted it.
+    /// The requests that were granted this token.
     pub(super) granted: Vec<Request>,
-    /// A release that was answered.
-    pub(super) given_back: Option<Asked>,
-    /// The first release that may have happened.
-    pub(super) may_be_given_back: Option<Asked>,
-    /// Answers that it was not held.
-    pub(super) missed: Vec<Asked>,
-    /// Before this place it is not over, whatever it began with.
+    pub(super) acknowledged_release: Option<Interval>,
+    /// The first release that may have taken effect.
+    pub(super) possible_release: Option<Interval>,
+    /// Answers that the lock was not held with this token.
+    pub(super) not_held: Vec<Interval>,
+    /// The tenure does not end before this time, whichever request started it.
     pub(super) until: LogicalTime,
-    /// A request that it may have begun with.
+    /// A request that may have started the tenure.
     pub(super) acquire: Option<OperationId>,
 }
 
-/// What a tenure waits for that has no place, for the explanation.
+/// A tenure that cannot end early enough, described for an explanation.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wait {
-    /// Who holds the lock before it.
+pub(super) struct Blocker {
     pub(super) holder: ClientId,
     pub(super) token: Token,
-    /// Why that cannot be over, and which operation says so.
-    pub(super) why: Why,
+    /// The reason why the tenure cannot end earlier, and the operation that shows it.
+    pub(super) why: EndReason,
     pub(super) by: OperationId,
-    /// The request that it began with.
+    /// The request that started the tenure.
     pub(super) begun: OperationId,
-    /// The first answer that shows it.
+    /// The first operation that observed the tenure.
     pub(super) first: OperationId,
-    /// What shows that it lasted, where `by` alone does not.
-    pub(super) shown: [Option<OperationId>; 2],
+    /// Further operations that show that the tenure lasted.
+    pub(super) evidence: [Option<OperationId>; 2],
 }
 
-/// What the walk found.
+/// The result of [`walk`].
 pub(super) enum Succession {
     /// An order exists.
     Possible,
-    /// None exists: the first tenure without a place.
-    Impossible(AnomalyKind, OperationId, Proof),
-    /// It was not found out.
+    /// No order exists; the anomaly concerns the first tenure that does not fit.
+    Impossible(AnomalyKind, OperationId, LockViolation),
+    /// There were too many assignments, or the time limit has passed.
     Undecided,
 }
 
-/// The first place at which a tenure can be over, and why.
+/// The earliest time at which a tenure can end, and the reason.
 #[derive(Clone, Copy, Debug)]
-struct Over {
-    place: LogicalTime,
-    turn: usize,
-    /// What it began with.
+struct EarliestEnd {
+    at_least: LogicalTime,
+    tenure: usize,
+    /// The request that started the tenure.
     begun: OperationId,
-    why: Why,
+    why: EndReason,
     by: OperationId,
 }
 
-/// What the end of a tenure waits for.
+/// The reason why a tenure cannot end earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Why {
-    /// Its request was only then sent.
-    Asked,
-    /// Nobody held it under this token until this question began.
-    Missed,
-    /// Somebody who asked only then was answered that it was held.
-    Seen,
-    /// Its time to live, in milliseconds from when this was sent.
+pub(super) enum EndReason {
+    /// Its request was sent only then.
+    Requested,
+    /// An operation invoked then found that the tenure had not begun.
+    NotYetHeld,
+    /// An operation invoked then found the lock still held.
+    StillHeld,
+    /// Its time to live, in milliseconds, had to pass.
     TimeToLive(u32),
-    /// This was the first release that may have happened.
-    GivenBack,
+    /// The first release that may have taken effect was sent only then.
+    Released,
 }
 
-/// Why a tenure has no place.
+/// The reason why a tenure does not fit.
 #[derive(Clone, Copy, Debug)]
-enum Stuck {
-    /// It must have begun before another one can be over.
-    Before(Over),
-    /// It must be held where it was answered that it was not.
-    Held { missed: Asked, over: Over },
-    /// Nobody can have asked for it.
-    Unasked,
+enum Conflict {
+    /// It must have begun before an earlier tenure can end.
+    Before(EarliestEnd),
+    /// It must cover an answer that the lock was not held.
+    Held { not_held: Interval, earliest_end: EarliestEnd },
+    /// No request is left that can have started it.
+    NoRequest,
 }
 
-/// One way to give requests to the tenures so far.
-struct Way {
-    /// The last place at which one of them can be over first.
-    over: Option<Over>,
-    /// Requests without an answer that were used, of those who hold it again later.
+/// An assignment of requests to the tenures so far.
+struct Assignment {
+    /// The earliest time at which all of them can have ended.
+    earliest_end: Option<EarliestEnd>,
+    /// The unanswered requests that are used up, for holders that have later tenures.
     used: Vec<OperationId>,
 }
 
-impl Way {
-    fn place(&self) -> LogicalTime {
-        self.over.map_or(0, |over| over.place)
+impl Assignment {
+    fn at_least(&self) -> LogicalTime {
+        self.earliest_end.map_or(0, |earliest_end| earliest_end.at_least)
     }
 
-    /// Whether it can do all that another one can.
-    fn is_no_worse(&self, other: &Way) -> bool {
-        self.place() <= other.place() && self.used.iter().all(|id| other.used.contains(id))
+    /// Returns whether this assignment allows everything that `other` allows.
+    fn dominates(&self, other: &Assignment) -> bool {
+        self.at_least() <= other.at_least() && self.used.iter().all(|id| other.used.contains(id))
     }
 }
 
-/// Walks along the tenures of one lock, in the order of their tokens, each of which has one holder.
-/// `unanswered` are the requests of each holder whose answers nobody knows, by their beginnings.
+/// Schedules the tenures of one lock, which are sorted by token and have distinct tokens.
+/// `unanswered` has each holder's requests of unknown outcome, in order of invocation.
 pub(super) fn walk(
-    turns: &[Turn],
+    tenures: &[TenureSummary],
     unanswered: &FxHashMap<ClientId, Vec<Request>>,
     clock: &Clock,
 ) -> Succession {
     let last_of: FxHashMap<ClientId, usize> =
-        turns.iter().enumerate().map(|(index, turn)| (turn.holder, index)).collect();
-    let mut ways = vec![Way { over: None, used: Vec::new() }];
-    let mut was_one_way = true;
-    for (index, turn) in turns.iter().enumerate() {
-        let unanswered = unanswered.get(&turn.holder).map_or(&[][..], Vec::as_slice);
-        let mut next: Vec<Way> = Vec::new();
-        let mut stuck = Stuck::Unasked;
-        for way in &ways {
-            let granted = turn.granted.iter().map(|request| (request, false));
-            let others = unused(unanswered, &way.used).map(|request| (request, true));
-            let in_time = |(request, _): &(&Request, bool)| request.asked.begin < turn.first.end;
+        tenures.iter().enumerate().map(|(index, tenure)| (tenure.holder, index)).collect();
+    let mut assignments = vec![Assignment { earliest_end: None, used: Vec::new() }];
+    let mut is_forced = true;
+    for (index, tenure) in tenures.iter().enumerate() {
+        let unanswered = unanswered.get(&tenure.holder).map_or(&[][..], Vec::as_slice);
+        let mut next: Vec<Assignment> = Vec::new();
+        let mut conflict = Conflict::NoRequest;
+        for assignment in &assignments {
+            let granted = tenure.granted.iter().map(|request| (request, false));
+            let others = unused(unanswered, &assignment.used).map(|request| (request, true));
+            let in_time = |(request, _): &(&Request, bool)| request.time.begin < tenure.first.end;
             for (request, is_unanswered) in granted.chain(others).filter(in_time) {
-                match turn.follow(index, way.over, request, clock) {
-                    Ok(over) => {
-                        let mut used = way.used.clone();
-                        used.extend(is_unanswered.then_some(request.asked.by));
-                        keep(&mut next, Way { over: Some(over), used });
+                match tenure.follow(index, assignment.earliest_end, request, clock) {
+                    Ok(earliest_end) => {
+                        let mut used = assignment.used.clone();
+                        used.extend(is_unanswered.then_some(request.time.by));
+                        insert_undominated(
+                            &mut next,
+                            Assignment { earliest_end: Some(earliest_end), used },
+                        );
                     }
-                    Err(why) => stuck = why,
+                    Err(why) => conflict = why,
                 }
             }
         }
         if next.is_empty() {
-            let (kind, culprit, proof) = match was_one_way {
-                true => name(turns, index, stuck),
-                false => (AnomalyKind::NonLinearizable, turn.first.by, Proof::NoOrder),
+            let (kind, culprit, proof) = match is_forced {
+                true => classify(tenures, index, conflict),
+                false => (AnomalyKind::NonLinearizable, tenure.first.by, LockViolation::NoOrder),
             };
             return Succession::Impossible(kind, culprit, proof);
         }
-        if next.len() > WAYS_MAX || next.len() > 1 && is_time_over() {
+        if next.len() > ASSIGNMENTS_MAX || next.len() > 1 && is_time_over() {
             return Succession::Undecided;
         }
-        was_one_way &= next.len() == 1;
-        ways = next;
-        if last_of[&turn.holder] == index {
-            for way in &mut ways {
-                way.used.retain(|id| !unanswered.iter().any(|request| request.asked.by == *id));
+        is_forced &= next.len() == 1;
+        assignments = next;
+        if last_of[&tenure.holder] == index {
+            for assignment in &mut assignments {
+                assignment
+                    .used
+                    .retain(|id| !unanswered.iter().any(|request| request.time.by == *id));
             }
         }
     }
     Succession::Possible
 }
 
-/// The requests without an answer that are left: the first one for each time to live.
+/// Returns the first unused request for each time to live.
 fn unused<'r>(
     unanswered: &'r [Request],
     used: &'r [OperationId],
 ) -> impl Iterator<Item = &'r Request> {
     let mut times: Vec<u32> = Vec::new();
-    unanswered.iter().filter(|request| !used.contains(&request.asked.by)).filter(move |request| {
+    unanswered.iter().filter(|request| !used.contains(&request.time.by)).filter(move |request| {
         let is_first = !times.contains(&request.ttl_ms);
         times.push(request.ttl_ms);
         is_first
     })
 }
 
-/// Takes a way in, unless one that is no worse is there.
-fn keep(ways: &mut Vec<Way>, way: Way) {
-    if !ways.iter().any(|kept| kept.is_no_worse(&way)) {
-        ways.retain(|kept| !way.is_no_worse(kept));
-        ways.push(way);
+/// Adds an assignment unless another dominates it, and removes those that it dominates.
+fn insert_undominated(assignments: &mut Vec<Assignment>, assignment: Assignment) {
+    if !assignments.iter().any(|kept| kept.dominates(&assignment)) {
+        assignments.retain(|kept| !assignment.dominates(kept));
+        assignments.push(assignment);
     }
 }
 
-impl Turn {
-    /// When this tenure and all before it can be over, if it began with this request.
+impl TenureSummary {
+    /// Returns the earliest end of this tenure and its predecessors, if `request` started it.
     fn follow(
         &self,
-        turn: usize,
-        before: Option<Over>,
+        tenure: usize,
+        before: Option<EarliestEnd>,
         request: &Request,
         clock: &Clock,
-    ) -> Result<Over, Stuck> {
+    ) -> Result<EarliestEnd, Conflict> {
         let must_begin = self.first.end;
-        if let Some(before) = before.filter(|before| before.place > must_begin)
+        if let Some(before) = before.filter(|before| before.at_least > must_begin)
             && !is_seeded(Bug::AnySuccession)
         {
-            return Err(Stuck::Before(before));
+            return Err(Conflict::Before(before));
         }
-        let over = |place, why, by| Over { place, turn, begun: request.asked.by, why, by };
-        let asked = over(request.asked.begin, Why::Asked, request.asked.by);
-        let mut begin = later(asked, before);
+        let earliest_end =
+            |at_least, why, by| EarliestEnd { at_least, tenure, begun: request.time.by, why, by };
+        let time = earliest_end(request.time.begin, EndReason::Requested, request.time.by);
+        let mut begin = later(time, before);
         loop {
-            let end = later(self.end(turn, request, clock), Some(begin));
-            let begun = begin.place;
-            let in_between = |missed: &&Asked| missed.begin > begun && missed.end < end.place;
-            let Some(missed) = self.missed.iter().filter(in_between).max_by_key(|it| it.begin)
+            let end = later(self.end(tenure, request, clock), Some(begin));
+            let begun = begin.at_least;
+            let in_between =
+                |not_held: &&Interval| not_held.begin > begun && not_held.end < end.at_least;
+            let Some(not_held) =
+                self.not_held.iter().filter(in_between).max_by_key(|answer| answer.begin)
             else {
                 return Ok(end);
             };
-            if missed.begin > must_begin {
-                return Err(Stuck::Held { missed: *missed, over: end });
+            if not_held.begin > must_begin {
+                return Err(Conflict::Held { not_held: *not_held, earliest_end: end });
             }
-            begin = over(missed.begin, Why::Missed, missed.by);
+            begin = earliest_end(not_held.begin, EndReason::NotYetHeld, not_held.by);
         }
     }
 
-    /// When its own answers and its time to live let it be over.
-    fn end(&self, turn: usize, request: &Request, clock: &Clock) -> Over {
-        let over = |place, why, by| Over { place, turn, begun: request.asked.by, why, by };
-        let seen = over(self.last.begin, Why::Seen, self.last.by);
-        if self.given_back.is_some() {
+    /// Returns the earliest end that the tenure's own observations and time to live allow.
+    fn end(&self, tenure: usize, request: &Request, clock: &Clock) -> EarliestEnd {
+        let earliest_end =
+            |at_least, why, by| EarliestEnd { at_least, tenure, begun: request.time.by, why, by };
+        let seen = earliest_end(self.last.begin, EndReason::StillHeld, self.last.by);
+        if self.acknowledged_release.is_some() {
             return seen;
         }
-        let sent = (request.at, request.asked.by);
+        let sent = (request.at, request.time.by);
         let (at, by) = self.renewed.map_or(sent, |renewed| renewed.max(sent));
         let ttl_ms = request.ttl_ms;
-        let until = clock.place(at.saturating_add(u64::from(ttl_ms) * 1000));
-        let mut end = over(until, Why::TimeToLive(ttl_ms), by);
-        if let Some(release) = self.may_be_given_back.filter(|it| it.begin < until) {
-            end = over(release.begin, Why::GivenBack, release.by);
+        let until = clock.logical_time(at.saturating_add(u64::from(ttl_ms) * 1000));
+        let mut end = earliest_end(until, EndReason::TimeToLive(ttl_ms), by);
+        if let Some(release) = self.possible_release.filter(|release| release.begin < until) {
+            end = earliest_end(release.begin, EndReason::Released, release.by);
         }
-        // Of two reasons what was seen is the better one: it does not depend on the request.
+        // In a tie prefer the observation, which does not depend on the request.
         later(seen, Some(end))
     }
 }
 
-/// The later of two places.
-fn later(one: Over, other: Option<Over>) -> Over {
-    other.filter(|other| other.place > one.place).unwrap_or(one)
+/// Returns the later of two ends, or `one` in a tie.
+fn later(one: EarliestEnd, other: Option<EarliestEnd>) -> EarliestEnd {
+    other.filter(|other| other.at_least > one.at_least).unwrap_or(one)
 }
 
-/// What it is called that a tenure has no place, and what proves it.
-fn name(turns: &[Turn], index: usize, stuck: Stuck) -> (AnomalyKind, OperationId, Proof) {
-    let turn = &turns[index];
-    let (holder, token, first) = (turn.holder, turn.token, turn.first.by);
-    let waits = |over: Over| {
-        let Over { why, by, begun, .. } = over;
-        let before = &turns[over.turn];
+/// Returns the anomaly, the culprit and the proof for a tenure that does not fit.
+fn classify(
+    tenures: &[TenureSummary],
+    index: usize,
+    conflict: Conflict,
+) -> (AnomalyKind, OperationId, LockViolation) {
+    let tenure = &tenures[index];
+    let (holder, token, first) = (tenure.holder, tenure.token, tenure.first.by);
+    let blocked = |earliest_end: EarliestEnd| {
+        let EarliestEnd { why, by, begun, .. } = earliest_end;
+        let before = &tenures[earliest_end.tenure];
         let renewed = before.renewed.map(|(_, by)| by);
-        let shown = match why {
-            Why::Missed => [Some(before.last.by), renewed],
-            Why::GivenBack => [None, renewed],
-            Why::Asked | Why::Seen | Why::TimeToLive(_) => [None, None],
+        let evidence = match why {
+            EndReason::NotYetHeld => [Some(before.last.by), renewed],
+            EndReason::Released => [None, renewed],
+            EndReason::Requested | EndReason::StillHeld | EndReason::TimeToLive(_) => [None, None],
         };
         let (holder, token, first) = (before.holder, before.token, before.first.by);
-        Wait { holder, token, why, by, begun, first, shown }
+        Blocker { holder, token, why, by, begun, first, evidence }
     };
-    match stuck {
-        Stuck::Unasked => (AnomalyKind::Phantom, first, Proof::TooFewRequests { holder, token }),
-        Stuck::Held { missed, over } => {
-            (AnomalyKind::LockLost, missed.by, Proof::HeldThroughout { wait: waits(over) })
+    match conflict {
+        Conflict::NoRequest => {
+            (AnomalyKind::Phantom, first, LockViolation::TooFewRequests { holder, token })
         }
-        Stuck::Before(over) => {
-            let before = &turns[over.turn];
-            // Were it not for their tokens, would the other one fit behind this one?
-            let fits_behind = turn.until <= before.first.end;
+        Conflict::Held { not_held, earliest_end } => (
+            AnomalyKind::LockLost,
+            not_held.by,
+            LockViolation::HeldThroughout { blocker: blocked(earliest_end) },
+        ),
+        Conflict::Before(earliest_end) => {
+            let before = &tenures[earliest_end.tenure];
+            // If the tenures fit in the opposite order, only their tokens are wrong.
+            let fits_behind = tenure.until <= before.first.end;
             let kind = match (fits_behind, before.holder == holder) {
                 (true, _) => AnomalyKind::TokenOrder,
                 (false, true) => AnomalyKind::LockLost,
                 (false, false) => AnomalyKind::TwoHolders,
             };
-            let (wait, acquire) = (waits(over), turn.acquire);
-            (kind, first, Proof::Succession { wait, acquire, holder, token })
+            let (blocker, acquire) = (blocked(earliest_end), tenure.acquire);
+            (kind, first, LockViolation::Succession { blocker, acquire, holder, token })
         }
     }
 }

@@ -1,5 +1,4 @@
-//! Locks against the brute force over many random small histories, and golden texts: one history written
-//! by hand for each anomaly, what is said of it, and whether the brute force agrees.
+//! Compares the lock checker with the brute force, on small random histories.
 
 use std::sync::LazyLock;
 
@@ -16,20 +15,20 @@ use crate::operation::{
 use crate::seed::{Seed, Stream};
 use crate::verdict::{Judgement, Verdict};
 
-/// Enough to meet every anomaly often, in some seconds.
+/// Enough cases to produce every anomaly often, within seconds.
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(20_000));
 
-/// A lock service that is right, and the resource that its lock protects.
+/// A correct lock service and the resource that it protects.
 struct Service {
-    held: Option<Held>,
+    held: Option<Lease>,
     next_token: u64,
     value: Option<Value>,
     greatest: u64,
-    /// Whether mostly the resource is asked, under any token.
+    /// Whether most requests go to the resource, with arbitrary tokens.
     is_resource: bool,
 }
 
-struct Held {
+struct Lease {
     holder: ClientId,
     token: Token,
     ttl: u64,
@@ -37,13 +36,13 @@ struct Held {
 }
 
 impl Service {
-    /// What it answers to something sent at one time that takes effect at a later one.
+    /// Applies a request that was sent at `sent` and takes effect at `now`.
     fn answer(&mut self, random: &mut Stream, op: &Op, (sent, now): (u64, u64)) -> Reply {
         let over = self.held.as_ref().is_some_and(|held| held.until <= now);
         if over && random.random_range(0..3) > 0 {
             self.held = None;
         }
-        // A holder relies on the earlier one, and a service may be as late as it likes.
+        // The service may start the time to live at either moment.
         let from = [sent, now][random.random_range(0..2)];
         match op {
             Op::Acquire { holder, ttl_ms, .. } => {
@@ -51,7 +50,7 @@ impl Service {
                 let next = &mut self.next_token;
                 let held = self.held.get_or_insert_with(|| {
                     *next += 1;
-                    Held { holder: *holder, token: Token(*next), ttl, until: 0 }
+                    Lease { holder: *holder, token: Token(*next), ttl, until: 0 }
                 });
                 if held.holder == *holder {
                     held.until = held.until.max(from + held.ttl);
@@ -67,8 +66,8 @@ impl Service {
                 _ => Reply::WasHeld(false),
             },
             Op::Release { holder, token, .. } => {
-                let is_it = |held: &mut Held| held.holder == *holder && held.token == *token;
-                Reply::WasHeld(self.held.take_if(is_it).is_some())
+                let is_holder = |held: &mut Lease| held.holder == *holder && held.token == *token;
+                Reply::WasHeld(self.held.take_if(is_holder).is_some())
             }
             Op::WriteGuarded { value, token, .. } if token.0 >= self.greatest => {
                 self.greatest = token.0;
@@ -80,8 +79,8 @@ impl Service {
         }
     }
 
-    /// What somebody asks next, who has heard of the last tokens.
-    fn asked(&self, random: &mut Stream, number: u32, holders: &[(ClientId, Token)]) -> Op {
+    /// Generates the next request of a client that knows the tokens granted so far.
+    fn next_request(&self, random: &mut Stream, number: u32, holders: &[(ClientId, Token)]) -> Op {
         let lock = Key::new("l0");
         let resource = Key::new("g0");
         let held = holders.get(random.random_range(0..=holders.len())).copied();
@@ -106,19 +105,20 @@ impl Service {
     }
 }
 
-/// A right history of at most eight operations, of which some are unknown; then perhaps with an answer
-/// altered or an event moved.
+/// Generates a correct history of at most eight operations, some of unknown outcome. Then usually
+/// alters an answer or moves an event.
 fn random(random: &mut Stream) -> History {
     let count = random.random_range(3..=8);
     let mut times: Vec<u64> = (0..3 * count as u64).collect();
-    // Three instants each, from a few neighbors: it begins, takes effect, ends.
+    // Each operation gets three nearby instants: invocation, effect and completion.
     for index in (1..times.len()).rev() {
         let other = random.random_range(index.saturating_sub(6)..=index);
         times.swap(index, other);
     }
-    let mut instants: Vec<[u64; 3]> = times.chunks(3).map(|it| [it[0], it[1], it[2]]).collect();
-    instants.iter_mut().for_each(|it| it.sort_unstable());
-    instants.sort_unstable_by_key(|it| it[1]);
+    let mut instants: Vec<[u64; 3]> =
+        times.chunks(3).map(|triple| [triple[0], triple[1], triple[2]]).collect();
+    instants.iter_mut().for_each(|triple| triple.sort_unstable());
+    instants.sort_unstable_by_key(|triple| triple[1]);
     let mut service = Service {
         held: None,
         next_token: 0,
@@ -130,7 +130,7 @@ fn random(random: &mut Stream) -> History {
     let mut operations: Vec<Operation> = Vec::new();
     for (number, [begin, effect, end]) in instants.into_iter().enumerate() {
         let number = number as u32;
-        let op = service.asked(random, number, &holders);
+        let op = service.next_request(random, number, &holders);
         let unknown = random.random_range(0..7) == 0;
         let mut outcome = Outcome::Info(Reason::new("timeout"));
         if !unknown || random.random_range(0..2) == 0 {
@@ -156,18 +156,18 @@ fn random(random: &mut Stream) -> History {
         });
     }
     if random.random_range(0..12) > 0 {
-        // What cannot be altered as it was drawn is left to another draw.
+        // Try again if the chosen alteration changes nothing.
         (0..4).any(|_| alter(random, &mut operations));
     }
     let operations = Operations::new(operations).unwrap();
     History { header: header("lock"), operations, complete: true }
 }
 
-/// Moves one event or alters one answer. Whether anything has changed.
+/// Moves one event or alters one answer. Returns whether the history changed.
 fn alter(random: &mut Stream, operations: &mut [Operation]) -> bool {
     let index = random.random_range(0..operations.len());
     if random.random_range(0..3) == 0 {
-        // Two ends change places, where both stay behind their beginnings.
+        // Swap two completions, if both stay after their invocations.
         let other = random.random_range(0..operations.len());
         let (one, two) = (operations[index].completed, operations[other].completed);
         let fits = |end: Option<Stamp>, at: usize| {
@@ -189,7 +189,7 @@ fn alter(random: &mut Stream, operations: &mut [Operation]) -> bool {
         Outcome::Ok(Reply::Denied { holder, .. }) if random.random_range(0..4) == 0 => {
             holder.0 = holder.0.wrapping_add(step as u32);
         }
-        // Granted although another holds it, under a token that nobody else has.
+        // Grant a held lock with a fresh token.
         Outcome::Ok(reply @ Reply::Denied { .. }) => *reply = Reply::Granted { token: Token(9) },
         Outcome::Ok(Reply::Granted { token }) => *token = Token(random.random_range(1..4)),
         Outcome::Ok(Reply::WasHeld(held)) => *held = !*held,
@@ -205,7 +205,7 @@ fn alter(random: &mut Stream, operations: &mut [Operation]) -> bool {
 }
 
 #[test]
-fn locks_are_judged_as_every_order_judges_them() {
+fn locks_agree_with_the_brute_force() {
     let mut stream = Seed(20_261_121).stream("locks");
     let mut kinds = std::collections::BTreeMap::new();
     let mut impossible = 0;
@@ -224,8 +224,8 @@ fn locks_are_judged_as_every_order_judges_them() {
     assert!(kinds.len() >= 10, "{kinds:?}");
 }
 
-/// Judges one random history of locks; whether it is impossible. It asks for the verdict of every order and
-/// for counterexamples that prove themselves.
+/// Compares the verdict on one random history with the brute force, which must also confirm a
+/// counterexample. Returns whether the history is illegal.
 pub(in crate::checker) fn lock_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     judged(&random(stream), case)
 }
@@ -233,18 +233,19 @@ pub(in crate::checker) fn lock_case(stream: &mut Stream, case: usize) -> Result<
 fn judged(history: &History, case: usize) -> Result<bool, String> {
     let is_impossible = !is_possible(history, false, case)?;
     let judgements = judge(history);
-    // What is lost is a matter of final reads, which these have none of.
+    // These histories have no final reads, so skip the checkers that need them.
     let judgements = &judgements[..2];
-    let fails = judgements.iter().any(|it| it.verdict == Verdict::Fail);
-    let is_open = |it: &Judgement| {
-        it.verdict == Verdict::Unknown && !it.summary.contains("nothing can be checked")
+    let fails = judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail);
+    let is_open = |judgement: &Judgement| {
+        judgement.verdict == Verdict::Unknown
+            && !judgement.summary.contains("nothing can be checked")
     };
     if fails != is_impossible || judgements.iter().any(is_open) {
         return Err(format!("{judgements:#?}, and {is_impossible}\n{}", file(history)));
     }
     for judgement in judgements {
-        let told = judgement.anomalies.len().min(3);
-        let Some(anomaly) = judgement.anomalies.get(case % told.max(1)) else { continue };
+        let listed = judgement.anomalies.len().min(3);
+        let Some(anomaly) = judgement.anomalies.get(case % listed.max(1)) else { continue };
         if !anomaly.operations.contains(&anomaly.culprit) {
             return Err(format!("{anomaly:#?}\nof\n{}", file(history)));
         }

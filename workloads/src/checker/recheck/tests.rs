@@ -13,7 +13,7 @@ const SUPERSEDED: &str = "
     ";
 
 #[test]
-fn a_minimal_history_leaves_out_what_only_the_story_needs() {
+fn a_minimal_history_omits_operations_that_only_the_explanation_needs() {
     let history = history("register", SUPERSEDED);
     let judgement = &judge(&history)[0];
     let stale = &judgement.anomalies[0];
@@ -22,7 +22,7 @@ fn a_minimal_history_leaves_out_what_only_the_story_needs() {
 }
 
 #[test]
-fn the_brute_force_knows_sums_lists_transactions_and_requests() {
+fn the_brute_force_supports_counters_lists_transactions_and_retries() {
     let possible =
         |lines: &str| brute_force::judge_file(&file(&history("any", lines))).unwrap().possible;
     assert!(possible("c1 n1 1-2 add n=1\n c1 n1 3-4 add n=2\n c1 n1 5-6 read n=2"));
@@ -38,7 +38,7 @@ fn the_brute_force_knows_sums_lists_transactions_and_requests() {
 }
 
 #[test]
-fn the_brute_force_sees_nodes_that_differ_at_the_end() {
+fn the_brute_force_finds_nodes_that_diverge() {
     let ends = |second: &str| {
         let lines = format!(
             "c1 n1 10-20 write x=1
@@ -53,7 +53,7 @@ fn the_brute_force_sees_nodes_that_differ_at_the_end() {
 
 #[test]
 fn the_brute_force_imports_nothing_but_the_operation() {
-    // Its module for levels may import its parent.
+    // The module for levels may import its parent.
     let levels = include_str!("brute_force/levels.rs").lines();
     let levels = levels.filter(|line| !line.starts_with("use super::{") || line.contains("crate"));
     let lines = include_str!("brute_force/mod.rs").lines().chain(levels);

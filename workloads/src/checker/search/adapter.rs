@@ -1,71 +1,74 @@
-//! What the general search says of one key, in the words of a checker: the operations of a queue or a
-//! resource as calls of its model, and the few of them that no order explains. Called by
-//! [`crate::checker::queue::fallback`] and `lock`; registers have names of their own for what it finds
-//! (`linearizable`) and share only [`SearchResult`].
+//! Runs the general search on operations of a history, and turns a counterexample into an anomaly.
 
-use crate::checker::search::{self, Budget, Decision, Overrun};
+use crate::checker::search::{self, Budget, Core, Decision, Overrun};
 use crate::checker::support::explanation;
 use crate::history::{History, Operation, OperationId};
-use crate::model::{CallOf, Model};
+use crate::model::{Call, CallOf, Model};
 use crate::operation::Key;
 use crate::verdict::{Anomaly, AnomalyKind};
 
-/// What the search says of a key.
+/// The result of a search for a linearization.
 #[derive(Debug)]
 pub(crate) enum SearchResult {
-    /// An order exists.
     Linearizable,
-    /// No order exists, and why.
     Violation(Anomaly),
-    /// It was not found out, and why.
-    Undecided(String),
+    /// The search exceeded its budget.
+    Undecided(Overrun),
 }
 
-impl SearchResult {
-    /// The search gave up.
-    pub(crate) fn overrun(overrun: Overrun) -> SearchResult {
-        let Overrun { from, to, why } = overrun;
-        let text = format!("the search gave up between the events {from} and {to}: {why}");
-        SearchResult::Undecided(text)
-    }
+/// Describes where and why the search gave up.
+pub(crate) fn gave_up(Overrun { from, to, why }: &Overrun) -> String {
+    format!("the search gave up between the events {from} and {to}: {why}")
 }
 
-/// Searches for an order of the operations of one key. `call` makes a call of the model of an
-/// operation, and `None` of one that did nothing or says nothing.
+/// Searches for a linearization of `calls`. If there is none, `explain` completes the anomaly, which
+/// has the operations of a minimal counterexample but no explanation yet.
 pub(crate) fn search<M: Model>(
     model: &M,
     history: &History,
-    key: &Key,
-    call: impl Fn(&Operation) -> Option<CallOf<M>>,
+    calls: Vec<(OperationId, CallOf<M>)>,
+    explain: impl FnOnce(Anomaly, &Core, &[CallOf<M>]) -> Anomaly,
 ) -> SearchResult {
-    let of_it = history.operations.iter().filter(|it| !it.op.is_local() && it.op.key() == key);
-    let (ids, calls): (Vec<OperationId>, Vec<CallOf<M>>) =
-        of_it.filter_map(|operation| Some((operation.id, call(operation)?))).unzip();
-    let refusal = match search::decide(model, &calls, Budget::default()) {
+    let (ids, calls): (Vec<OperationId>, Vec<CallOf<M>>) = calls.into_iter().unzip();
+    let core = match search::decide(model, &calls, Budget::default()) {
         Decision::Possible => return SearchResult::Linearizable,
-        Decision::Undecided(overrun) => return SearchResult::overrun(overrun),
-        Decision::Impossible(refusal) => refusal,
+        Decision::Undecided(overrun) => return SearchResult::Undecided(overrun),
+        Decision::Impossible(refusal) => search::core(model, &calls, &refusal),
     };
-    let core = search::core(model, &calls, &refusal);
     let culprit = ids[core.refusal.refused];
     let mut operations: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
     operations.sort_unstable();
-    let states: Vec<&str> = core.refusal.last.iter().map(|last| last.state.as_str()).collect();
-    let states = match core.refusal.states > states.len() {
-        true => format!("one of {} things", core.refusal.states),
-        false => states.join(" or "),
-    };
-    let explanation = format!(
-        "No order explains these operations: {}, but before that {key} can only have held \
-         {states}.",
-        explanation::operation(history.operation(culprit))
-    );
-    SearchResult::Violation(Anomaly {
-        kind: AnomalyKind::NonLinearizable,
-        key: key.clone(),
-        culprit,
-        operations,
-        swaps: Vec::new(),
-        explanation: vec![explanation],
+    let (kind, key) = (AnomalyKind::NonLinearizable, history.operation(culprit).op.key().clone());
+    let (swaps, explanation) = (Vec::new(), Vec::new());
+    let anomaly = Anomaly { kind, key, culprit, operations, swaps, explanation };
+    SearchResult::Violation(explain(anomaly, &core, &calls))
+}
+
+/// Searches the operations of one key. `translate` returns the model's input and output for an
+/// operation, or `None` if the operation had no effect and observed nothing.
+pub(crate) fn search_key<M: Model>(
+    model: &M,
+    history: &History,
+    key: &Key,
+    translate: impl Fn(&Operation) -> Option<(M::Input, Option<M::Output>)>,
+) -> SearchResult {
+    let calls = history.operations.iter().filter_map(|operation| {
+        let is_selected = !operation.op.is_local() && operation.op.key() == key;
+        let (input, output) = is_selected.then(|| translate(operation))??;
+        let (client, began, ended) = (operation.client, operation.invoked.seq, operation.ended());
+        Some((operation.id, Call { client, input, output, began, ended }))
+    });
+    search(model, history, calls.collect(), |anomaly, Core { refusal, .. }, _| {
+        let states: Vec<&str> = refusal.last.iter().map(|last| last.state.as_str()).collect();
+        let states = match refusal.states > states.len() {
+            true => format!("one of {} things", refusal.states),
+            false => states.join(" or "),
+        };
+        let culprit = explanation::operation(history.operation(anomaly.culprit));
+        let sentence = format!(
+            "No order explains these operations: {culprit}, but before that {key} can only have \
+             held {states}."
+        );
+        Anomaly { explanation: vec![sentence], ..anomaly }
     })
 }

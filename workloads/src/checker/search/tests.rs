@@ -1,5 +1,5 @@
-//! The general checker against every order: of registers by the brute force on the file, of other
-//! models by a few lines that try every order of the model's steps.
+//! Compares the general search with the brute force for registers, and with a direct search of all
+//! orders for the other models.
 
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
@@ -24,20 +24,20 @@ use crate::model::{Call, CallOf, Model};
 use crate::operation::{ClientId, Key, Value};
 use crate::seed::Stream;
 
-/// Enough to meet every shortcut often, in some seconds.
+/// Enough cases to exercise every shortcut often, within seconds.
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(40_000));
 
 fn register_calls(history: &History) -> (Vec<OperationId>, Vec<CallOf<Register>>) {
-    let ids: Vec<OperationId> = history.operations.iter().map(|it| it.id).collect();
+    let ids: Vec<OperationId> = history.operations.iter().map(|operation| operation.id).collect();
     register::calls(history, &ids).into_iter().unzip()
 }
 
-/// Judges one random history of registers whose values repeat; gives whether it is impossible.
+/// Judges one random history of registers with repeated values. Returns whether it is illegal.
 pub(in crate::checker) fn repeats_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     searched(random(stream, testing::Model::Repeats { keys: 1 + case % 2 }), case)
 }
 
-/// The same of registers whose values do not repeat, with deletes and silent refusals.
+/// Like [`repeats_case`], but with unique values, deletes and silent refusals.
 pub(in crate::checker) fn residue_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     searched(random(stream, testing::Model::Residue { keys: 1 + case % 2 }), case)
 }
@@ -47,14 +47,14 @@ fn searched(history: History, case: usize) -> Result<bool, String> {
     let is_possible = testing::is_possible(&history, true, case)?;
     let (ids, calls) = register_calls(&history);
     let text = || file(&history);
-    agrees_with_less(&Register, &calls, is_possible, case)
+    agrees_under_small_budget(&Register, &calls, is_possible, case)
         .map_err(|why| format!("{why}\n{}", text()))?;
     let refusal = match decide(&Register, &calls, Budget::default()) {
         Decision::Possible if is_possible => {
             let orders = witness(&Register, &calls, Budget::default());
             let orders =
                 orders.map_err(|decision| format!("no witness: {decision:?}\n{}", text()))?;
-            let named = |order: Vec<usize>| order.into_iter().map(|it| ids[it]).collect();
+            let named = |order: Vec<usize>| order.into_iter().map(|index| ids[index]).collect();
             let orders: Vec<Vec<OperationId>> = orders.into_iter().map(named).collect();
             return match replay(&history, &orders) {
                 Ok(()) => Ok(false),
@@ -65,7 +65,7 @@ fn searched(history: History, case: usize) -> Result<bool, String> {
         other => return Err(format!("{other:?}, and {is_possible}\n{}", text())),
     };
     let core = core(&Register, &calls, &refusal);
-    let kept: Vec<OperationId> = core.calls.iter().map(|it| ids[*it]).collect();
+    let kept: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
     let few = history.operations.iter().filter(|operation| kept.contains(&operation.id));
     let operations = Operations::new(few.cloned().collect()).expect("a part is in order");
     let small = History { operations, ..history.clone() };
@@ -75,8 +75,8 @@ fn searched(history: History, case: usize) -> Result<bool, String> {
     Ok(true)
 }
 
-/// A search that may hold but a few configurations finds out less, and nothing else.
-fn agrees_with_less<M: Model>(
+/// Checks that a tiny budget can make the search undecided, but never wrong.
+fn agrees_under_small_budget<M: Model>(
     model: &M,
     calls: &[CallOf<M>],
     is_possible: bool,
@@ -95,18 +95,18 @@ fn agrees_with_less<M: Model>(
 }
 
 #[test]
-fn what_the_exact_algorithm_leaves_over_is_judged_as_the_brute_force_judges_it() {
+fn deletes_and_silent_refusals_agree_with_the_brute_force() {
     agree("residue", *CASES, residue_case);
 }
 
 #[test]
-fn registers_with_repeated_values_are_judged_as_the_brute_force_judges_them() {
+fn repeated_values_agree_with_the_brute_force() {
     agree("repeats", *CASES, repeats_case);
 }
 
-/// Whether an order of the calls that are not done exists, by trying all.
+/// Returns whether the calls outside the bit set `done` have a legal order. Tries all of them.
 pub(in crate::checker) fn any_order<M: Model, H>(
-    plain: &impl Fn(&H, &M::Input, Option<&M::Output>) -> Option<H>,
+    reference: &impl Fn(&H, &M::Input, Option<&M::Output>) -> Option<H>,
     calls: &[CallOf<M>],
     done: u32,
     at: &H,
@@ -115,12 +115,12 @@ pub(in crate::checker) fn any_order<M: Model, H>(
     let Some(deadline) = left().filter_map(|index| calls[index].ended).min() else { return true };
     left().filter(|index| calls[*index].began <= deadline).any(|index| {
         let output = calls[index].ended.and(calls[index].output.as_ref());
-        let state = plain(at, &calls[index].input, output);
-        state.is_some_and(|state| any_order::<M, H>(plain, calls, done | 1 << index, &state))
+        let state = reference(at, &calls[index].input, output);
+        state.is_some_and(|state| any_order::<M, H>(reference, calls, done | 1 << index, &state))
     })
 }
 
-/// Calls of a thing that is right.
+/// Generates the calls of a correct object.
 pub(in crate::checker) fn random_calls<M: Model>(
     stream: &mut Stream,
     model: &M,
@@ -134,7 +134,7 @@ pub(in crate::checker) fn random_calls<M: Model>(
     for index in 0..count {
         let mut wanted = input(stream);
         let mut answers = Vec::new();
-        // What is not allowed now, such as acquiring a held lock, would not be answered.
+        // A call that is illegal now, such as acquiring a held lock, would block, so draw another.
         for _ in 0..20 {
             answers = outputs(stream, &wanted);
             answers.retain(|output| model.step(&state, &wanted, Some(output)).is_some());
@@ -189,21 +189,22 @@ pub(in crate::checker) fn edit<M: Model>(
     }
 }
 
-/// Judges random calls; gives whether they are impossible. `plain` is the thing written again, without the
-/// model: what it holds after a call, or nothing if it would have answered otherwise.
+/// Judges random calls, and returns whether they are illegal. `reference` is an independent
+/// implementation of the model: it returns the state after a call, or `None` if the output is
+/// wrong.
 fn case<M: Model, H>(
     stream: &mut Stream,
     model: &M,
-    (empty, plain): (H, impl Fn(&H, &M::Input, Option<&M::Output>) -> Option<H>),
+    (empty, reference): (H, impl Fn(&H, &M::Input, Option<&M::Output>) -> Option<H>),
     input: impl Fn(&mut Stream) -> M::Input,
     outputs: impl Fn(&mut Stream, &M::Input) -> Vec<M::Output>,
 ) -> Result<bool, String>
 where
     M::Input: Debug,
 {
-    let any_order = |calls: &[CallOf<M>]| any_order::<M, H>(&plain, calls, 0, &empty);
+    let any_order = |calls: &[CallOf<M>]| any_order::<M, H>(&reference, calls, 0, &empty);
     let mut calls = random_calls(stream, model, &input, &outputs);
-    // Seven of eight are edited until they are impossible, and mostly only just so.
+    // Edit seven of eight histories until they just become illegal.
     if stream.random_range(0..8) > 0 {
         for _ in 0..32 {
             edit::<M>(stream, &mut calls, &outputs);
@@ -213,7 +214,7 @@ where
         }
     }
     let is_possible = any_order(&calls);
-    agrees_with_less(model, &calls, is_possible, calls.len())
+    agrees_under_small_budget(model, &calls, is_possible, calls.len())
         .map_err(|why| format!("{why}: {calls:#?}"))?;
     let refusal = match (decide(model, &calls, Budget::default()), is_possible) {
         (Decision::Possible, true) => {
@@ -221,8 +222,10 @@ where
             let orders = orders.map_err(|decision| format!("{decision:?} {calls:#?}"))?;
             // Each part has an order of its own.
             for (part, order) in super::parts(model, &calls).into_iter().zip(orders) {
-                let alone: Vec<CallOf<M>> = part.iter().map(|it| calls[*it].clone()).collect();
-                let place = |call| part.iter().position(|it| *it == call).unwrap_or(usize::MAX);
+                let alone: Vec<CallOf<M>> =
+                    part.iter().map(|index| calls[*index].clone()).collect();
+                let place =
+                    |call| part.iter().position(|index| *index == call).unwrap_or(usize::MAX);
                 let order: Vec<usize> = order.into_iter().map(place).collect();
                 replay_calls(model, &alone, &order)
                     .map_err(|why| format!("{why} in {order:?} of {alone:#?}"))?;
@@ -241,7 +244,7 @@ where
 }
 
 #[test]
-fn locks_are_judged_as_every_order_judges_them() {
+fn mutexes_agree_with_a_search_of_all_orders() {
     agree("mutex", *CASES / 4, mutex_case);
 }
 
@@ -250,15 +253,15 @@ pub(in crate::checker) fn mutex_case(stream: &mut Stream, _: usize) -> Result<bo
         0 => mutex::Input::Acquire,
         _ => mutex::Input::Release,
     };
-    let plain = |held: &bool, input: &mutex::Input, _: Option<&()>| {
+    let reference = |held: &bool, input: &mutex::Input, _: Option<&()>| {
         let takes = *input == mutex::Input::Acquire;
         (takes != *held).then_some(takes)
     };
-    case(stream, &Mutex::default(), (false, plain), input, |_, _| vec![()])
+    case(stream, &Mutex::default(), (false, reference), input, |_, _| vec![()])
 }
 
 #[test]
-fn appended_strings_are_judged_as_every_order_judges_them() {
+fn appended_strings_agree_with_a_search_of_all_orders() {
     agree("key-value", *CASES / 4, key_value_case);
 }
 
@@ -273,29 +276,31 @@ pub(in crate::checker) fn key_value_case(stream: &mut Stream, _: usize) -> Resul
             _ => key_value::Action::Get,
         },
     };
-    // Every string of up to five letters, of which the right one is chosen.
+    // All strings of up to five letters; the generator picks the correct one.
     static STRINGS: LazyLock<Vec<key_value::Output>> = LazyLock::new(|| {
         let mut strings = vec![String::new()];
         for index in 0..31 {
-            let longer: Vec<String> = ["a", "b"].map(|it| format!("{}{it}", strings[index])).into();
+            let longer: Vec<String> =
+                ["a", "b"].map(|letter| format!("{}{letter}", strings[index])).into();
             strings.extend(longer);
         }
-        strings.iter().map(|it| key_value::Output::Got(Arc::from(it.as_str()))).collect()
+        strings.iter().map(|string| key_value::Output::Got(Arc::from(string.as_str()))).collect()
     });
-    let plain = |held: &String, input: &key_value::Input, output: Option<&key_value::Output>| {
-        let seen = match output {
-            Some(key_value::Output::Got(seen)) => Some(seen),
-            _ => None,
-        };
-        match &input.action {
-            key_value::Action::Put(text) => Some(text.to_string()),
-            key_value::Action::Append(text) => Some(held.clone() + text),
-            key_value::Action::Get => {
-                seen.is_none_or(|seen| **seen == **held).then(|| held.clone())
+    let reference =
+        |held: &String, input: &key_value::Input, output: Option<&key_value::Output>| {
+            let seen = match output {
+                Some(key_value::Output::Got(seen)) => Some(seen),
+                _ => None,
+            };
+            match &input.action {
+                key_value::Action::Put(text) => Some(text.to_string()),
+                key_value::Action::Append(text) => Some(held.clone() + text),
+                key_value::Action::Get => {
+                    seen.is_none_or(|seen| **seen == **held).then(|| held.clone())
+                }
             }
-        }
-    };
-    case(stream, &KeyValue::default(), (String::new(), plain), input, |_, input| {
+        };
+    case(stream, &KeyValue::default(), (String::new(), reference), input, |_, input| {
         match input.action {
             key_value::Action::Get => STRINGS.clone(),
             _ => vec![key_value::Output::Done],
@@ -304,7 +309,7 @@ pub(in crate::checker) fn key_value_case(stream: &mut Stream, _: usize) -> Resul
 }
 
 #[test]
-fn transactions_over_registers_are_judged_as_every_order_judges_them() {
+fn transactions_agree_with_a_search_of_all_orders() {
     agree("multi-register", *CASES / 4, multi_register_case);
 }
 
@@ -325,7 +330,7 @@ pub(in crate::checker) fn multi_register_case(
             })
             .collect::<Vec<_>>()
     };
-    let plain = |held: &[u8; 2], steps: &Vec<Step>, seen: Option<&Vec<Option<Arc<str>>>>| {
+    let reference = |held: &[u8; 2], steps: &Vec<Step>, seen: Option<&Vec<Option<Arc<str>>>>| {
         let mut held = *held;
         let place = |key: &Key| usize::from(key.as_str() == "y");
         for (index, step) in steps.iter().enumerate() {
@@ -339,12 +344,12 @@ pub(in crate::checker) fn multi_register_case(
         }
         Some(held)
     };
-    case(stream, &model, ([b'0'; 2], plain), input, |stream, steps| {
+    case(stream, &model, ([b'0'; 2], reference), input, |stream, steps| {
         let mut all: Vec<Vec<Option<Arc<str>>>> = vec![Vec::new()];
         for step in steps {
             let answers: Vec<Option<Arc<str>>> = match step {
                 Step::Read(_) if stream.random_range(0..5) == 0 => vec![None],
-                Step::Read(_) => ["0", "1", "2"].map(|it| Some(Arc::from(it))).into(),
+                Step::Read(_) => ["0", "1", "2"].map(|value| Some(Arc::from(value))).into(),
                 Step::Write(..) => vec![None],
             };
             all = all
@@ -352,7 +357,7 @@ pub(in crate::checker) fn multi_register_case(
                 .flat_map(|seen| {
                     answers
                         .iter()
-                        .map(move |it| [seen.as_slice(), std::slice::from_ref(it)].concat())
+                        .map(move |answer| [seen.as_slice(), std::slice::from_ref(answer)].concat())
                 })
                 .collect();
         }
@@ -361,7 +366,7 @@ pub(in crate::checker) fn multi_register_case(
 }
 
 #[test]
-fn sums_are_judged_as_every_order_judges_them() {
+fn counters_agree_with_a_search_of_all_orders() {
     agree("sums", *CASES / 4, sums_case);
 }
 
@@ -373,18 +378,18 @@ pub(in crate::checker) fn sums_case(stream: &mut Stream, _: usize) -> Result<boo
             _ => counter::Action::Add(stream.random_range(-1..=2)),
         },
     };
-    let plain = |sum: &i64, input: &counter::Input, output: Option<&counter::Output>| {
+    let reference = |sum: &i64, input: &counter::Input, output: Option<&counter::Output>| {
         let counter::Action::Add(by) = input.action else {
-            let is_right = output.is_none_or(|output| *output == counter::Output::Sum(*sum));
-            return is_right.then_some(*sum);
+            let is_correct = output.is_none_or(|output| *output == counter::Output::Sum(*sum));
+            return is_correct.then_some(*sum);
         };
         Some(sum + by)
     };
-    case(stream, &Counter::default(), (0, plain), input, |stream, input| match input.action {
+    case(stream, &Counter::default(), (0, reference), input, |stream, input| match input.action {
         counter::Action::Add(_) => vec![counter::Output::Done],
         counter::Action::Read => {
             let mut sums: Vec<counter::Output> = (-7..=14).map(counter::Output::Sum).collect();
-            // Mostly a sum nearby, which is the nearer miss.
+            // Prefer nearby sums, which are harder to tell from the correct one.
             if stream.random_range(0..2) == 0 {
                 sums.retain(|sum| matches!(sum, counter::Output::Sum(-1..=4)));
             }
@@ -394,7 +399,7 @@ pub(in crate::checker) fn sums_case(stream: &mut Stream, _: usize) -> Result<boo
 }
 
 #[test]
-fn queues_with_repeated_elements_are_judged_as_every_order_judges_them() {
+fn queues_with_repeated_elements_agree_with_a_search_of_all_orders() {
     agree("fifo-queue", *CASES / 4, fifo_case);
     agree("unordered-queue", *CASES / 4, unordered_case);
 }
@@ -416,7 +421,7 @@ fn queue_case(stream: &mut Stream, order: Order) -> Result<bool, String> {
         _ => queue::Input::Dequeue(Some(element(stream))),
     };
     // A string of one letter for each element.
-    let plain = |held: &String, input: &queue::Input, output: Option<&queue::Output>| {
+    let reference = |held: &String, input: &queue::Input, output: Option<&queue::Output>| {
         let mut held = held.clone();
         match (input, output) {
             (queue::Input::Enqueue(element), _) => held.push_str(element.as_str()),
@@ -445,7 +450,7 @@ fn queue_case(stream: &mut Stream, order: Order) -> Result<bool, String> {
             (_, None) if order == Order::FirstIn && !held.is_empty() => {
                 held.remove(0);
             }
-            // Of a queue that is never found empty the readers leave this out, see the model.
+            // Importers omit this call for a queue that is never found empty; see the model.
             (queue::Input::Dequeue(Some(element)), None) => {
                 if let Some(at) = held.find(element.as_str()) {
                     held.remove(at);
@@ -465,7 +470,7 @@ fn queue_case(stream: &mut Stream, order: Order) -> Result<bool, String> {
         }
         queue::Input::Dequeue(None) => {
             let mut all: Vec<queue::Output> =
-                ["a", "b", "c"].map(|it| queue::Output::Took(Some(testing::key(it)))).into();
+                ["a", "b", "c"].map(|name| queue::Output::Took(Some(testing::key(name)))).into();
             all.insert(0, queue::Output::Took(None));
             all
         }
@@ -485,15 +490,16 @@ fn queue_case(stream: &mut Stream, order: Order) -> Result<bool, String> {
                 &["b", "b"],
                 &["c", "a"],
             ];
-            let keys = |it: &[&'static str]| it.iter().map(|it| testing::key(it)).collect();
-            held.map(|it| queue::Output::Held(keys(it))).into()
+            let keys =
+                |names: &[&'static str]| names.iter().map(|name| testing::key(name)).collect();
+            held.map(|names| queue::Output::Held(keys(names))).into()
         }
     };
-    case(stream, &Queue { order }, (String::new(), plain), input, outputs)
+    case(stream, &Queue { order }, (String::new(), reference), input, outputs)
 }
 
 #[test]
-fn sets_of_which_elements_come_and_go_are_judged_as_every_order_judges_them() {
+fn sets_with_removals_agree_with_a_search_of_all_orders() {
     agree("set-with-remove", *CASES / 4, removes_case);
 }
 
@@ -510,27 +516,28 @@ pub(in crate::checker) fn removes_case(stream: &mut Stream, _: usize) -> Result<
     };
     // A bit for each element.
     let bits = |values: &[Value]| values.iter().fold(0, |bits, value| bits | 1 << value.0);
-    let plain = |held: &u8, input: &set::Input, output: Option<&set::Output>| match input.action {
+    let reference = |held: &u8, input: &set::Input, output: Option<&set::Output>| match input.action
+    {
         set::Action::Add(value) => Some(held | 1 << value.0),
         set::Action::Remove(value) => Some(held & !(1 << value.0)),
         set::Action::Contains(value) => {
             let is = held & 1 << value.0 != 0;
-            let is_right = output.is_none_or(|output| *output == set::Output::Contained(is));
-            is_right.then_some(*held)
+            let is_correct = output.is_none_or(|output| *output == set::Output::Contained(is));
+            is_correct.then_some(*held)
         }
         set::Action::Read => match output {
             Some(set::Output::Held(seen)) => {
-                let is_right = bits(seen) == *held && seen.len() == held.count_ones() as usize;
-                is_right.then_some(*held)
+                let is_correct = bits(seen) == *held && seen.len() == held.count_ones() as usize;
+                is_correct.then_some(*held)
             }
             _ => Some(*held),
         },
     };
-    case(stream, &Set, (0, plain), input, |_, input| match input.action {
+    case(stream, &Set, (0, reference), input, |_, input| match input.action {
         set::Action::Add(_) | set::Action::Remove(_) => vec![set::Output::Done],
         set::Action::Contains(_) => [false, true].map(set::Output::Contained).into(),
         set::Action::Read => {
-            let held = |bits: u8| (0..3).filter(|it| bits & 1 << it != 0).map(Value).collect();
+            let held = |bits: u8| (0..3).filter(|bit| bits & 1 << bit != 0).map(Value).collect();
             let mut all: Vec<set::Output> =
                 (0..8).map(|bits| set::Output::Held(held(bits))).collect();
             all.insert(0, set::Output::Held(vec![Value(1), Value(1)]));
@@ -556,7 +563,7 @@ fn call(client: u32, action: register::Action, began: u64, ended: Option<u64>) -
 }
 
 #[test]
-fn a_thousand_writes_without_answer_of_four_values_cost_next_to_nothing() {
+fn a_thousand_unanswered_writes_of_four_values_need_a_small_budget() {
     let mut calls: Vec<CallOf<Register>> =
         (0..1000).map(|i| write(i, i64::from(i % 4), u64::from(i), None)).collect();
     for i in 0..1000_u32 {
@@ -570,7 +577,7 @@ fn a_thousand_writes_without_answer_of_four_values_cost_next_to_nothing() {
 }
 
 #[test]
-fn beyond_the_budget_nothing_is_decided_and_the_window_is_named() {
+fn a_search_over_budget_reports_its_window() {
     let mut calls = vec![write(0, 1, 0, Some(1)), read(0, 1, 2, 3)];
     // Each value twice, and read at the end, so that any of them may still be needed.
     for i in 0..40 {
@@ -589,7 +596,7 @@ fn beyond_the_budget_nothing_is_decided_and_the_window_is_named() {
 }
 
 #[test]
-fn the_refusal_names_the_call_the_states_and_who_is_refused_in_them() {
+fn a_violation_reports_the_call_and_the_states_that_refuse_it() {
     let calls =
         [write(0, 0, 0, Some(1)), read(1, 3, 2, 10), write(2, 4, 3, Some(11)), read(3, 4, 12, 13)];
     let Decision::Impossible(refusal) = decide(&Register, &calls, Budget::default()) else {
@@ -598,7 +605,7 @@ fn the_refusal_names_the_call_the_states_and_who_is_refused_in_them() {
     assert_eq!(refusal.refused, 1);
     assert_eq!(refusal.since, Some((1, "0".to_string())));
     let last: Vec<(&str, &[usize])> =
-        refusal.last.iter().map(|it| (it.state.as_str(), it.refuses.as_slice())).collect();
+        refusal.last.iter().map(|last| (last.state.as_str(), last.refuses.as_slice())).collect();
     assert_eq!(last, [("0", &[1][..]), ("4", &[1][..])]);
     let core = core(&Register, &calls, &refusal);
     assert_eq!(core.calls, [1], "nobody wrote what was read, whatever else happened");

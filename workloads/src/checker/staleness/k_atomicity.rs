@@ -1,7 +1,7 @@
-//! How stale reads were: in writes, and in milliseconds.
+//! k-atomicity: measures how many writes, and how much time, each read lags behind.
 //!
-//! A read that returned `v` missed a write `w` if `v` was in place before `w` was sent, and `w` before
-//! the read began, whatever the order of the rest:
+//! A read that returned `v` certainly missed a write `w` if `v` was visible before `w` was sent,
+//! and `w` was visible before the read began:
 //!
 //! ```text
 //! v  |--write--|
@@ -9,20 +9,19 @@
 //! r                           |--read v--|       missed one write, since the end of w
 //! ```
 //!
-//! Something is in place when its write was acknowledged or a read of it ended. A store is k-atomic
-//! if each read returns one of the last k writes of some order (A. Aiyer, L. Alvisi and R. Bazzi, "On
-//! the availability of non-strict quorum systems", 2005). A read that missed k writes proves that it
-//! is not. The reverse is not said: which of concurrent writes came first may matter, and no fast
-//! algorithm is known for k above two. So a history passes only if it is linearizable, or if one particular
-//! order works: each write as late and each read as early as possible. Otherwise it is undecided.
+//! A version is visible once its write is acknowledged or a read of it has ended. A store is
+//! k-atomic if, in some order, each read returns one of the last k writes (A. Aiyer, L. Alvisi and
+//! R. Bazzi, "On the availability of non-strict quorum systems", 2005). A read that missed k writes
+//! proves a violation. The converse does not hold, because the order of concurrent writes may
+//! matter, and no fast algorithm is known for k above two. So a history passes only if it is
+//! linearizable, or if one particular order works: each write as late and each read as early as
+//! possible. Otherwise it is undecided.
 //!
-//! Registers whose values are written once; compare-and-sets that swapped are writes, and refused
-//! ones that say what they saw are reads. O(n log n). Called by `promise`.
-
-use std::collections::BTreeMap;
+//! Written values must be unique. A successful compare-and-set counts as a write, and a refused one
+//! that reports the value as a read. The check takes O(n log n) time.
 
 use crate::checker::support::explanation;
-use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::support::findings::{Candidate, Findings};
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::support::versions::{
     ABSENT, InvalidObservation, VersionId, Versions, beyond_registers, by_key,
@@ -33,10 +32,10 @@ use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(crate) const NAME: &str = "k-atomicity";
 
-/// Missed writes that a counterexample names; it has six operations at most.
-const NAMED_MAX: usize = 3;
+/// The number of missed writes that a counterexample names, to keep it within six operations.
+const SHOWN_MAX: usize = 3;
 
-/// Looks for reads that missed so many writes or more.
+/// Fails if a read missed `versions_allowed` writes or more.
 pub(crate) fn check(history: &History, versions_allowed: u32) -> Judgement {
     if let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
@@ -52,29 +51,22 @@ pub(crate) fn check(history: &History, versions_allowed: u32) -> Judgement {
         }
     }
     let mut findings = Findings::new();
-    let mut measured = Measured::default();
+    let mut statistics = LagStatistics::default();
     for (key, versions) in keys.iter().enumerate() {
-        odd(versions, key, &mut findings);
-        for read in reads(versions) {
-            measured.reads += 1;
-            measured.stale += u64::from(read.missed > 0);
-            measured.writes = measured.writes.max(read.missed);
-            measured.longest = measured.longest.max(read.since);
+        report_invalid_reads(versions, key, &mut findings);
+        for read in read_lags(versions) {
+            statistics.reads += 1;
+            statistics.stale += u64::from(read.missed > 0);
+            statistics.writes = statistics.writes.max(read.missed);
+            statistics.longest = statistics.longest.max(read.since);
             if read.missed >= u64::from(versions_allowed) {
-                let rank = Rank { operations: 3, span: read.missed };
-                let proof = (key, Some(read));
-                findings.push(Candidate {
-                    kind: AnomalyKind::StaleRead,
-                    culprit: read.id,
-                    rank,
-                    proof,
-                });
+                findings.add(AnomalyKind::StaleRead, read.id, (3, read.missed), (key, Some(read)));
             }
         }
     }
     let (verdict, summary) = match undecided {
         Some(why) => (Verdict::Unknown, why),
-        None if measured.reads == 0 => {
+        None if statistics.reads == 0 => {
             (Verdict::Unknown, "nothing was read, so nothing can be checked".to_string())
         }
         None if keys.iter().all(|versions| is_within(versions, versions_allowed))
@@ -88,40 +80,36 @@ pub(crate) fn check(history: &History, versions_allowed: u32) -> Judgement {
             format!(
                 "no read is proven to have missed more than {} writes, but no order of the concurrent \
                  writes was found in which each read returns one of the last {versions_allowed}",
-                measured.writes
+                statistics.writes
             ),
         ),
     };
-    let mut judgement = findings
-        .judge(NAME, verdict, summary, |candidate| tell(&keys[candidate.proof.0], candidate));
-    judgement.counts = BTreeMap::from(
-        [
-            ("reads", measured.reads),
-            ("stale-reads", measured.stale),
-            ("writes-behind-max", measured.writes),
-            ("ms-behind-max", measured.longest.0 / 1000),
-        ]
-        .map(|(name, count)| (name.to_string(), count)),
-    );
-    judgement
+    findings
+        .judge(NAME, verdict, summary, |candidate| explain(&keys[candidate.proof.0], candidate))
+        .with_counts(&[
+            ("reads", statistics.reads),
+            ("stale-reads", statistics.stale),
+            ("writes-behind-max", statistics.writes),
+            ("ms-behind-max", statistics.longest.0 / 1000),
+        ])
 }
 
-/// Whether every read returns one of the last `k` writes if each write takes effect when it is certainly in
-/// place, and each read when it begins or right after its write.
+/// Returns whether every read returns one of the last `k` writes, if each write takes effect when
+/// it becomes visible, and each read when it begins or right after its write.
 fn is_within(versions: &Versions<'_>, k: u32) -> bool {
-    let mut places: Vec<LogicalTime> =
-        (0..versions.versions.len()).map(|version| in_place(versions, version)).collect();
-    places.sort_unstable();
-    let before = |place: LogicalTime| places.partition_point(|other| *other < place);
-    reads(versions).iter().all(|read| {
-        let written = in_place(versions, read.version);
+    let mut times: Vec<LogicalTime> =
+        (0..versions.versions.len()).map(|version| visible_by(versions, version)).collect();
+    times.sort_unstable();
+    let before = |time: LogicalTime| times.partition_point(|other| *other < time);
+    read_lags(versions).iter().all(|read| {
+        let written = visible_by(versions, read.version);
         let is_sent = read.version == ABSENT || versions.versions[read.version].begin < written;
         is_sent && before(begin(versions.operation(read.id))) <= before(written) + k as usize
     })
 }
 
-/// How old what each read returned was: since when there was a newer value that it missed. Empty for
-/// histories that are not of registers whose values differ.
+/// Returns the staleness of each read: the time since the first write that it missed became
+/// visible. Covers only registers with unique values.
 pub fn ages(history: &History) -> Vec<(OperationId, Micros)> {
     if beyond_registers(history).is_some() {
         return Vec::new();
@@ -129,102 +117,111 @@ pub fn ages(history: &History) -> Vec<(OperationId, Micros)> {
     let keys = by_key(history).into_iter();
     let versions =
         keys.filter_map(|(key, operations)| Versions::of(history, key, &operations).ok());
-    versions.flat_map(|versions| reads(&versions)).map(|read| (read.id, read.since)).collect()
+    versions.flat_map(|versions| read_lags(&versions)).map(|read| (read.id, read.since)).collect()
 }
 
 #[derive(Default)]
-struct Measured {
+struct LagStatistics {
     reads: u64,
     stale: u64,
     writes: u64,
     longest: Micros,
 }
 
-/// A read and what it missed.
+/// A read and how far it lags behind.
 #[derive(Clone, Copy, Debug)]
-struct Read {
+struct ReadLag {
     id: OperationId,
     version: VersionId,
     missed: u64,
-    /// How long before it began the first write that it missed was in place.
+    /// The time from when the first missed write became visible to the read's invocation.
     since: Micros,
 }
 
-/// The key, and the read that missed too much; without one, what is wrong needs no more words.
-type Proof = (usize, Option<Read>);
+/// The index of the key, and the lag of a stale read; `None` if the value itself is invalid.
+type KeyedLag = (usize, Option<ReadLag>);
 
-/// When a version was certainly in place.
-fn in_place(versions: &Versions<'_>, version: VersionId) -> LogicalTime {
+/// Returns the time by which a version was certainly visible.
+fn visible_by(versions: &Versions<'_>, version: VersionId) -> LogicalTime {
     match version {
         ABSENT => 0,
         _ => versions.versions[version].end.min(versions.versions[version].first_read_end.0),
     }
 }
 
-/// The time of that.
-fn in_place_at(versions: &Versions<'_>, version: VersionId) -> Micros {
-    let it = &versions.versions[version];
-    let by = if it.end <= it.first_read_end.0 { it.writer } else { it.first_read_end.1 };
+/// Returns the clock time of [`visible_by`].
+fn visible_by_clock(versions: &Versions<'_>, version: VersionId) -> Micros {
+    let visible = &versions.versions[version];
+    let by = if visible.end <= visible.first_read_end.0 {
+        visible.writer
+    } else {
+        visible.first_read_end.1
+    };
     let stamp = by.and_then(|id| versions.operation(id).completed);
     stamp.map_or(Micros(0), |stamp| stamp.at)
 }
 
-/// The value that an operation looked at.
-fn saw(reply: Option<&Reply>) -> Option<Option<Value>> {
+/// Returns the value that a read or a refused compare-and-set observed.
+fn observed_value(reply: Option<&Reply>) -> Option<Option<Value>> {
     match reply {
         Some(Reply::Read(seen) | Reply::Compared { swapped: false, observed: seen }) => Some(*seen),
         _ => None,
     }
 }
 
-/// Every read of a value that was written, with what it missed.
-fn reads(versions: &Versions<'_>) -> Vec<Read> {
-    // Versions that are in place at some time, by the beginning of their writes.
-    let mut written: Vec<VersionId> =
-        (1..versions.versions.len()).filter(|it| in_place(versions, *it) != NEVER).collect();
-    written.sort_unstable_by_key(|it| versions.versions[*it].begin);
-    let begins: Vec<LogicalTime> = written.iter().map(|it| versions.versions[*it].begin).collect();
-    // Of the versions from each on, the one that was in place first.
+/// Returns the lag of every read of a written value.
+fn read_lags(versions: &Versions<'_>) -> Vec<ReadLag> {
+    // The versions that ever become visible, by the invocation of their writes.
+    let mut written: Vec<VersionId> = (1..versions.versions.len())
+        .filter(|version| visible_by(versions, *version) != NEVER)
+        .collect();
+    written.sort_unstable_by_key(|version| versions.versions[*version].begin);
+    let begins: Vec<LogicalTime> =
+        written.iter().map(|version| versions.versions[*version].begin).collect();
+    // For each suffix, the version that became visible first.
     let mut earliest: Vec<VersionId> = written.clone();
     for index in (0..earliest.len().saturating_sub(1)).rev() {
-        if in_place(versions, earliest[index + 1]) < in_place(versions, earliest[index]) {
+        if visible_by(versions, earliest[index + 1]) < visible_by(versions, earliest[index]) {
             earliest[index] = earliest[index + 1];
         }
     }
-    let mut by_place: Vec<(LogicalTime, usize)> =
-        written.iter().enumerate().map(|(index, it)| (in_place(versions, *it), index)).collect();
-    by_place.sort_unstable();
-    let mut reads: Vec<Read> = Vec::new();
+    let mut by_time: Vec<(LogicalTime, usize)> = written
+        .iter()
+        .enumerate()
+        .map(|(index, version)| (visible_by(versions, *version), index))
+        .collect();
+    by_time.sort_unstable();
+    let mut reads: Vec<ReadLag> = Vec::new();
     for id in &versions.operations {
-        let Some(seen) = saw(versions.operation(*id).reply()) else { continue };
+        let Some(seen) = observed_value(versions.operation(*id).reply()) else { continue };
         let Some(version) = versions.version_of(seen) else { continue };
-        reads.push(Read { id: *id, version, missed: 0, since: Micros(0) });
+        reads.push(ReadLag { id: *id, version, missed: 0, since: Micros(0) });
     }
     reads.sort_by_key(|read| begin(versions.operation(read.id)));
-    let mut counted = Counted(vec![0; written.len() + 1]);
-    let mut next = by_place.iter().peekable();
+    let mut visible = FenwickTree(vec![0; written.len() + 1]);
+    let mut next = by_time.iter().peekable();
     for read in &mut reads {
         let operation = versions.operation(read.id);
         let began = begin(operation);
-        while let Some((_, index)) = next.next_if(|(place, _)| *place < began) {
-            counted.add(*index);
+        while let Some((_, index)) = next.next_if(|(time, _)| *time < began) {
+            visible.add(*index);
         }
-        let since = in_place(versions, read.version);
+        let since = visible_by(versions, read.version);
         let later = begins.partition_point(|begin| *begin <= since);
-        read.missed = counted.from(later);
+        read.missed = visible.count_from(later);
         if read.missed > 0 {
-            let first = in_place_at(versions, earliest[later]);
+            let first = visible_by_clock(versions, earliest[later]);
             read.since = Micros(operation.invoked.at.0.saturating_sub(first.0));
         }
     }
     reads
 }
 
-/// Counts by index, with sums of all from an index on (P. Fenwick, "A new data structure for
-/// cumulative frequency tables", 1994).
-struct Counted(Vec<u64>);
+/// A counter per index, with suffix sums (P. Fenwick, "A new data structure for cumulative
+/// frequency tables", 1994).
+struct FenwickTree(Vec<u64>);
 
-impl Counted {
+impl FenwickTree {
     fn add(&mut self, index: usize) {
         let mut at = self.0.len() - 1 - index;
         while at < self.0.len() {
@@ -233,7 +230,7 @@ impl Counted {
         }
     }
 
-    fn from(&self, index: usize) -> u64 {
+    fn count_from(&self, index: usize) -> u64 {
         let mut at = self.0.len() - 1 - index;
         let mut sum = 0;
         while at > 0 {
@@ -244,47 +241,44 @@ impl Counted {
     }
 }
 
-/// Reads of what nobody wrote, or not yet: no number of writes explains them.
-fn odd(versions: &Versions<'_>, key: usize, findings: &mut Findings<Proof>) {
-    let mut push = |kind, culprit| {
-        let rank = Rank { operations: 1, span: 0 };
-        findings.push(Candidate { kind, culprit, rank, proof: (key, None) });
-    };
-    for oddity in &versions.invalid_observations {
-        match *oddity {
+/// Reports reads of values that were never written, or not yet. No k allows them.
+fn report_invalid_reads(versions: &Versions<'_>, key: usize, findings: &mut Findings<KeyedLag>) {
+    let mut push = |kind, culprit| findings.add(kind, culprit, (1, 0), (key, None));
+    for invalid in &versions.invalid_observations {
+        match *invalid {
             InvalidObservation::Unwritten { seen_by, failed: None } => {
                 push(AnomalyKind::Phantom, seen_by)
             }
             InvalidObservation::Unwritten { seen_by, failed: Some(_) } => {
                 push(AnomalyKind::AbortedRead, seen_by);
             }
-            // Whatever else swaps and refusals say of themselves is no matter of old reads.
+            // Inconsistent replies to compare-and-sets are not a question of staleness.
             _ => {}
         }
     }
     for id in &versions.operations {
         let operation = versions.operation(*id);
-        let seen = saw(operation.reply()).and_then(|seen| versions.version_of(seen));
+        let seen = observed_value(operation.reply()).and_then(|seen| versions.version_of(seen));
         if seen.is_some_and(|seen| end(operation) < versions.versions[seen].begin) {
             push(AnomalyKind::FutureRead, *id);
         }
     }
 }
 
-fn tell(versions: &Versions<'_>, candidate: &Candidate<Proof>) -> Anomaly {
+fn explain(versions: &Versions<'_>, candidate: &Candidate<KeyedLag>) -> Anomaly {
     let culprit = versions.operation(candidate.culprit);
-    let (mut operations, explanation) = match candidate.proof.1 {
+    let (operations, explanation) = match candidate.proof.1 {
         None => {
-            let seen = saw(culprit.reply()).and_then(|seen| versions.version_of(seen));
+            let seen = observed_value(culprit.reply()).and_then(|seen| versions.version_of(seen));
             let writer = seen.and_then(|seen| versions.versions[seen].writer);
-            let failed = versions.invalid_observations.iter().find_map(|oddity| match *oddity {
+            let failed = versions.invalid_observations.iter().find_map(|invalid| match *invalid {
                 InvalidObservation::Unwritten { seen_by, failed } if seen_by == culprit.id => {
                     failed
                 }
                 _ => None,
             });
             let saw = explanation::saw(culprit);
-            let text = match (writer, failed) {
+            let sentence = match (writer, failed) {
                 (Some(by), _) => {
                     format!("{saw}; only then {}.", explanation::later(versions.operation(by)))
                 }
@@ -296,31 +290,23 @@ fn tell(versions: &Versions<'_>, candidate: &Candidate<Proof>) -> Anomaly {
                 }
                 (None, None) => format!("{saw}, which nobody sent."),
             };
-            ([writer, failed].into_iter().flatten().chain([culprit.id]).collect(), vec![text])
+            ([writer, failed].into_iter().flatten().chain([culprit.id]).collect(), vec![sentence])
         }
-        Some(read) => told_stale(versions, read),
+        Some(read) => explain_stale(versions, read),
     };
-    operations.sort_unstable();
-    operations.dedup();
-    Anomaly {
-        kind: candidate.kind,
-        key: versions.key.clone(),
-        culprit: candidate.culprit,
-        operations,
-        swaps: Vec::new(),
-        explanation,
-    }
+    candidate.anomaly(&versions.key, operations, explanation)
 }
 
-fn told_stale(versions: &Versions<'_>, read: Read) -> (Vec<OperationId>, Vec<String>) {
+fn explain_stale(versions: &Versions<'_>, read: ReadLag) -> (Vec<OperationId>, Vec<String>) {
     let operation = versions.operation(read.id);
-    let since = in_place(versions, read.version);
+    let since = visible_by(versions, read.version);
     let began = begin(operation);
-    let is_missed =
-        |it: &VersionId| versions.versions[*it].begin > since && in_place(versions, *it) < began;
+    let is_missed = |version: &VersionId| {
+        versions.versions[*version].begin > since && visible_by(versions, *version) < began
+    };
     let mut missed: Vec<VersionId> = (1..versions.versions.len()).filter(is_missed).collect();
-    missed.sort_unstable_by_key(|it| in_place(versions, *it));
-    missed.truncate(NAMED_MAX);
+    missed.sort_unstable_by_key(|version| visible_by(versions, *version));
+    missed.truncate(SHOWN_MAX);
     let mut operations = vec![read.id];
     operations.extend(versions.versions[read.version].writer);
     let mut named = Vec::new();
@@ -334,13 +320,13 @@ fn told_stale(versions: &Versions<'_>, read: Read) -> (Vec<OperationId>, Vec<Str
         named.push(format!("and {unnamed} more"));
     }
     let count = read.missed;
-    let text = format!(
+    let sentence = format!(
         "{}, and missed at least {count} writes, the first of them made {:.3} s before: {}.",
         explanation::saw(operation),
         read.since.as_secs_f64(),
         named.join("; ")
     );
-    (operations, vec![text])
+    (operations, vec![sentence])
 }
 
 #[cfg(test)]
@@ -352,7 +338,7 @@ mod tests {
     use crate::seed::Seed;
 
     #[test]
-    fn a_proof_of_too_many_missed_writes_is_one_in_every_order() {
+    fn every_reported_violation_is_one_in_all_orders() {
         let mut stream = Seed(20_261_121).stream("k-atomicity");
         let (mut proven, mut missed) = (0, 0);
         for _ in 0..3000 {
@@ -375,7 +361,8 @@ mod tests {
         assert!(proven > 300, "only {proven} proven, and {missed} missed");
     }
 
-    /// Whether some order lets each read see one of the last writes, and each swap the last one.
+    /// Returns whether some order lets each read see one of the last `versions` writes, and each
+    /// compare-and-set the last one.
     fn any_order(
         history: &History,
         versions: usize,
@@ -388,16 +375,20 @@ mod tests {
         if !all.clone().filter(open).any(|index| must(&index)) {
             return true;
         }
-        let ends =
-            all.clone().filter(open).filter(must).filter_map(|it| history.operations[it].ended());
+        let ends = all
+            .clone()
+            .filter(open)
+            .filter(must)
+            .filter_map(|index| history.operations[index].ended());
         let first_end = ends.min().unwrap_or(u64::MAX);
         for index in all {
             let operation = &history.operations[index];
             if is_done[index] || operation.invoked.seq > first_end {
                 continue;
             }
-            let recent =
-                |seen: Option<Value>| written.iter().rev().take(versions).any(|it| *it == seen);
+            let recent = |seen: Option<Value>| {
+                written.iter().rev().take(versions).any(|value| *value == seen)
+            };
             let last = written.last().copied().flatten();
             let next = match (&operation.op, &operation.outcome) {
                 (Op::Read { .. }, Outcome::Ok(Reply::Read(seen))) => recent(*seen).then_some(None),

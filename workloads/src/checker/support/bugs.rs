@@ -1,57 +1,56 @@
-//! Bugs that can be seeded in the checkers, to prove that the tests of the checkers find them. Each is
-//! one line at the place that it breaks. Only tests can bug one; in every other build the answer to
-//! [`is_seeded`] is a constant.
+//! Bugs that tests can seed in the checkers, to show that the random tests find them. Each is one
+//! line at the place that it breaks. Outside tests [`is_seeded`] is always false.
 
-/// A bug of a checker.
+/// A deliberate bug in a checker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bug {
-    /// The first look forgets that a read began late.
+    /// The fast path ignores when reads began.
     ReadsBeginEarly,
-    /// The first look lets a value lie inside the time of another.
+    /// The fast path allows a backward zone inside a forward zone.
     LetsInside,
-    /// The first look lets the times of two values overlap.
+    /// The fast path allows two forward zones to overlap.
     LetsOverlap,
-    /// The first look lets two compare-and-sets swap one value.
+    /// The fast path allows two compare-and-sets from one value.
     LetsSwapTwice,
-    /// The first look does not look at what a refused compare-and-set saw.
+    /// The fast path ignores the value that a refused compare-and-set saw.
     SkipsRefusals,
-    /// The first look lets a key be absent at any time.
+    /// The fast path ignores reads that found a key absent.
     LetsVanish,
-    /// Chains may be in any order.
+    /// A chain of compare-and-sets is not compared with real time.
     AnyChain,
-    /// Conflicts of blocks that all overlap are not looked for.
+    /// Conflicts of backward zones are not reported.
     OneSidedZones,
-    /// Of two configurations the one that used more stays.
+    /// Of two comparable configurations the search keeps the dominated one.
     KeepsTheWorse,
-    /// Of equal calls neither goes first.
+    /// Two identical calls wait for each other.
     TwinsWait,
-    /// What looks may look whenever it likes.
+    /// The search allows a read in any state.
     LooksAway,
-    /// A never-answered call may happen once more than it was called.
+    /// An unanswered call may take effect twice.
     HappensAgain,
-    /// At the end of a call it is forgotten which others took effect.
+    /// At a completion the search forgets which open calls took effect.
     ForgetsOpen,
-    /// A put that is still open excuses nothing.
+    /// Look-ahead ignores that a pending write can reset the state.
     NoExcuse,
-    /// A state that comes again is held for whoever needs it.
+    /// A state is kept for its pending readers even if it can recur.
     HoldsForGood,
-    /// What avoids a state may miss one that came and went.
+    /// The search skips a state although a call that must avoid it is pending.
     PassesUnmissed,
-    /// A never-answered call whose state nobody needs never takes effect.
+    /// An unanswered call never takes effect if no read needs its state.
     NeverIdle,
-    /// A lock that was given back is held until its time is over.
+    /// A released lock counts as held until its time to live ends.
     ForgetsReleases,
-    /// Three tenures of a lock need not fit together if any two do.
+    /// Tenures of a lock are only compared in pairs.
     AnySuccession,
-    /// A write may be refused although no order explains that.
+    /// Every refusal of a fenced write counts as explained.
     RefusesAnyway,
     /// Sets are judged element by element, without their order.
     SetsUnordered,
-    /// An element that is listed before it was added is let through.
+    /// An element may be read before its add begins.
     SetsForesee,
     /// The order of the elements of a list does not order their commits.
     IgnoresListOrder,
-    /// A read must see what its transaction only reads from later.
+    /// A read must see the transactions that its own transaction reads from later.
     SeesLaterReads,
     /// Under read atomic, a transaction may miss the earlier ones of its session.
     ForgetsOwnSession,
@@ -59,7 +58,7 @@ pub(crate) enum Bug {
     ForgetsIndirectPast,
     /// In the order of a client, a write may come between a read and the write that it saw.
     ReadsKeepNoValue,
-    /// A write that a transaction sees over its own orders nothing.
+    /// Reading another write over one's own creates no dependency.
     AllowsDirtyWrites,
     /// The first order that is tried for the versions of a register is taken as known.
     KnowsEveryOrder,
@@ -68,7 +67,7 @@ pub(crate) enum Bug {
 }
 
 impl Bug {
-    /// Every bug of the other checkers.
+    /// The bugs of all checkers except that of transactions.
     #[cfg(test)]
     pub(crate) const ALL: [Bug; 22] = [
         Bug::ReadsBeginEarly,
@@ -95,7 +94,7 @@ impl Bug {
         Bug::SetsForesee,
     ];
 
-    /// Those of the checker of transactions, which only the weaker levels show.
+    /// The bugs of the transaction checker, which only the weaker levels reveal.
     #[cfg(test)]
     pub(crate) const OF_LEVELS: [Bug; 8] = [
         Bug::IgnoresListOrder,
@@ -114,19 +113,19 @@ thread_local! {
     static SEEDED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
 }
 
-/// Bugs a bug in the checkers of this thread, or none.
+/// Turns a seeded bug on for this thread; `None` turns it off.
 #[cfg(test)]
 pub(crate) fn seed_bug(bug: Option<Bug>) {
     SEEDED.set(bug);
 }
 
-/// Whether a bug is seeded.
+/// Returns whether a test has turned a bug on.
 #[cfg(test)]
 pub(crate) fn is_seeded(bug: Bug) -> bool {
     SEEDED.get() == Some(bug)
 }
 
-/// Whether a bug is seeded: never.
+/// Returns false: only tests seed bugs.
 #[cfg(not(test))]
 #[inline(always)]
 pub(crate) const fn is_seeded(_: Bug) -> bool {

@@ -1,30 +1,30 @@
-//! Sets as registers, one for each element, so that they can be held against every level of consistency: an add
-//! is the write of its element, and a read of a set is a transaction that reads each of its registers.
+//! Translates sets to registers, one per element, so that every consistency level applies to them.
+//! An add is a write of its element's register, and a read of a set is a transaction that reads all
+//! its registers.
 //!
-//! [`crate::checker::linearizable::check_set`] needs no such detour, but knows one level only. Called by
-//! [`crate::checker::consistency`].
+//! [`crate::checker::linearizable::check_set`] is faster, but decides only linearizability.
 
 use rustc_hash::FxHashMap;
 
 use crate::history::{History, Kind};
 use crate::operation::{Key, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value};
 
-/// So many reads of single elements are made at most: some hundred megabytes.
+/// The limit on reads of single elements, which take some hundred megabytes.
 const READS_MAX: usize = 1 << 22;
 
-/// The sets that a history reads, by the prefixes of their elements, in the order of their first reads.
+/// The sets that a history reads, identified by key prefix, in order of their first reads.
 pub(crate) struct Prefixes<'h> {
     all: Vec<&'h Key>,
-    places: FxHashMap<&'h str, usize>,
+    indices: FxHashMap<&'h str, usize>,
 }
 
 impl<'h> Prefixes<'h> {
     pub(crate) fn of(history: &'h History) -> Self {
-        let mut prefixes = Prefixes { all: Vec::new(), places: FxHashMap::default() };
+        let mut prefixes = Prefixes { all: Vec::new(), indices: FxHashMap::default() };
         for operation in &history.operations {
             let Op::List { prefix, .. } = &operation.op else { continue };
             let next = prefixes.all.len();
-            if *prefixes.places.entry(prefix.as_str()).or_insert(next) == next {
+            if *prefixes.indices.entry(prefix.as_str()).or_insert(next) == next {
                 prefixes.all.push(prefix);
             }
         }
@@ -35,31 +35,27 @@ impl<'h> Prefixes<'h> {
         &self.all
     }
 
-    /// The set that has this prefix.
+    /// Returns the index of the set with this prefix.
     pub(crate) fn place(&self, prefix: &Key) -> usize {
-        self.places[prefix.as_str()]
+        self.indices[prefix.as_str()]
     }
 
-    /// The set that an element is in: the one with the longest prefix. `None` if nobody read it.
+    /// Returns the index of the set with the longest prefix of `element`, if any such set was read.
     pub(crate) fn set_of(&self, element: &Key) -> Option<usize> {
         let element = element.as_str();
         if let [only] = *self.all {
             return element.starts_with(only.as_str()).then_some(0);
         }
         let ends = (0..=element.len()).rev().filter(|end| element.is_char_boundary(*end));
-        ends.into_iter().find_map(|end| self.places.get(&element[..end]).copied())
+        ends.into_iter().find_map(|end| self.indices.get(&element[..end]).copied())
     }
 }
 
-/// The history of sets as one of registers, of which only those elements are kept that `is_asked`. Operations
-/// keep their numbers.
-///
-/// # Errors
-///
-/// If the sets are too large.
+/// Translates a history of sets, restricted to the selected elements. Operations keep their IDs.
+/// Fails if the result would exceed [`READS_MAX`].
 pub(crate) fn as_registers(
     history: &History,
-    is_asked: impl Fn(&Key) -> bool,
+    is_selected: impl Fn(&Key) -> bool,
 ) -> Result<History, String> {
     let prefixes = Prefixes::of(history);
     let mut sets: Vec<Elements> = prefixes.all().iter().map(|_| Elements::default()).collect();
@@ -74,14 +70,14 @@ pub(crate) fn as_registers(
         let Op::List { prefix, .. } = &operation.op else { continue };
         let set = &mut sets[prefixes.place(prefix)];
         set.reads += 1;
-        // What nobody added is an element, too, if somebody saw it.
+        // A phantom element needs a register too.
         let Some(Reply::Listed(seen)) = operation.reply() else { continue };
         for value in seen {
             set.keys.entry(*value).or_insert_with(|| Key::new(format!("{prefix}{value}")));
         }
     }
     for set in &mut sets {
-        set.keys.retain(|_, key| is_asked(key));
+        set.keys.retain(|_, key| is_selected(key));
         set.sort();
     }
     let reads = sets.iter().map(|set| set.reads.saturating_mul(set.steps.len())).sum::<usize>();
@@ -100,7 +96,9 @@ pub(crate) fn as_registers(
         }
         if let Outcome::Ok(Reply::Listed(seen)) = &operation.outcome {
             let mut results = vec![StepReply::Read(None); set.steps.len()];
-            for (value, place) in seen.iter().filter_map(|it| Some((it, set.places.get(it)?))) {
+            for (value, place) in
+                seen.iter().filter_map(|value| Some((value, set.indices.get(value)?)))
+            {
                 results[*place] = StepReply::Read(Some(*value));
             }
             operation.outcome = Outcome::Ok(Reply::Transacted { succeeded: true, results });
@@ -135,9 +133,9 @@ struct Elements {
     keys: FxHashMap<Value, Key>,
     /// How often the set was read.
     reads: usize,
-    /// A read of each element, by their keys, and where that of a value is.
+    /// A read of each element, sorted by key, and the index of each value's read.
     steps: Vec<Step>,
-    places: FxHashMap<Value, usize>,
+    indices: FxHashMap<Value, usize>,
 }
 
 impl Elements {
@@ -145,6 +143,6 @@ impl Elements {
         let mut sorted: Vec<(&Value, &Key)> = self.keys.iter().collect();
         sorted.sort_unstable_by_key(|(_, key)| *key);
         self.steps = sorted.iter().map(|(_, key)| Step::Read((*key).clone())).collect();
-        self.places = sorted.iter().zip(0..).map(|((value, _), place)| (**value, place)).collect();
+        self.indices = sorted.iter().zip(0..).map(|((value, _), place)| (**value, place)).collect();
     }
 }

@@ -1,23 +1,22 @@
-//! The words of a explanation: one operation as a clause, with its client, node and times.
+//! Renders an operation as a clause of an explanation, with its client, node and times.
 //!
-//! "c3 wrote r1=17 at n1, acknowledged at 4.112 s". Called by the checkers; what is said about
-//! which operation is theirs.
+//! For example: "c3 wrote r1=17 at n1, acknowledged at 4.112 s".
 
 use crate::history::{Micros, Operation};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
 
-/// A moment of the run.
+/// Formats a time since the start of the run.
 pub(crate) fn at(time: Micros) -> String {
     format!("{:.3} s", time.as_secs_f64())
 }
 
-/// A value, or that there is none.
+/// Formats a value, or "absent".
 pub(crate) fn value(value: Option<Value>) -> String {
     value.map_or_else(|| "absent".to_string(), |value| value.to_string())
 }
 
-/// A whole operation: who did what where, and when.
+/// Describes any operation.
 pub(crate) fn operation(operation: &Operation) -> String {
     match (&operation.op, &operation.outcome) {
         (op, _) if op.is_read() => saw(operation),
@@ -26,54 +25,58 @@ pub(crate) fn operation(operation: &Operation) -> String {
     }
 }
 
-/// What an operation that looks saw, and when it looked.
+/// Describes what a read or a compare-and-set observed.
 pub(crate) fn saw(operation: &Operation) -> String {
     let client = operation.client;
-    let place = place(operation);
-    let when = while_open(operation);
+    let node_suffix = node_suffix(operation);
+    let when = interval(operation);
     let key = operation.op.key();
     match (&operation.op, operation.reply()) {
         (Op::Read { .. } | Op::ReadGuarded { .. }, Some(Reply::Read(None))) => {
-            format!("{client} found {key} absent{place} {when}")
+            format!("{client} found {key} absent{node_suffix} {when}")
         }
         (Op::Read { .. } | Op::ReadGuarded { .. }, Some(Reply::Read(Some(seen)))) => {
-            format!("{client} read {key}={seen}{place} {when}")
+            format!("{client} read {key}={seen}{node_suffix} {when}")
         }
         (Op::List { .. }, Some(Reply::Listed(values))) => {
             let elements = counted(values.len() as u64, "element");
-            format!("{client} listed {}{place} {when}: {elements}", set(key))
+            format!("{client} listed {}{node_suffix} {when}: {elements}", set(key))
         }
         (Op::ReadList { .. } | Op::ReadQueue { .. }, Some(Reply::Listed(values))) => {
-            format!("{client} read {key}={}{place} {when}", list(values))
+            format!("{client} read {key}={}{node_suffix} {when}", list(values))
         }
         (Op::Transaction(transaction), Some(Reply::Transacted { succeeded, results })) => {
-            let did = transacted(transaction, *succeeded, results);
-            format!("{client} {did}{place} {when}")
+            let did = describe_steps(transaction, *succeeded, results);
+            format!("{client} {did}{node_suffix} {when}")
         }
         (Op::CompareAndSet { expect, .. }, Some(Reply::Compared { swapped, observed })) => format!(
-            "{client}'s compare-and-set of {key}{place} expected {}, saw {} and {}, {when}",
+            "{client}'s compare-and-set of {key}{node_suffix} expected {}, saw {} and {}, {when}",
             value(*expect),
             value(*observed),
             if *swapped { "swapped" } else { "was refused" },
         ),
-        _ => format!("{client} sent \"{}\"{place} at {}", operation.op, at(operation.invoked.at)),
+        _ => format!(
+            "{client} sent \"{}\"{node_suffix} at {}",
+            operation.op,
+            at(operation.invoked.at)
+        ),
     }
 }
 
-/// A whole operation that came after another: with its beginning, which says that it did.
+/// Describes an operation together with its invocation time, to show that it followed another one.
 pub(crate) fn later(operation: &Operation) -> String {
     match operation.op.is_read() {
         true => saw(operation),
-        false => told(operation, Times::Both),
+        false => describe_update(operation, Times::Both),
     }
 }
 
-/// What an operation that changes the store changed, and how that ended.
+/// Describes an update and its outcome.
 pub(crate) fn changed(operation: &Operation) -> String {
-    told(operation, Times::End)
+    describe_update(operation, Times::End)
 }
 
-/// The set of the elements under a prefix: a set "s" keeps its elements under "s/".
+/// Returns the name of the set whose elements have this key prefix: "s" for "s/".
 pub(crate) fn set(prefix: &Key) -> &str {
     match prefix.as_str().trim_end_matches('/') {
         "" => "the set",
@@ -81,25 +84,25 @@ pub(crate) fn set(prefix: &Key) -> &str {
     }
 }
 
-/// What a write of an element added to its set, and how that ended.
+/// Describes a write as an add to the set with this prefix.
 pub(crate) fn added(operation: &Operation, prefix: &Key, times: Times) -> String {
-    let Op::Write { value, .. } = &operation.op else { return told(operation, times) };
+    let Op::Write { value, .. } = &operation.op else { return describe_update(operation, times) };
     let set = set(prefix);
     let (happened, sent) =
         (format!("added {value} to {set}"), format!("sent an add of {value} to {set}"));
-    ended(operation, &happened, &sent, times)
+    with_outcome(operation, &happened, &sent, times)
 }
 
-/// Which times of an acknowledged change are told.
+/// The times that the description of an acknowledged update includes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Times {
-    /// Its end, before something else began.
+    /// Only the completion.
     End,
-    /// Its beginning as well, after something else had ended.
+    /// The invocation and the completion.
     Both,
 }
 
-fn told(operation: &Operation, times: Times) -> String {
+fn describe_update(operation: &Operation, times: Times) -> String {
     let (happened, sent) = match &operation.op {
         Op::Write { key, value } => (format!("wrote {key}={value}"), format!("sent {key}={value}")),
         Op::CompareAndSet { key, expect, value } => {
@@ -134,14 +137,15 @@ fn told(operation: &Operation, times: Times) -> String {
         Op::Transaction(transaction) => {
             let did = match operation.reply() {
                 Some(Reply::Transacted { succeeded, results }) => {
-                    transacted(transaction, *succeeded, results)
+                    describe_steps(transaction, *succeeded, results)
                 }
                 _ => String::new(),
             };
             (did, format!("sent \"{transaction}\""))
         }
         Op::Once { request, op } => {
-            let inner = told(&Operation { op: (**op).clone(), ..operation.clone() }, times);
+            let inner =
+                describe_update(&Operation { op: (**op).clone(), ..operation.clone() }, times);
             return format!("{inner} (request {request})");
         }
         Op::Acquire { lock, ttl_ms, .. } => {
@@ -183,16 +187,16 @@ fn told(operation: &Operation, times: Times) -> String {
         | Op::ReadQueue { .. }
         | Op::ReadGuarded { .. } => return saw(operation),
     };
-    ended(operation, &happened, &sent, times)
+    with_outcome(operation, &happened, &sent, times)
 }
 
-/// What happened or was sent, with where, when and how it ended.
-fn ended(operation: &Operation, happened: &str, sent: &str, times: Times) -> String {
-    let (client, place) = (operation.client, place(operation));
+/// Chooses `happened` or `sent` by the outcome, and adds the client, node and times.
+fn with_outcome(operation: &Operation, happened: &str, sent: &str, times: Times) -> String {
+    let (client, node_suffix) = (operation.client, node_suffix(operation));
     let invoked = at(operation.invoked.at);
     match (&operation.outcome, operation.completed) {
         (Outcome::Ok(Reply::Compared { swapped: false, .. } | Reply::Missed { .. }), _) => {
-            format!("{client} {sent}{place} at {invoked}, which was refused")
+            format!("{client} {sent}{node_suffix} at {invoked}, which was refused")
         }
         (Outcome::Ok(_), Some(completed)) => {
             let at = at(completed.at);
@@ -202,33 +206,34 @@ fn ended(operation: &Operation, happened: &str, sent: &str, times: Times) -> Str
                     | Reply::WasHeld(false)
                     | Reply::StaleToken
                     | Reply::Dequeued(_),
-                ) => format!("{client} {happened}{place} {}", while_open(operation)),
+                ) => format!("{client} {happened}{node_suffix} {}", interval(operation)),
                 _ if times == Times::Both => {
                     format!(
-                        "{client} {happened}{place}, sent at {invoked} and acknowledged at {at}"
+                        "{client} {happened}{node_suffix}, sent at {invoked} and acknowledged at {at}"
                     )
                 }
-                _ => format!("{client} {happened}{place}, acknowledged at {at}"),
+                _ => format!("{client} {happened}{node_suffix}, acknowledged at {at}"),
             }
         }
         (Outcome::Fail(reason), _) => {
-            format!("{client} {sent}{place} at {invoked} and was told that it failed ({reason})")
+            format!(
+                "{client} {sent}{node_suffix} at {invoked} and was told that it failed ({reason})"
+            )
         }
-        _ => format!("{client} {sent}{place} at {invoked} and got no answer"),
+        _ => format!("{client} {sent}{node_suffix} at {invoked} and got no answer"),
     }
 }
 
-/// The elements of a list, the last ones of a long one: `[1 2 3]`, `[.. 98 99]`.
+/// Formats a list, or the end of a long one: `[1 2 3]`, `[.. 98 99]`.
 pub(crate) fn list(values: &[Value]) -> String {
-    /// More elements than this make no sentence.
-    const SHOWN: usize = 8;
-    let from = values.len().saturating_sub(SHOWN);
+    const SHOWN_MAX: usize = 8;
+    let from = values.len().saturating_sub(SHOWN_MAX);
     let shown = values[from..].iter().map(Value::to_string).collect::<Vec<_>>().join(" ");
     if from == 0 { format!("[{shown}]") } else { format!("[.. {shown}]") }
 }
 
-/// What a transaction did, step by step.
-fn transacted(transaction: &Transaction, succeeded: bool, results: &[StepReply]) -> String {
+/// Describes a transaction step by step.
+fn describe_steps(transaction: &Transaction, succeeded: bool, results: &[StepReply]) -> String {
     let step = |(step, result): (&Step, &StepReply)| match (step, result) {
         (Step::Read(key), StepReply::Read(seen)) => format!("read {key}={}", value(*seen)),
         (Step::ReadList(key), StepReply::Listed(seen)) => format!("read {key}={}", list(seen)),
@@ -245,12 +250,12 @@ fn transacted(transaction: &Transaction, succeeded: bool, results: &[StepReply])
     if succeeded { did } else { format!("found its condition false and {did}") }
 }
 
-/// " at n1", where the node is known.
-fn place(operation: &Operation) -> String {
+/// Returns " at n1", or nothing if the node is unknown.
+fn node_suffix(operation: &Operation) -> String {
     operation.node.map_or_else(String::new, |node| format!(" at {node}"))
 }
 
-fn while_open(operation: &Operation) -> String {
+fn interval(operation: &Operation) -> String {
     let from = at(operation.invoked.at);
     match operation.completed {
         Some(completed) => format!("from {from} to {}", at(completed.at)),

@@ -1,48 +1,62 @@
-//! Collects anomalies while a checker works: at most one per kind and culprit, the clearest first.
+//! Collects a checker's anomalies, at most one per kind and culprit, and builds its judgement.
 //!
-//! A broken store gives an anomaly for every operation, and each has a proof that may hold a long
-//! chain. So a checker hands in small candidates, and only those that are listed are told in full.
+//! A broken store can produce an anomaly per operation, and explaining one can be expensive.
+//! Checkers therefore record small candidates, and only those that the judgement lists are
+//! explained.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 
 use crate::history::OperationId;
+use crate::operation::Key;
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-/// How many swaps all listed anomalies of a judgement may have together, but for those of the first of
-/// each kind. A chain over a whole run belongs to each of its anomalies, and a report is no place for a
-/// hundred copies of it.
+/// The limit on [`Anomaly::swaps`] over all listed anomalies, except the first of each kind. A
+/// chain that spans a whole run would otherwise be copied into a hundred anomalies.
 const SWAPS_MAX: usize = 10_000;
 
-/// What is small enough to be kept for every anomaly.
+/// An anomaly that has not been explained yet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate<P> {
     pub(crate) kind: AnomalyKind,
     pub(crate) culprit: OperationId,
     pub(crate) rank: Rank,
-    /// What the checker needs to tell it in full.
+    /// The data that the checker needs to explain it.
     pub(crate) proof: P,
 }
 
 impl<P> Candidate<P> {
-    /// The same with another proof.
-    fn with<Q>(&self, proof: Q) -> Candidate<Q> {
+    /// Builds the full anomaly. `operations` may be in any order, and need not include the culprit.
+    pub(crate) fn anomaly(
+        &self,
+        key: &Key,
+        operations: impl IntoIterator<Item = OperationId>,
+        explanation: Vec<String>,
+    ) -> Anomaly {
+        let Candidate { kind, culprit, .. } = *self;
+        let mut operations: Vec<_> = operations.into_iter().chain([culprit]).collect();
+        operations.sort_unstable();
+        operations.dedup();
+        Anomaly { kind, key: key.clone(), culprit, operations, swaps: Vec::new(), explanation }
+    }
+
+    fn with_proof<Q>(&self, proof: Q) -> Candidate<Q> {
         let Candidate { kind, culprit, rank, .. } = *self;
         Candidate { kind, culprit, rank, proof }
     }
 }
 
-/// How clear an anomaly is; the smallest is the clearest.
+/// The size of a counterexample. Smaller ones are easier to read and are listed first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
-    /// How many operations the proof has, swaps included, about.
+    /// The approximate number of its operations, including swaps.
     pub(crate) operations: u64,
-    /// How many events the proof spans.
+    /// The number of events that it spans.
     pub(crate) span: u64,
 }
 
-/// All anomalies of one checker, as far as it has come.
+/// The anomalies that one checker has found so far.
 #[derive(Clone, Debug)]
 pub(crate) struct Findings<P> {
     best: FxHashMap<(AnomalyKind, OperationId), Candidate<P>>,
@@ -53,7 +67,7 @@ impl<P: Copy> Findings<P> {
         Findings { best: FxHashMap::default() }
     }
 
-    /// Takes an anomaly in; of two with the same kind and culprit the clearer one stays.
+    /// Records an anomaly. Of two with the same kind and culprit, keeps the one of lower rank.
     pub(crate) fn push(&mut self, candidate: Candidate<P>) {
         self.best
             .entry((candidate.kind, candidate.culprit))
@@ -65,12 +79,22 @@ impl<P: Copy> Findings<P> {
             .or_insert(candidate);
     }
 
-    /// Keeps only some anomalies.
+    /// Records an anomaly whose [`Rank`] is `(operations, span)`.
+    pub(crate) fn add(
+        &mut self,
+        kind: AnomalyKind,
+        culprit: OperationId,
+        (operations, span): (u64, u64),
+        proof: P,
+    ) {
+        self.push(Candidate { kind, culprit, rank: Rank { operations, span }, proof });
+    }
+
     pub(crate) fn retain(&mut self, is_kept: impl Fn(&Candidate<P>) -> bool) {
         self.best.retain(|_, candidate| is_kept(candidate));
     }
 
-    /// All anomalies, in no order.
+    /// Iterates over the anomalies in no particular order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Candidate<P>> {
         self.best.values()
     }
@@ -79,51 +103,50 @@ impl<P: Copy> Findings<P> {
         self.best.is_empty()
     }
 
-    /// How many there are.
     pub(crate) fn count(&self) -> usize {
         self.best.len()
     }
 
-    /// The clearest of all, for whoever tells no more than one.
+    /// Returns the anomaly of the lowest rank.
     pub(crate) fn clearest(self) -> Option<Candidate<P>> {
-        self.best.into_values().min_by_key(|it| (it.rank, it.culprit, it.kind))
+        self.best.into_values().min_by_key(|found| (found.rank, found.culprit, found.kind))
     }
 
-    /// The judgement: counts of all, and the clearest told in full. `summary` is used when there
-    /// is no anomaly.
+    /// Builds the judgement, which counts all anomalies and explains those of the lowest rank.
+    /// `clean_verdict` and `summary` apply if there is no anomaly.
     pub(crate) fn judge(
         self,
         checker: &str,
-        verdict_without: Verdict,
+        clean_verdict: Verdict,
         summary: String,
-        mut tell: impl FnMut(&Candidate<P>) -> Anomaly,
+        mut explain: impl FnMut(&Candidate<P>) -> Anomaly,
     ) -> Judgement {
         let best = self.best.into_values().enumerate();
         let (proofs, candidates): (Vec<P>, Vec<_>) =
-            best.map(|(place, it)| (it.proof, it.with(place))).unzip();
-        judge(checker, verdict_without, summary, candidates, &mut |it| {
-            tell(&it.with(proofs[it.proof]))
+            best.map(|(index, found)| (found.proof, found.with_proof(index))).unzip();
+        judge(checker, clean_verdict, summary, candidates, &mut |found| {
+            explain(&found.with_proof(proofs[found.proof]))
         })
     }
 }
 
-/// [`Findings::judge`] with the places of the proofs: not generic, so that it is compiled once and not for
-/// every checker.
+/// The body of [`Findings::judge`], with indices in place of proofs so that it is compiled only
+/// once.
 fn judge(
     checker: &str,
-    verdict_without: Verdict,
+    clean_verdict: Verdict,
     summary: String,
     mut candidates: Vec<Candidate<usize>>,
-    tell: &mut dyn FnMut(&Candidate<usize>) -> Anomaly,
+    explain: &mut dyn FnMut(&Candidate<usize>) -> Anomaly,
 ) -> Judgement {
     let mut judgement = Judgement::unknown(checker, summary);
     candidates.sort_unstable_by_key(|candidate| candidate.culprit);
     for candidate in &candidates {
         judgement.count(candidate.kind, candidate.culprit);
     }
-    // The culprit and the kind make the order total, whatever the order of the hash map. Of
-    // lost writes the first comes first: every proof ends with the same read at the end, and
-    // the explanation of a loss begins where the losing began.
+    // Culprit and kind make the order independent of the hash map. Lost writes are listed in order
+    // of invocation: all their proofs end with the same final read, and the reader wants to see
+    // where the loss began.
     let span = |candidate: &Candidate<usize>| match candidate.kind {
         AnomalyKind::LostWrite => 0,
         _ => candidate.rank.span,
@@ -131,27 +154,28 @@ fn judge(
     candidates.sort_by_key(|candidate| {
         (candidate.rank.operations, span(candidate), candidate.culprit, candidate.kind)
     });
-    list(&mut candidates, |candidate| candidate.kind);
-    let mut anomalies: Vec<Anomaly> = candidates.iter().map(tell).collect();
+    limit(&mut candidates, |candidate| candidate.kind);
+    let mut anomalies: Vec<Anomaly> = candidates.iter().map(explain).collect();
     let size = |anomaly: &Anomaly| anomaly.operations.len() + anomaly.swaps.len();
-    // The rank knows nothing of swaps; the sort is stable, so it decides among equals.
+    // The rank only estimates the swaps. The sort is stable, so the rank still breaks ties.
     anomalies.sort_by_key(size);
     let (mut swaps, mut kinds) = (0, BTreeSet::new());
     anomalies.retain(|anomaly| {
         swaps += anomaly.swaps.len();
         kinds.insert(anomaly.kind) || swaps <= SWAPS_MAX
     });
-    judgement.verdict = verdict_without;
+    judgement.verdict = clean_verdict;
     if !anomalies.is_empty() {
         judgement.verdict = Verdict::Fail;
-        judgement.summary = counted(&judgement.found);
+        judgement.summary = summarize(&judgement.found);
     }
     judgement.anomalies = anomalies;
     judgement
 }
 
-/// Keeps as many as a judgement lists: the first of each kind, and of the others the first.
-fn list<T>(found: &mut Vec<T>, kind: impl Fn(&T) -> AnomalyKind) {
+/// Keeps the first anomaly of each kind, and then the first others up to
+/// [`Judgement::ANOMALIES_MAX`].
+fn limit<T>(found: &mut Vec<T>, kind: impl Fn(&T) -> AnomalyKind) {
     let mut kinds: BTreeSet<AnomalyKind> = found.iter().map(&kind).collect();
     let mut room = Judgement::ANOMALIES_MAX - kinds.len();
     found.retain(|one| {
@@ -162,55 +186,70 @@ fn list<T>(found: &mut Vec<T>, kind: impl Fn(&T) -> AnomalyKind) {
     });
 }
 
-/// "2 stale-read, 1 phantom".
-pub(crate) fn counted(found: &BTreeMap<AnomalyKind, u64>) -> String {
+/// Formats counts as "2 stale-read, 1 phantom".
+pub(crate) fn summarize(found: &BTreeMap<AnomalyKind, u64>) -> String {
     let parts: Vec<String> = found.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
     parts.join(", ")
 }
 
-/// Adds what the search found to what was found without.
-pub(crate) fn with_searched(mut judgement: Judgement, searched: Vec<Anomaly>) -> Judgement {
-    if searched.is_empty() {
+/// Adds anomalies that are already explained, such as those of the general search.
+pub(crate) fn with_anomalies(mut judgement: Judgement, anomalies: Vec<Anomaly>) -> Judgement {
+    if anomalies.is_empty() {
         return judgement;
     }
-    for anomaly in searched {
+    for anomaly in anomalies {
         judgement.count(anomaly.kind, anomaly.culprit);
         judgement.anomalies.push(anomaly);
     }
-    list(&mut judgement.anomalies, |anomaly| anomaly.kind);
+    limit(&mut judgement.anomalies, |anomaly| anomaly.kind);
     judgement.verdict = Verdict::Fail;
-    judgement.summary = counted(&judgement.found);
+    judgement.summary = summarize(&judgement.found);
+    judgement
+}
+
+/// Translates an anomaly of a derived history back: its operation `n` is `original[n]`.
+pub(crate) fn restore_anomaly_ids(anomaly: &mut Anomaly, original: &[OperationId]) {
+    let ids = anomaly.operations.iter_mut().chain(&mut anomaly.swaps).chain([&mut anomaly.culprit]);
+    ids.for_each(|id| *id = original[id.0 as usize]);
+    anomaly.operations.sort_unstable();
+}
+
+/// Applies [`restore_anomaly_ids`] to a whole judgement.
+pub(crate) fn restore_ids(mut judgement: Judgement, original: &[OperationId]) -> Judgement {
+    for culprits in judgement.culprits.values_mut() {
+        culprits.iter_mut().for_each(|id| *id = original[id.0 as usize]);
+        culprits.sort_unstable();
+    }
+    judgement.anomalies.iter_mut().for_each(|anomaly| restore_anomaly_ids(anomaly, original));
     judgement
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::Key;
 
     #[test]
-    fn of_every_kind_the_clearest_is_listed_however_many_are_found_of_another() {
+    fn the_smallest_anomaly_of_each_kind_is_listed_however_many_others_there_are() {
         let mut findings = Findings::new();
         let mut push = |kind, culprit, operations| {
-            let rank = Rank { operations, span: 1 };
-            findings.push(Candidate { kind, culprit: OperationId(culprit), rank, proof: () });
+            findings.add(kind, OperationId(culprit), (operations, 1), ())
         };
         for culprit in 0..500 {
             push(AnomalyKind::LostWrite, culprit, 2);
         }
         push(AnomalyKind::StaleRead, 500, 6);
         push(AnomalyKind::StaleRead, 501, 5);
-        let judgement = findings.judge("", Verdict::Pass, String::new(), |candidate| Anomaly {
-            kind: candidate.kind,
-            key: Key::new("s"),
-            culprit: candidate.culprit,
-            operations: vec![candidate.culprit; candidate.rank.operations as usize],
-            swaps: Vec::new(),
-            explanation: Vec::new(),
+        let judgement = findings.judge("", Verdict::Pass, String::new(), |candidate| {
+            candidate.anomaly(
+                &Key::new("s"),
+                (1..candidate.rank.operations).map(|id| OperationId(1000 + id as u32)),
+                Vec::new(),
+            )
         });
         assert_eq!(judgement.anomalies.len(), Judgement::ANOMALIES_MAX);
         assert_eq!(judgement.anomalies[0].culprit, OperationId(0));
-        let stale = judgement.anomalies.iter().filter(|it| it.kind == AnomalyKind::StaleRead);
-        assert_eq!(stale.map(|it| it.culprit).collect::<Vec<_>>(), [OperationId(501)]);
+        let stale =
+            judgement.anomalies.iter().filter(|anomaly| anomaly.kind == AnomalyKind::StaleRead);
+        assert_eq!(stale.map(|anomaly| anomaly.culprit).collect::<Vec<_>>(), [OperationId(501)]);
     }
 }

@@ -1,25 +1,25 @@
-//! Lists of small things by number, one behind the other in memory: a million transactions have a few
-//! reads each, and a `Vec` for each would take longer to make than all the rest.
+//! Compressed sparse rows: many short lists in one allocation. A `Vec` for each of a million
+//! transactions would cost more than the check itself.
 
-/// For each number from zero on, some items.
+/// A list of items for each row number.
 #[derive(Debug, Default)]
 pub(crate) struct Rows<T> {
-    /// Where the items of each row begin, and where the last one ends.
+    /// The offset of each row in `items`, followed by the total length.
     starts: Vec<u32>,
     items: Vec<T>,
 }
 
 impl<T: Copy> Rows<T> {
-    /// Sorts items by their rows, and leaves those of a row in their order.
+    /// Groups `(row, item)` pairs by row, and keeps their order within a row.
     ///
     /// # Panics
     ///
-    /// If there are 2^32 items, or an item of a row that is none.
+    /// If there are 2^32 items or more, or if a row number is not below `rows`.
     pub(crate) fn of(rows: usize, pairs: &[(u32, T)]) -> Rows<T> {
         Rows::collect(rows, pairs.iter().copied())
     }
 
-    /// The same without a copy of the pairs, which are iterated twice.
+    /// Like [`Rows::of`], but iterates over the pairs twice instead of storing them.
     pub(crate) fn collect(rows: usize, pairs: impl Iterator<Item = (u32, T)> + Clone) -> Rows<T> {
         let mut starts = vec![0_u32; rows + 2];
         pairs.clone().for_each(|(row, _)| starts[row as usize + 2] += 1);
@@ -29,9 +29,9 @@ impl<T: Copy> Rows<T> {
         let count = starts[rows + 1] as usize;
         let mut items = pairs.clone().next().map_or_else(Vec::new, |(_, first)| vec![first; count]);
         pairs.for_each(|(row, item)| {
-            let place = &mut starts[row as usize + 1];
-            items[*place as usize] = item;
-            *place += 1;
+            let next = &mut starts[row as usize + 1];
+            items[*next as usize] = item;
+            *next += 1;
         });
         starts.pop();
         Rows { starts, items }

@@ -1,9 +1,9 @@
-//! The versions of one register: which operation wrote which value, which value followed which,
-//! and who saw them. Written values are unique, so every observation names its writer, and the
-//! successful compare-and-sets link versions into chains whose order is forced.
+//! The versions of one register: which operation wrote each value, and which operations saw it.
 //!
-//! `linearizable` builds its zones on this, `lost_write` asks what the final value descends from.
-//! It does not judge order; it only finds what is wrong with single observations.
+//! Written values are unique, so every observation identifies its writer, and successful
+//! compare-and-sets link versions into chains whose order is forced.
+//!
+//! This module finds only observations that are invalid in any order. Its users check the order.
 
 use rustc_hash::FxHashMap;
 
@@ -11,21 +11,21 @@ use super::time::{LogicalTime, NEVER, begin, end};
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
 
-/// Index of a version of a key; zero is the initial absence.
+/// The index of a version in [`Versions::versions`].
 pub(crate) type VersionId = usize;
 
-/// The initial version.
+/// The initial version, in which the key is absent.
 pub(crate) const ABSENT: VersionId = 0;
 
-/// How a version came about.
+/// The predecessor that a version's write requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Parent {
-    /// It was there from the beginning, or written whatever was there before.
+    /// The version is the initial one, or comes from an unconditional write.
     None,
-    /// By a compare-and-set from this version.
+    /// A compare-and-set expected this version.
     From(VersionId),
-    /// By a compare-and-set from a value that no operation can have written, or that contradicts
-    /// itself.
+    /// A compare-and-set expected a value that was never written, or succeeded although it saw
+    /// another.
     Impossible,
 }
 
@@ -35,62 +35,61 @@ pub(crate) struct Version {
     pub(crate) value: Option<Value>,
     /// The operation that wrote it; `None` for the initial version.
     pub(crate) writer: Option<OperationId>,
-    /// Of the writer.
+    /// The writer's invocation.
     pub(crate) begin: LogicalTime,
-    /// Of the writer.
+    /// The writer's completion, or [`NEVER`].
     pub(crate) end: LogicalTime,
     pub(crate) parent: Parent,
-    /// Whether it certainly came into being: acknowledged, or seen.
+    /// Whether the write certainly took effect, because it was acknowledged or observed.
     pub(crate) effective: bool,
-    /// Of a version whose writer was never answered: who saw it. Without that operation nothing
-    /// would prove that it came into being.
+    /// The operation whose observation proves that an unanswered write took effect.
     pub(crate) witness: Option<OperationId>,
-    /// The read of it that ended first.
+    /// The read of this version that ended first.
     pub(crate) first_read_end: (LogicalTime, Option<OperationId>),
-    /// The read of it that began last.
+    /// The read of this version that began last.
     pub(crate) last_read_begin: (LogicalTime, Option<OperationId>),
 }
 
-/// What is wrong with an observation alone, whatever the order.
+/// An observation that is invalid in every order.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum InvalidObservation {
-    /// Something saw a value that no operation can have written. `failed` certainly did not.
+    /// An operation saw a value that was never written, or only by the write `failed`.
     Unwritten { seen_by: OperationId, failed: Option<OperationId> },
-    /// The value that something saw can only come, perhaps by way of others, from a compare-and-set
-    /// of unknown outcome that expected a value that no operation can have written.
+    /// An operation saw a value that descends from an unanswered compare-and-set whose expected
+    /// value was never written.
     FromUnwritten { seen_by: OperationId, swap: OperationId },
     /// A compare-and-set was refused although it saw what it expected.
     RefusedMatch { operation: OperationId },
-    /// A compare-and-set swapped although it saw something else than it expected.
+    /// A compare-and-set succeeded although it saw another value than it expected.
     SwappedMismatch { operation: OperationId },
 }
 
-/// Everything that was written and seen under one key.
+/// All writes and observations of one key.
 pub(crate) struct Versions<'h> {
     pub(crate) history: &'h History,
     pub(crate) key: Key,
-    /// Of this key, in order of invocation.
+    /// The operations on this key, in order of invocation.
     pub(crate) operations: Vec<OperationId>,
     pub(crate) versions: Vec<Version>,
     pub(crate) invalid_observations: Vec<InvalidObservation>,
-    /// Compare-and-sets that were refused without saying what the key held.
+    /// The number of compare-and-sets that were refused without reporting the value that they saw.
     pub(crate) silent_mismatches: u64,
     by_value: FxHashMap<Value, VersionId>,
     failed: FxHashMap<Value, OperationId>,
 }
 
-/// Why the versions of a key cannot be told apart.
+/// The reason why values do not identify the versions of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Undecided {
+pub(crate) enum UnsupportedKey {
     /// Some value was written more than once.
     RepeatedValues,
-    /// Absence was written by deletes.
+    /// The key was deleted, so absence is not a unique value.
     Deletes,
-    /// It was treated as something else than a register.
+    /// The key has operations that a register does not have.
     BeyondRegisters,
 }
 
-/// Why a history says nothing about registers, if so: an operation that is none of theirs.
+/// Returns a reason for `unknown` if the history has an operation that registers do not have.
 pub(crate) fn beyond_registers(history: &History) -> Option<String> {
     let is_beyond = |op: &Op| match op {
         Op::Increment { .. }
@@ -116,8 +115,8 @@ pub(crate) fn beyond_registers(history: &History) -> Option<String> {
     Some(format!("registers with \"{}\" are undecided", beyond.op))
 }
 
-/// The operations of each key in order of invocation, keys in order of first use. Local reads are
-/// left out; so are lists, which belong to no key, and which the caller counts.
+/// Groups operations by key, in order of first use. Omits local reads, and reads of a prefix, which
+/// belong to no single key.
 pub(crate) fn by_key(history: &History) -> Vec<(Key, Vec<OperationId>)> {
     let mut index: FxHashMap<&str, usize> = FxHashMap::default();
     let mut keys: Vec<(Key, Vec<OperationId>)> = Vec::new();
@@ -126,22 +125,22 @@ pub(crate) fn by_key(history: &History) -> Vec<(Key, Vec<OperationId>)> {
             continue;
         }
         let key = operation.op.key();
-        let place = *index.entry(key.as_str()).or_insert_with(|| {
+        let position = *index.entry(key.as_str()).or_insert_with(|| {
             keys.push((key.clone(), Vec::new()));
             keys.len() - 1
         });
-        keys[place].1.push(operation.id);
+        keys[position].1.push(operation.id);
     }
     keys
 }
 
 impl<'h> Versions<'h> {
-    /// Reads the operations of one key.
+    /// Builds the versions from the operations of one key.
     pub(crate) fn of(
         history: &'h History,
         key: Key,
         operations: &[OperationId],
-    ) -> Result<Self, Undecided> {
+    ) -> Result<Self, UnsupportedKey> {
         let absent = Version {
             value: None,
             writer: None,
@@ -164,11 +163,11 @@ impl<'h> Versions<'h> {
             failed: FxHashMap::default(),
         };
         for id in operations {
-            versions.take_write(history.operation(*id))?;
+            versions.record_write(history.operation(*id))?;
         }
         versions.link();
         for id in operations {
-            versions.take_observation(history.operation(*id));
+            versions.record_observation(history.operation(*id));
         }
         Ok(versions)
     }
@@ -177,7 +176,7 @@ impl<'h> Versions<'h> {
         self.history.operation(id)
     }
 
-    /// The version of a value; `None` if no operation can have written it.
+    /// Returns the version with this value, or `None` if no operation can have written it.
     pub(crate) fn version_of(&self, value: Option<Value>) -> Option<VersionId> {
         match value {
             None => Some(ABSENT),
@@ -185,7 +184,7 @@ impl<'h> Versions<'h> {
         }
     }
 
-    /// The version that an operation wrote or may have written.
+    /// Returns the version that an operation may have written.
     pub(crate) fn written_by(&self, id: OperationId) -> Option<VersionId> {
         let value = match &self.operation(id).op {
             Op::Write { value, .. } | Op::CompareAndSet { value, .. } => *value,
@@ -195,8 +194,7 @@ impl<'h> Versions<'h> {
         (self.versions[version].writer == Some(id)).then_some(version)
     }
 
-    /// The versions from one back to the beginning of its chain, itself first. Ends also at a
-    /// cycle.
+    /// Returns `version` and its ancestors, up to the start of its chain or once around a cycle.
     pub(crate) fn ancestry(&self, version: VersionId) -> Vec<VersionId> {
         let mut path = vec![version];
         let mut at = version;
@@ -210,11 +208,11 @@ impl<'h> Versions<'h> {
         path
     }
 
-    fn take_write(&mut self, operation: &Operation) -> Result<(), Undecided> {
+    fn record_write(&mut self, operation: &Operation) -> Result<(), UnsupportedKey> {
         let value = match &operation.op {
             Op::Write { value, .. } | Op::CompareAndSet { value, .. } => *value,
             Op::Delete { .. } if matches!(operation.outcome, Outcome::Fail(_)) => return Ok(()),
-            Op::Delete { .. } => return Err(Undecided::Deletes),
+            Op::Delete { .. } => return Err(UnsupportedKey::Deletes),
             Op::Read { .. } | Op::List { .. } => return Ok(()),
             Op::Increment { .. }
             | Op::Append { .. }
@@ -228,7 +226,7 @@ impl<'h> Versions<'h> {
             | Op::WriteGuarded { .. }
             | Op::ReadGuarded { .. }
             | Op::Transaction(_)
-            | Op::Once { .. } => return Err(Undecided::BeyondRegisters),
+            | Op::Once { .. } => return Err(UnsupportedKey::BeyondRegisters),
         };
         let is_swap = matches!(operation.op, Op::CompareAndSet { .. });
         match &operation.outcome {
@@ -246,14 +244,14 @@ impl<'h> Versions<'h> {
             Outcome::Ok(_) | Outcome::Info(_) => {}
         }
         if self.by_value.insert(value, self.versions.len()).is_some() {
-            return Err(Undecided::RepeatedValues);
+            return Err(UnsupportedKey::RepeatedValues);
         }
         self.versions.push(Version {
             value: Some(value),
             writer: Some(operation.id),
             begin: begin(operation),
             end: end(operation),
-            // Of a compare-and-set until `link`.
+            // `link` sets the parent of a compare-and-set.
             parent: Parent::None,
             effective: matches!(operation.outcome, Outcome::Ok(_)),
             witness: None,
@@ -280,7 +278,7 @@ impl<'h> Versions<'h> {
         }
     }
 
-    fn take_observation(&mut self, operation: &Operation) {
+    fn record_observation(&mut self, operation: &Operation) {
         let id = operation.id;
         match (&operation.op, &operation.outcome) {
             (Op::Read { .. }, Outcome::Ok(Reply::Read(value))) => self.read(operation, *value),
@@ -323,10 +321,10 @@ impl<'h> Versions<'h> {
         self.see(version, operation.id);
     }
 
-    /// Notes that a version was seen, and with it all that it must have come from.
+    /// Marks a version and its ancestors as effective, because `by` observed it.
     fn see(&mut self, version: VersionId, by: OperationId) {
         let (mut version, seen_by, mut by) = (version, by, by);
-        // An acknowledged version has marked what it came from by itself.
+        // An acknowledged compare-and-set marks its own ancestors.
         while !self.versions[version].effective {
             self.versions[version].effective = true;
             self.versions[version].witness = Some(by);

@@ -1,20 +1,18 @@
-//! Small histories of other tools, and what is said of them.
+//! Helpers for random histories in Jepsen's log format.
 
 use rand::seq::SliceRandom;
 
 use super::notation::jepsen_events;
-use crate::import::{ModelName, ParsedHistory};
-use crate::import::{ReadOptions, open};
+use crate::import::{ModelName, ParsedHistory, ReadOptions, open};
 use crate::long_tests;
 use crate::operation::Value;
 use crate::seed::{Seed, Stream};
 use crate::verdict::Judgement;
 
-/// The events of operations that overlap by chance. Each has a process, and those of one process
-/// follow each other.
+/// Interleaves the events of `(process, operation)` pairs at random. Each process stays sequential.
 pub(crate) fn overlapping(operations: &[(usize, String)], stream: &mut Stream) -> String {
-    let events = operations.iter().map(|(process, text)| {
-        let events = jepsen_events(&format!("{process} {text}"));
+    let events = operations.iter().map(|(process, line)| {
+        let events = jepsen_events(&format!("{process} {line}"));
         (*process, events.lines().map(str::to_string).collect::<Vec<_>>())
     });
     let events: Vec<_> = events.collect();
@@ -34,22 +32,24 @@ pub(crate) fn overlapping(operations: &[(usize, String)], stream: &mut Stream) -
     all
 }
 
-/// A write that may have been done: its value, its beginning, and its end if it was acknowledged.
-pub(crate) type Written = (Value, u64, Option<u64>);
+/// A write that may have taken effect: its value, its invocation, and its completion if it was
+/// acknowledged.
+pub(crate) type PossibleWrite = (Value, u64, Option<u64>);
 
-/// Whether the writes have an order that keeps to real time and begins with the values that each
-/// reader saw until it ended. Tries all of them.
+/// Returns whether some order of the writes respects real time and has each reader's values as a
+/// prefix that began before the reader ended. Tries all orders.
 pub(crate) fn has_order(
-    writes: &[Written],
+    writes: &[PossibleWrite],
     seen: &[(Vec<Value>, u64)],
-    order: &mut Vec<Written>,
+    order: &mut Vec<PossibleWrite>,
 ) -> bool {
-    let left = || writes.iter().filter(|it| !order.iter().any(|done| done.0 == it.0));
-    let is_next = |it: &&Written| !left().any(|other| other.2.is_some_and(|end| end < it.1));
-    let next: Vec<Written> = left().filter(is_next).copied().collect();
+    let left = || writes.iter().filter(|write| !order.iter().any(|done| done.0 == write.0));
+    let is_next =
+        |write: &&PossibleWrite| !left().any(|other| other.2.is_some_and(|end| end < write.1));
+    let next: Vec<PossibleWrite> = left().filter(is_next).copied().collect();
     if next.is_empty() {
         return seen.iter().all(|(values, ended)| {
-            let is_seen = |write: &Written| values.contains(&write.0) && write.1 < *ended;
+            let is_seen = |write: &PossibleWrite| values.contains(&write.0) && write.1 < *ended;
             order.get(..values.len()).is_some_and(|first| first.iter().all(is_seen))
         });
     }
@@ -61,8 +61,8 @@ pub(crate) fn has_order(
     })
 }
 
-/// Counts the impossible of many random histories, of which a case says whether it is one, and
-/// that there are enough of both.
+/// Runs `case`, which returns whether its random history is illegal, many times. Asserts that both
+/// results are common.
 pub(crate) fn try_all(name: &str, mut case: impl FnMut(&mut Stream) -> bool) {
     let mut stream = Seed(11).stream(name);
     let cases = long_tests::cases(20_000);
@@ -73,12 +73,12 @@ pub(crate) fn try_all(name: &str, mut case: impl FnMut(&mut Stream) -> bool) {
     );
 }
 
-/// Reads and judges such a history of a model.
-pub(crate) fn judge(text: &str, model: ModelName) -> (ParsedHistory, Judgement) {
-    let events = jepsen_events(text);
-    let (recording, _) = open(&mut events.as_bytes(), &ReadOptions::default())
+/// Imports and judges a history, which must be of `model`.
+pub(crate) fn judge(line: &str, model: ModelName) -> (ParsedHistory, Judgement) {
+    let events = jepsen_events(line);
+    let (parsed, _) = open(&mut events.as_bytes(), &ReadOptions::default())
         .unwrap_or_else(|error| panic!("{error}\n{events}"));
-    assert_eq!(recording.model(), model, "{events}");
-    let judgement = crate::judge::assess(&recording).judgements.remove(0);
-    (recording, judgement)
+    assert_eq!(parsed.model(), model, "{events}");
+    let judgement = crate::judge::assess(&parsed).judgements.remove(0);
+    (parsed, judgement)
 }

@@ -11,7 +11,7 @@ pub(crate) use random::{Model, move_end, random, three_clients};
 
 use super::recheck::brute_force::{self, Recorded};
 use super::run_all as judge;
-use crate::history::{Header, History, Operation};
+use crate::history::{Header, History, Operation, Operations};
 use crate::operation::{Key, Outcome, Reason};
 use crate::verdict::Verdict;
 
@@ -19,32 +19,28 @@ pub(crate) fn header(workload: &str) -> Header {
     Header::new(workload, 3)
 }
 
-/// Of every so many histories one goes to the brute force as the text of its file, as a counterexample
-/// does, and must be judged there as it is without. Writing and reading files takes longer than all the
-/// rest of a case.
-const FILED: usize = 16;
+/// Every `FILE_EVERY`th history also goes to the brute force as a file, as a counterexample does,
+/// and must get the same result. Doing that for all of them would dominate the time of the tests.
+const FILE_EVERY: usize = 16;
 
-/// Whether some order explains a history, by the brute force. `is_part` if it is one of a longer one.
-///
-/// # Errors
-///
-/// It is undecided, or the file is judged otherwise than what it is the file of.
+/// Returns whether the brute force finds a legal order. `is_part` says that the history is an
+/// excerpt. Fails if it is undecided, or if the history's file gets another result.
 pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> Result<bool, String> {
     let judged = brute_force::judge_recorded(recorded(history), is_part)?;
-    if case.is_multiple_of(FILED) {
-        let text = file(history);
+    if case.is_multiple_of(FILE_EVERY) {
+        let contents = file(history);
         let read = match is_part {
-            true => brute_force::judge_file(&text)?,
-            false => brute_force::judge_whole_file(&text)?,
+            true => brute_force::judge_file(&contents)?,
+            false => brute_force::judge_whole_file(&contents)?,
         };
         if read != judged {
-            return Err(format!("{judged:?}, but of its file {read:?}:\n{text}"));
+            return Err(format!("{judged:?}, but of its file {read:?}:\n{contents}"));
         }
     }
     Ok(judged.possible)
 }
 
-/// The operations as the brute force reads them from a file.
+/// Converts the operations to the form that the brute force parses from a file.
 fn recorded(history: &History) -> Vec<Recorded> {
     let recorded = |operation: &Operation| Recorded {
         client: operation.client,
@@ -60,21 +56,21 @@ fn recorded(history: &History) -> Vec<Recorded> {
     history.operations.iter().map(recorded).collect()
 }
 
-/// A key that was made once: to make one takes longer than to judge it.
+/// Returns a cached key, because allocating one takes longer than judging a small history.
 pub(crate) fn key(name: &'static str) -> Key {
     thread_local! {
-        static MADE: RefCell<Vec<(&'static str, Key)>> = const { RefCell::new(Vec::new()) };
+        static CACHE: RefCell<Vec<(&'static str, Key)>> = const { RefCell::new(Vec::new()) };
     }
-    MADE.with_borrow_mut(|made| match made.iter().find(|it| it.0 == name) {
+    CACHE.with_borrow_mut(|cache| match cache.iter().find(|entry| entry.0 == name) {
         Some((_, key)) => key.clone(),
         None => {
-            made.push((name, Key::new(name)));
+            cache.push((name, Key::new(name)));
             Key::new(name)
         }
     })
 }
 
-/// Whether a checker found what there is.
+/// Returns `is_broken`, or an error if the checker's verdict disagrees with it.
 pub(crate) fn compare_verdict(
     history: &History,
     verdict: Verdict,
@@ -88,19 +84,20 @@ pub(crate) fn compare_verdict(
     }
 }
 
-/// Whatever is proven of a beginning of a history must be proven of the whole. Every random history
-/// of the checkers' tests is cut off somewhere for this; `case` says where.
+/// Checks that a history fails if one of its prefixes does. `case` chooses the prefix.
 pub(crate) fn stays_proven(history: &History, case: usize) -> Result<(), String> {
-    let fails = |history: &History| judge(history).iter().any(|it| it.verdict == Verdict::Fail);
-    let beginning = beginning(history, case % (2 * history.operations.len()));
-    match fails(&beginning) && !fails(history) {
-        true => Err(format!("only the beginning fails:\n{}{}", file(&beginning), file(history))),
+    let fails = |history: &History| {
+        judge(history).iter().any(|judgement| judgement.verdict == Verdict::Fail)
+    };
+    let prefix = prefix(history, case % (2 * history.operations.len()));
+    match fails(&prefix) && !fails(history) {
+        true => Err(format!("only the beginning fails:\n{}{}", file(&prefix), file(history))),
         false => Ok(()),
     }
 }
 
-/// The history up to one event. What was not answered by then is open.
-fn beginning(history: &History, last: usize) -> History {
+/// Returns the history up to the event `last`. Operations that complete later are open.
+fn prefix(history: &History, last: usize) -> History {
     let until = |operation: &Operation| {
         let mut operation = operation.clone();
         if operation.completed.is_some_and(|stamp| stamp.seq > last as u64) {
@@ -109,8 +106,7 @@ fn beginning(history: &History, last: usize) -> History {
         }
         operation
     };
-    let begun = history.operations.iter().filter(|it| it.invoked.seq <= last as u64);
-    let operations =
-        crate::history::Operations::new(begun.map(until).collect()).expect("a part is in order");
+    let begun = history.operations.iter().filter(|operation| operation.invoked.seq <= last as u64);
+    let operations = Operations::new(begun.map(until).collect()).expect("a part is in order");
     History { header: history.header.clone(), operations, complete: false }
 }

@@ -7,26 +7,25 @@ use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp}
 use crate::operation::{ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Value};
 use crate::seed::Stream;
 
-/// What a random history is made of.
+/// The kind of operations in a random history.
 #[derive(Clone, Copy)]
 pub(crate) enum Model {
     Registers {
         keys: usize,
     },
-    /// Values are written again and again, keys are deleted, and a compare-and-set may be refused
-    /// without saying what it saw.
+    /// Values repeat, keys are deleted, and a refused compare-and-set may not report what it saw.
     Repeats {
         keys: usize,
     },
-    /// The same of values that are written once.
+    /// Like `Repeats`, but with unique values.
     Residue {
         keys: usize,
     },
     Set,
 }
 
-/// A random history of a store that is right but for one bug in a while, then perhaps with one
-/// event moved or one answer altered. Every operation has a client of its own.
+/// Generates a history of a store that may have occasional bugs. Then may move events and alter
+/// answers. Every operation has its own client.
 pub(crate) fn random(random: &mut Stream, model: Model) -> History {
     let count = random.random_range(3..=10);
     let mut store = Store::new(random.random_range(0..3) == 0, random.random_range(3..10));
@@ -34,7 +33,7 @@ pub(crate) fn random(random: &mut Stream, model: Model) -> History {
     let mut operations: Vec<Operation> = Vec::new();
     let mut seq = 0;
     let width = random.random_range(2..=4);
-    while operations.len() < count || pending.iter().any(|it| !it.done) {
+    while operations.len() < count || pending.iter().any(|call| !call.done) {
         let open: Vec<usize> = (0..pending.len()).filter(|i| !pending[*i].done).collect();
         let may_open = operations.len() < count && open.len() < width;
         if may_open && (open.is_empty() || random.random_range(0..3) == 0) {
@@ -58,14 +57,14 @@ pub(crate) fn random(random: &mut Stream, model: Model) -> History {
             continue;
         }
         let index = open[random.random_range(0..open.len())];
-        let it = &mut pending[index];
-        match it.reply.take() {
-            // An unknown operation may never happen.
-            None if it.unknown && random.random_range(0..2) == 0 => it.done = true,
-            None => it.reply = Some(store.answer(random, &operations[index].op)),
+        let call = &mut pending[index];
+        match call.reply.take() {
+            // An operation of unknown outcome may never take effect.
+            None if call.unknown && random.random_range(0..2) == 0 => call.done = true,
+            None => call.reply = Some(store.answer(random, &operations[index].op)),
             Some(reply) => {
-                it.done = true;
-                if !it.unknown {
+                call.done = true;
+                if !call.unknown {
                     operations[index].completed = Some(Stamp { seq, at: Micros(seq * 1000) });
                     operations[index].outcome = Outcome::Ok(reply);
                     seq += 1;
@@ -80,7 +79,7 @@ pub(crate) fn random(random: &mut Stream, model: Model) -> History {
     if random.random_range(0..2) == 0 {
         append_final_reads(random, &mut store, &mut operations, seq, model);
     }
-    // Values that repeat forgive more.
+    // Histories with deletes or repeated values tolerate more edits.
     let is_silent = matches!(model, Model::Repeats { .. } | Model::Residue { .. });
     let edits = if is_silent { 5 } else { 4 };
     for _ in 0..random.random_range(0..edits) {
@@ -96,7 +95,7 @@ pub(crate) fn random(random: &mut Stream, model: Model) -> History {
     History { header: header(workload), operations, complete: true }
 }
 
-/// Lets some refused compare-and-sets keep to themselves what they saw.
+/// Removes the observed value from some refused compare-and-sets.
 fn silence_refusals(random: &mut Stream, operations: &mut [Operation]) {
     for operation in operations {
         let refused = matches!(operation.reply(), Some(Reply::Compared { swapped: false, .. }));
@@ -121,12 +120,12 @@ struct Pending {
     unknown: bool,
 }
 
-/// A map that, if `broken`, at times loses a write or answers from an older state.
+/// A key-value store that, if `broken`, sometimes loses a write or answers from an older state.
 struct Store {
     states: Vec<Vec<(Key, Value)>>,
     written: Vec<Value>,
     broken: bool,
-    /// Below which of ten an operation writes; from there on it swaps.
+    /// Out of ten draws, those from three up to this are writes, and the rest compare-and-sets.
     writes: u32,
 }
 
@@ -157,7 +156,7 @@ impl Store {
                 let key = key(REGISTERS[random.random_range(0..keys)]);
                 let expect = match random.random_range(0..8) {
                     0 => self.any_value(random),
-                    _ => self.state().iter().find(|it| it.0 == key).map(|it| it.1),
+                    _ => self.state().iter().find(|entry| entry.0 == key).map(|entry| entry.1),
                 };
                 match random.random_range(0..10) {
                     0..3 => Op::Read { key, consistency },
@@ -176,7 +175,7 @@ impl Store {
         self.states.last().unwrap()
     }
 
-    /// A value that somebody sent, or now and then one that nobody did, or absence.
+    /// Returns a written value, or sometimes an unwritten one or absence.
     fn any_value(&self, random: &mut Stream) -> Option<Value> {
         match random.random_range(0..12) {
             0 => Some(Value(99)),
@@ -192,15 +191,15 @@ impl Store {
         if is_bug {
             state = self.states[random.random_range(0..self.states.len())].clone();
         }
-        let held = state.iter().find(|it| it.0 == *op.key()).map(|it| it.1);
+        let held = state.iter().find(|entry| entry.0 == *op.key()).map(|entry| entry.1);
         let mut put = |value: Value| {
-            state.retain(|it| it.0 != *op.key());
+            state.retain(|entry| entry.0 != *op.key());
             state.push((op.key().clone(), value));
             state.sort();
         };
         let reply = match op {
             Op::Read { .. } => return Reply::Read(held),
-            Op::List { .. } => return Reply::Listed(state.iter().map(|it| it.1).collect()),
+            Op::List { .. } => return Reply::Listed(state.iter().map(|entry| entry.1).collect()),
             Op::Write { value, .. } => {
                 put(*value);
                 Reply::Written
@@ -212,7 +211,7 @@ impl Store {
                 Reply::Compared { swapped: held == *expect, observed: held }
             }
             Op::Delete { key } => {
-                state.retain(|it| it.0 != *key);
+                state.retain(|entry| entry.0 != *key);
                 Reply::Deleted
             }
             other => panic!("no random history does \"{other}\""),
@@ -235,7 +234,7 @@ fn append_final_reads(
     let ops = match model {
         Model::Set => vec![Op::List { prefix: key("s/"), consistency }],
         Model::Registers { keys } | Model::Repeats { keys } | Model::Residue { keys } => {
-            REGISTERS[..keys].iter().map(|it| Op::Read { key: key(it), consistency }).collect()
+            REGISTERS[..keys].iter().map(|name| Op::Read { key: key(name), consistency }).collect()
         }
     };
     for op in ops {
@@ -256,7 +255,7 @@ fn append_final_reads(
     }
 }
 
-/// Moves one event to another place in the order, and numbers all anew.
+/// Moves one event to another position, and renumbers all events.
 fn move_event(random: &mut Stream, operations: &mut [Operation]) {
     let mut events: Vec<(usize, bool)> = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
@@ -290,7 +289,7 @@ fn move_event(random: &mut Stream, operations: &mut [Operation]) {
     }
 }
 
-/// Alters what one operation saw.
+/// Alters the outcome of one operation.
 fn alter_answer(random: &mut Stream, operations: &mut [Operation], store: &Store) {
     let index = random.random_range(0..operations.len());
     let other = store.any_value(random);
@@ -320,15 +319,16 @@ fn alter_answer(random: &mut Stream, operations: &mut [Operation], store: &Store
     }
 }
 
-/// Moves the beginning or the end of one operation to a place that is free.
+/// Moves the invocation or the completion of one operation to an unused position.
 pub(crate) fn move_end(random: &mut Stream, operations: &mut [Operation], index: usize) {
-    // The odd places are then free.
-    let place = |stamp: &mut Stamp| stamp.seq = 2 * stamp.seq + 2;
+    // Double all sequence numbers, which frees the odd ones.
+    let spread = |stamp: &mut Stamp| stamp.seq = 2 * stamp.seq + 2;
     for operation in operations.iter_mut() {
-        place(&mut operation.invoked);
-        operation.completed.as_mut().map(place);
+        spread(&mut operation.invoked);
+        operation.completed.as_mut().map(spread);
     }
-    let last = operations.iter().filter_map(|it| it.completed).map(|it| it.seq).max();
+    let last =
+        operations.iter().filter_map(|operation| operation.completed).map(|stamp| stamp.seq).max();
     let last = last.unwrap_or(1) + 2;
     let operation = &mut operations[index];
     let stamp = |seq: u64| Stamp { seq: seq | 1, at: Micros(seq * 500) };
@@ -343,7 +343,7 @@ pub(crate) fn move_end(random: &mut Stream, operations: &mut [Operation], index:
     }
 }
 
-/// Operations of a few clients, each of which does one after the other.
+/// Generates the operations of three sequential clients; `next` supplies each request and outcome.
 pub(crate) fn three_clients(
     stream: &mut Stream,
     mut next: impl FnMut(&mut Stream, u32) -> (Op, Outcome),

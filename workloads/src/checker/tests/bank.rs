@@ -12,7 +12,7 @@ use crate::operation::{
 use crate::seed::Stream;
 
 #[test]
-fn a_bank_is_judged_by_the_sum_of_every_read() {
+fn banks_agree_with_the_sum_of_every_read() {
     agree("bank", cases(5000), bank_case);
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn bank_case(stream: &mut Stream, case: usize) -> Result<bool, String
             let (from, to) = (stream.random_range(0..3), stream.random_range(0..3));
             let add = |value: Option<Value>, by: i64| value.map(|value| Value(value.0 + by));
             held[from] = add(held[from], -3);
-            // Now and then what was taken does not arrive.
+            // Sometimes a transfer loses money.
             let lost = i64::from(is_careless && stream.random_range(0..2) == 0);
             held[to] = add(held[to], 3 - lost);
             let then =
@@ -66,7 +66,7 @@ pub(crate) fn bank_case(stream: &mut Stream, case: usize) -> Result<bool, String
         let Some(Reply::Transacted { results, .. }) = operation.reply() else { continue };
         let seen: Vec<i64> = results
             .iter()
-            .filter_map(|it| if let StepReply::Read(seen) = it { *seen } else { None })
+            .filter_map(|result| if let StepReply::Read(seen) = result { *seen } else { None })
             .map(|value| value.0)
             .collect();
         is_broken |= !seen.is_empty() && seen.iter().sum::<i64>() != 30;

@@ -1,5 +1,5 @@
-//! Lists, counters and queues against the brute force, over many random small histories, and the graph of
-//! transactions against it in the one direction that it promises.
+//! Compares the checkers of lists, counters, queues and transactions with the brute force, on small
+//! random histories.
 
 use std::sync::LazyLock;
 
@@ -19,7 +19,7 @@ use crate::operation::{
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
 
-/// Enough to meet every anomaly often, in some seconds.
+/// Enough cases to produce every anomaly often, within seconds.
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(15_000));
 
 #[derive(Clone, Copy, PartialEq)]
@@ -28,16 +28,16 @@ enum Model {
     Counter,
     Transactions,
     Queue,
-    /// A list of which requests are sent again under their idempotency keys.
+    /// A list whose appends are retried with idempotency keys.
     Retries,
 }
 
-/// A right history of at most eight operations, of which some are unknown; then perhaps with an
-/// answer altered or an end moved.
+/// Generates a correct history of at most eight operations, some of unknown outcome. Then may alter
+/// answers and move events.
 fn random(random: &mut Stream, model: Model) -> History {
     let count = random.random_range(3..=8);
     let mut times: Vec<u64> = (0..3 * count as u64).collect();
-    // Three instants each, from a few neighbors: it begins, takes effect, ends.
+    // Each operation gets three nearby instants: invocation, effect and completion.
     for index in (1..times.len()).rev() {
         let other = random.random_range(index.saturating_sub(6)..=index);
         times.swap(index, other);
@@ -51,7 +51,7 @@ fn random(random: &mut Stream, model: Model) -> History {
                 id: OperationId(0),
                 client: ClientId(index as u32),
                 node: Some(NodeId(1)),
-                op: asked(random, model, index as i64 + 1),
+                op: random_request(random, model, index as i64 + 1),
                 is_final: false,
                 waited: Micros(0),
                 invoked: stamp(at[0]),
@@ -73,9 +73,9 @@ fn random(random: &mut Stream, model: Model) -> History {
             operation.outcome = Outcome::Ok(reply);
         }
     }
-    let mut operations: Vec<Operation> = operations.into_iter().map(|it| it.1).collect();
+    let mut operations: Vec<Operation> = operations.into_iter().map(|pair| pair.1).collect();
     if model == Model::Queue && random.random_range(0..3) > 0 {
-        operations.push(rest(count, lists[0].clone()));
+        operations.push(final_read(count, lists[0].clone()));
     }
     let least = usize::from(model == Model::Retries);
     for _ in 0..random.random_range(least..=4) {
@@ -95,8 +95,8 @@ fn random(random: &mut Stream, model: Model) -> History {
     History { header: header(workload), operations, complete: true }
 }
 
-/// The read at the end of what is left in the queue.
-fn rest(count: usize, values: Vec<Value>) -> Operation {
+/// Returns the final read of the queue.
+fn final_read(count: usize, values: Vec<Value>) -> Operation {
     let stamp = |seq| Stamp { seq, at: Micros(seq * 1000) };
     Operation {
         id: OperationId(0),
@@ -115,7 +115,7 @@ fn key(number: usize) -> Key {
     testing::key(["x", "y"][number])
 }
 
-fn asked(random: &mut Stream, model: Model, value: i64) -> Op {
+fn random_request(random: &mut Stream, model: Model, value: i64) -> Op {
     let is_read = random.random_range(0..2) == 0;
     let consistency = Consistency::Linearizable;
     match model {
@@ -125,7 +125,7 @@ fn asked(random: &mut Stream, model: Model, value: i64) -> Op {
         Model::List => Op::Append { key: key(0), value: Value(value) },
         Model::Retries if is_read => Op::ReadList { key: key(0), consistency },
         Model::Retries => {
-            // Of few requests, so that some come twice or thrice.
+            // Use few idempotency keys, so that some repeat.
             let request = random.random_range(1..=4);
             let op = Box::new(Op::Append { key: key(0), value: Value(request) });
             Op::Once { request: RequestKey(request as u64), op }
@@ -155,7 +155,7 @@ fn answer(op: &Op, lists: &mut [Vec<Value>; 2], sum: &mut i64) -> Reply {
         }
         Op::ReadList { .. } => Reply::Listed(lists[0].clone()),
         Op::Once { op, .. } => {
-            // Done once; what was done before is answered as it was then.
+            // A repeated request has no effect, and gets the same reply.
             if let Op::Append { value, .. } = **op
                 && !lists[0].contains(&value)
             {
@@ -227,7 +227,7 @@ fn alter(random: &mut Stream, operation: &mut Operation) {
     }
 }
 
-/// Judges one random history; whether it is impossible, and whether that was found.
+/// Judges one random history. Returns whether it is illegal, and whether the checkers found that.
 fn judged(stream: &mut Stream, model: Model, case: usize) -> Result<(bool, bool), String> {
     let history = random(stream, model);
     stays_proven(&history, case)?;
@@ -240,9 +240,9 @@ fn judged(stream: &mut Stream, model: Model, case: usize) -> Result<(bool, bool)
         if judgement.verdict == Verdict::Fail && !is_impossible {
             return Err(format!("{judgement:#?}\n{}", text()));
         }
-        // One of the first three, in turn: to make a counterexample is to judge many times.
-        let told = judgement.anomalies.len().min(3);
-        let Some(anomaly) = judgement.anomalies.get(case % told.max(1)) else { continue };
+        // Confirm only one of the first three anomalies, because minimizing one is slow.
+        let listed = judgement.anomalies.len().min(3);
+        let Some(anomaly) = judgement.anomalies.get(case % listed.max(1)) else { continue };
         if !anomaly.operations.contains(&anomaly.culprit) {
             return Err(format!("no culprit: {anomaly:#?}\n{}", text()));
         }
@@ -281,27 +281,27 @@ pub(crate) fn transactions_case(stream: &mut Stream, case: usize) -> Result<bool
 }
 
 #[test]
-fn lists_are_judged_as_the_brute_force_judges_them() {
+fn lists_agree_with_the_brute_force() {
     agree("list", *CASES, list_case);
 }
 
 #[test]
-fn lists_with_requests_sent_again_are_judged_as_the_brute_force_judges_them() {
+fn lists_with_retries_agree_with_the_brute_force() {
     agree("idempotent-retry", *CASES, retry_case);
 }
 
 #[test]
-fn queues_are_judged_as_the_brute_force_judges_them() {
+fn queues_agree_with_the_brute_force() {
     agree("queue", *CASES, queue_case);
 }
 
 #[test]
-fn counters_are_judged_as_the_brute_force_judges_them() {
+fn counters_agree_with_the_brute_force() {
     agree("counter", *CASES, counter_case);
 }
 
 #[test]
-fn what_dequeues_of_unknown_outcome_took_is_found_out_by_the_search() {
+fn the_search_decides_queues_with_unanswered_dequeues() {
     let mut stream = Seed(20_261_121).stream("undecided");
     let mut searched = 0;
     for _ in 0..*CASES {
@@ -323,6 +323,6 @@ fn a_cycle_of_transactions_is_never_a_false_alarm_and_few_are_missed() {
         found += usize::from(is_found);
     }
     assert!(impossible * 3 > *CASES, "only {impossible} of {} are impossible", *CASES);
-    // It is not complete: what nobody read leaves no trace.
+    // The check is incomplete, because elements that were never read have no known order.
     assert!(found * 100 > impossible * 90, "found {found} of {impossible}");
 }

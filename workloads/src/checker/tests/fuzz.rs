@@ -1,8 +1,8 @@
-//! The checkers against judges that try every order, over as many random small histories as somebody
-//! has time for; and the same with bugs seeded in the checkers, which must be found.
+//! Fuzzes the checkers against reference checkers that try every order, and shows that this finds
+//! the seeded bugs.
 //!
-//! `scripts/dev/fuzz-checker.sh` runs [`a_batch_of_random_histories_is_judged_as_every_order_judges_it`]
-//! again and again, each time with another seed, and keeps count.
+//! The fuzzing script runs [`a_batch_of_random_histories_is_judged_as_every_order_judges_it`]
+//! repeatedly with different seeds.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -28,10 +28,10 @@ use crate::import::fuzz::parser_case;
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
 
-/// Makes and judges a history, and says whether it is impossible, or how the judges disagree.
+/// Generates and judges one history. Returns whether it is illegal, or how the checkers disagree.
 type Case = fn(&mut Stream, usize) -> Result<bool, String>;
 
-/// The models, each with its cases.
+/// The case generator of each model.
 const MODELS: [(&str, Case); 21] = [
     ("register", register_case),
     ("set", set_case),
@@ -73,7 +73,7 @@ fn history_case(stream: &mut Stream, case: usize, model: Model) -> Result<bool, 
     let is_impossible = match judgement.verdict {
         Verdict::Fail => true,
         Verdict::Pass => false,
-        // Nothing was answered, or the set never listed, so every order does.
+        // No operation observed anything, so every order is legal.
         Verdict::Unknown if judgement.summary.contains("nothing can be checked") => false,
         Verdict::Unknown => return Err(format!("{judgement:#?}\n{}", file(&history))),
     };
@@ -94,7 +94,7 @@ fn history_case(stream: &mut Stream, case: usize, model: Model) -> Result<bool, 
     Ok(is_impossible)
 }
 
-/// Runs cases of a model until the judges disagree; how many of them are impossible.
+/// Runs cases until the checkers disagree. Returns the number of illegal histories.
 fn run(name: &str, seed: u64, cases: usize, case: Case) -> Result<usize, String> {
     let mut stream = Seed(seed).stream(name);
     let mut impossible = 0;
@@ -105,7 +105,8 @@ fn run(name: &str, seed: u64, cases: usize, case: Case) -> Result<usize, String>
     Ok(impossible)
 }
 
-/// Runs cases of a model, of which enough are impossible and enough are not.
+/// Runs cases, and asserts that the checkers agree and that legal and illegal histories are both
+/// common.
 pub(crate) fn agree(name: &str, cases: usize, case: Case) {
     let impossible = run(name, 20_261_121, cases, case).unwrap_or_else(|why| panic!("{why}"));
     assert!(impossible * 3 > cases, "{name}: only {impossible} of {cases} are impossible");
@@ -122,8 +123,8 @@ fn a_pass_of_a_set_comes_with_an_order_that_the_replayer_accepts() {
     agree("set", 20_000, set_case);
 }
 
-/// Enough for each of the bugs below to show: so often, so many cases of each model. Short rounds
-/// come sooner to the model that shows a bug.
+/// Enough rounds of `CASES` cases per model to reveal every bug. Short rounds reach the right model
+/// sooner.
 const ROUNDS: u64 = 200;
 const CASES: usize = 100;
 
@@ -131,17 +132,18 @@ const CASES: usize = 100;
 fn every_bug_seeded_in_a_checker_is_found() {
     let mut missed = Vec::new();
     for bug in Bug::ALL {
-        // Two bugs show so seldom that only the model in which they do is tried.
+        // Two bugs appear so rarely that only the model that reveals them is run.
         let only = match bug {
             Bug::PassesUnmissed => Some("residue"),
             Bug::ForgetsReleases => Some("lock"),
             _ => None,
         };
         let models = MODELS.iter().filter(|model| only.is_none_or(|only| only == model.0));
-        // A checker with a bug may also panic, which is found as well.
+        // A panic also counts as finding the bug.
         let found = catch_unwind(|| {
             seed_bug(Some(bug));
-            let mut rounds = (0..ROUNDS).flat_map(|seed| models.clone().map(move |it| (seed, it)));
+            let mut rounds =
+                (0..ROUNDS).flat_map(|seed| models.clone().map(move |model| (seed, model)));
             rounds.find_map(|(seed, (name, case))| run(name, seed, CASES, *case).err())
         });
         seed_bug(None);
@@ -152,19 +154,20 @@ fn every_bug_seeded_in_a_checker_is_found() {
     assert!(missed.is_empty(), "nobody noticed {missed:?}");
 }
 
-/// Takes `SPLITBRAIN_FUZZ="MODEL SEED CASES"`, and leaves a line in the file `SPLITBRAIN_FUZZ_RECORD`.
+/// Reads `SPLITBRAIN_FUZZ="MODEL SEED CASES"`, and appends a line to the file
+/// `SPLITBRAIN_FUZZ_RECORD`.
 #[test]
 #[ignore = "runs as long as it is told to; see scripts/dev/fuzz-checker.sh"]
 fn a_batch_of_random_histories_is_judged_as_every_order_judges_it() {
-    let told = std::env::var("SPLITBRAIN_FUZZ").expect("SPLITBRAIN_FUZZ=\"MODEL SEED CASES\"");
+    let batch = std::env::var("SPLITBRAIN_FUZZ").expect("SPLITBRAIN_FUZZ=\"MODEL SEED CASES\"");
     let record = std::env::var("SPLITBRAIN_FUZZ_RECORD").expect("SPLITBRAIN_FUZZ_RECORD=FILE");
-    let words: Vec<&str> = told.split_whitespace().collect();
-    let [model, seed, cases] = words[..] else { panic!("expected a model, a seed and a number") };
+    let fields: Vec<&str> = batch.split_whitespace().collect();
+    let [model, seed, cases] = fields[..] else { panic!("expected a model, a seed and a number") };
     let mut known = MODELS.into_iter().chain([("parsers", parser_case as Case)]);
     let (name, case) = known.find(|(name, _)| *name == model).expect("a known model");
     let (seed, cases) = (seed.parse().expect("a seed"), cases.parse().expect("a number"));
     let impossible = run(name, seed, cases, case).unwrap_or_else(|why| panic!("{why}"));
-    // A model of which few histories are impossible would prove little.
+    // A batch with few illegal histories would prove little.
     assert!(impossible * 3 > cases, "{name}: only {impossible} of {cases} are impossible");
     let line = format!("{name} {seed} {cases} {impossible}\n");
     OpenOptions::new().append(true).open(record).unwrap().write_all(line.as_bytes()).unwrap();

@@ -1,5 +1,4 @@
-//! What somebody else's program may hand to the public entries of the checkers, and that none of it is
-//! passed. What can be held by no [`crate::history::Operations`] is tested there.
+//! Checks that no public entry point of a checker passes invalid or unsupported input.
 
 use crate::checker::consistency;
 use crate::checker::final_state::{agreement, lost_write};
@@ -17,7 +16,7 @@ use crate::operation::{ClientId, Key, Outcome, Reply, Value};
 use crate::verdict::{Judgement, Verdict};
 
 #[test]
-fn no_checker_that_is_called_by_itself_passes_a_history_that_is_cut_off() {
+fn no_checker_passes_a_truncated_history() {
     type Check = fn(&History) -> Judgement;
     let register = "c1 n1 10-20 write r=1\nc1 n1 30-40 final read r=1\nc1 n1 50-60 final local read r=1\nc1 n2 70-80 final local read r=1\nc1 n3 90-99 final local read r=1";
     let set = "c1 n1 10-20 write s/1=1\nc1 n1 30-40 final list s/ 1";
@@ -53,7 +52,7 @@ fn no_checker_that_is_called_by_itself_passes_a_history_that_is_cut_off() {
 }
 
 #[test]
-fn a_decision_about_every_key_is_none_about_a_history_of_more_than_keys() {
+fn registers_with_other_operations_are_undecided() {
     let decided = |history: &History| match decide_registers(history, Budget::default()) {
         Decision::Undecided(overrun) => overrun.why,
         other => panic!("{other:?}"),
@@ -76,7 +75,7 @@ fn a_decision_about_every_key_is_none_about_a_history_of_more_than_keys() {
 }
 
 #[test]
-fn the_first_look_proves_nothing_about_operations_that_contradict_themselves() {
+fn the_fast_path_does_not_pass_malformed_operations() {
     let whole = history("register", "c1 n1 10-20 write r=1\nc1 n1 30-40 read r=1");
     let is_proven = |edit: &dyn Fn(&mut crate::history::Operation)| {
         let mut operations = whole.operations.clone().into_vec();
@@ -86,16 +85,21 @@ fn the_first_look_proves_nothing_about_operations_that_contradict_themselves() {
         screen.finish().all(|(_, is_right)| is_right)
     };
     assert!(is_proven(&|_| {}));
-    // It ends before it began; it was given an answer to something else.
+    // A completion before its invocation; then replies that do not fit the request.
     let at = whole.operations[0].invoked.at;
-    assert!(!is_proven(&|it| it.invoked = Stamp { seq: 100 + it.invoked.seq, at }));
+    assert!(!is_proven(
+        &|operation| operation.invoked = Stamp { seq: 100 + operation.invoked.seq, at }
+    ));
     for reply in [Reply::Written, Reply::Read(Some(Value(1))), Reply::Deleted] {
-        assert!(!is_proven(&|it| it.outcome = Outcome::Ok(reply.clone())), "{reply:?}");
+        assert!(
+            !is_proven(&|operation| operation.outcome = Outcome::Ok(reply.clone())),
+            "{reply:?}"
+        );
     }
 }
 
 #[test]
-fn the_search_decides_nothing_about_a_call_that_ends_before_it_began() {
+fn a_call_that_ends_before_it_begins_is_undecided() {
     let call = |began, ended| -> CallOf<Register> {
         let input = Input { key: Key::new("r"), action: Action::Read };
         let output = Some(Output::Held(None));
@@ -113,7 +117,7 @@ fn the_search_decides_nothing_about_a_call_that_ends_before_it_began() {
 }
 
 #[test]
-fn a_session_that_does_two_things_at_once_is_undecided() {
+fn a_session_with_concurrent_operations_is_undecided() {
     let lines = "
         c1 n1 10-50 write a=1
         c1 n1 20-30 read a=absent
@@ -124,7 +128,7 @@ fn a_session_that_does_two_things_at_once_is_undecided() {
 }
 
 #[test]
-fn a_list_that_is_deleted_is_undecided_and_a_delete_of_something_else_is_not() {
+fn deleting_a_list_is_undecided_but_deleting_another_key_is_not() {
     let lines = |delete: &str| {
         let lines =
             format!("c1 n1 10-20 append x=1\nc1 n1 30-40 {delete}\nc1 n1 50-60 elements x 1");

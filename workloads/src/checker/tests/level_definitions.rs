@@ -1,10 +1,10 @@
-//! Levels of consistency against judges that share nothing with the checker: small random histories of a
-//! store that mixes old and new snapshots, each held against every level by trying all orders.
+//! Compares the consistency levels with their definitions, on small random histories of a store
+//! that mixes old and new snapshots. The reference checkers share no code with the real one.
 //!
-//! Serializability and snapshot isolation are tried by running them: some order of the transactions, or of
-//! their snapshots and commits, must give every answer. Weaker levels are tried by their definitions
-//! (A. Adya, "Weak Consistency", 1999; R. Biswas and C. Enea, "On the complexity of checking
-//! transactional consistency", 2019) with every order of the writers of each object.
+//! Serializability and snapshot isolation are checked by execution: some order of the transactions,
+//! or of their snapshots and commits, must produce every answer. Weaker levels are checked by their
+//! definitions (A. Adya, "Weak Consistency", 1999; R. Biswas and C. Enea, "On the complexity of
+//! checking transactional consistency", 2019) under every version order.
 
 use std::collections::BTreeMap;
 
@@ -21,28 +21,28 @@ use crate::operation::{
 use crate::seed::{Seed, Stream};
 use crate::verdict::{AnomalyKind, Verdict};
 
-/// What each key holds: the elements of a list, or a register's value alone.
-type Held = BTreeMap<usize, Vec<i64>>;
+/// The contents of each key: the elements of a list, or the single value of a register.
+type State = BTreeMap<usize, Vec<i64>>;
 
-/// One step: of which key, what it wrote, and what it saw if it read.
+/// A write of `wrote` to a key, or else a read that returned `saw`.
 #[derive(Clone, Debug)]
-struct Did {
+struct TestStep {
     key: usize,
     wrote: Option<i64>,
     saw: Vec<i64>,
 }
 
 #[derive(Clone, Debug)]
-struct Tried {
+struct TestTransaction {
     client: u32,
     begin: u64,
-    /// Of one that was answered.
+    /// `None` if the outcome is unknown.
     end: Option<u64>,
-    steps: Vec<Did>,
+    steps: Vec<TestStep>,
 }
 
-/// Writes into what is held, as a list or as a register.
-fn write(held: &mut Held, key: usize, value: i64, is_list: bool) {
+/// Appends to a list, or overwrites a register.
+fn write(held: &mut State, key: usize, value: i64, is_list: bool) {
     let at = held.entry(key).or_default();
     if !is_list {
         at.clear();
@@ -50,26 +50,26 @@ fn write(held: &mut Held, key: usize, value: i64, is_list: bool) {
     at.push(value);
 }
 
-/// Runs steps on a snapshot; whether they see what they saw.
-fn runs(it: &Tried, held: &mut Held, is_list: bool) -> bool {
-    it.steps.iter().all(|step| match step.wrote {
+/// Executes a transaction on a state, and returns whether its reads match.
+fn runs(txn: &TestTransaction, held: &mut State, is_list: bool) -> bool {
+    txn.steps.iter().all(|step| match step.wrote {
         Some(value) => {
             write(held, step.key, value, is_list);
             true
         }
-        None => it.end.is_none() || held.get(&step.key).cloned().unwrap_or_default() == step.saw,
+        None => txn.end.is_none() || held.get(&step.key).cloned().unwrap_or_default() == step.saw,
     })
 }
 
-/// What several transactions may write.
+/// The one value that several transactions may write.
 const REPEATED: i64 = 7;
 
-/// Transactions of three clients; each reads what is there, or old things.
-fn random(stream: &mut Stream, is_list: bool, most: usize) -> Vec<Tried> {
-    let mut all: Vec<Tried> = Vec::new();
+/// Generates the transactions of three clients, which read from current or old snapshots.
+fn random(stream: &mut Stream, is_list: bool, most: usize) -> Vec<TestTransaction> {
+    let mut all: Vec<TestTransaction> = Vec::new();
     let mut open: [Option<usize>; 3] = [None; 3];
     let mut clients = [0, 1, 2];
-    let mut states = vec![Held::new()];
+    let mut states = vec![State::new()];
     let (mut left, mut seq) = (stream.random_range(2..=most), 0);
     let is_old = stream.random_range(0..7);
     let repeats = !is_list && stream.random_range(0..8) == 0;
@@ -93,9 +93,9 @@ fn random(stream: &mut Stream, is_list: bool, most: usize) -> Vec<Tried> {
         let mut steps = Vec::new();
         for number in 0..stream.random_range(1..=3) {
             if stream.random_range(0..8) < is_old {
-                let own: Vec<Did> = steps.clone();
+                let own: Vec<TestStep> = steps.clone();
                 snapshot = states[stream.random_range(0..states.len())].clone();
-                for step in own.iter().filter(|it| it.wrote.is_some()) {
+                for step in own.iter().filter(|step| step.wrote.is_some()) {
                     write(&mut snapshot, step.key, step.wrote.unwrap_or(0), is_list);
                 }
             }
@@ -107,29 +107,29 @@ fn random(stream: &mut Stream, is_list: bool, most: usize) -> Vec<Tried> {
             if stream.random_range(0..2) == 0 {
                 write(&mut snapshot, key, value, is_list);
                 write(&mut last, key, value, is_list);
-                steps.push(Did { key, wrote: Some(value), saw: Vec::new() });
+                steps.push(TestStep { key, wrote: Some(value), saw: Vec::new() });
             } else {
                 let saw = snapshot.get(&key).cloned().unwrap_or_default();
-                steps.push(Did { key, wrote: None, saw });
+                steps.push(TestStep { key, wrote: None, saw });
             }
         }
-        // Some are lost, and some come before others that were there.
+        // Some commits are lost, and some are ordered before the previous one.
         match stream.random_range(0..10) {
             0 => {}
             1 => states.insert(states.len() - 1, last),
             _ => states.push(last),
         }
         open[place] = Some(all.len());
-        all.push(Tried { client: clients[place], begin: seq, end: None, steps });
+        all.push(TestTransaction { client: clients[place], begin: seq, end: None, steps });
     }
     all
 }
 
-fn history(all: &[Tried], is_list: bool) -> History {
+fn history(all: &[TestTransaction], is_list: bool) -> History {
     let stamp = |seq: u64| Stamp { seq, at: Micros(seq * 1000) };
-    let key = |step: &Did| testing::key(["x", "y"][step.key]);
-    let operation = |(id, it): (u32, &Tried)| {
-        let asked = |step: &Did| -> (Step, StepReply) {
+    let key = |step: &TestStep| testing::key(["x", "y"][step.key]);
+    let operation = |(id, txn): (u32, &TestTransaction)| {
+        let translate = |step: &TestStep| -> (Step, StepReply) {
             let key: Key = key(step);
             match (step.wrote, is_list) {
                 (Some(value), true) => (Step::Append(key, Value(value)), StepReply::Done),
@@ -143,18 +143,18 @@ fn history(all: &[Tried], is_list: bool) -> History {
                 }
             }
         };
-        let (then, results) = it.steps.iter().map(asked).unzip();
+        let (then, results) = txn.steps.iter().map(translate).unzip();
         let transaction = Transaction { then, ..Transaction::default() };
         Operation {
             id: OperationId(id),
-            client: ClientId(it.client),
+            client: ClientId(txn.client),
             node: Some(NodeId(1)),
             op: Op::Transaction(Box::new(transaction)),
             is_final: false,
             waited: Micros(0),
-            invoked: stamp(it.begin),
-            completed: it.end.map(stamp),
-            outcome: match it.end {
+            invoked: stamp(txn.begin),
+            completed: txn.end.map(stamp),
+            outcome: match txn.end {
                 Some(_) => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
                 None => Outcome::Info(Reason::new("timeout")),
             },
@@ -165,29 +165,36 @@ fn history(all: &[Tried], is_list: bool) -> History {
     History { header: header(workload), operations, complete: true }
 }
 
-/// A random history of at most so many transactions.
+/// Generates a history of at most `most` transactions.
 pub(crate) fn random_history(stream: &mut Stream, is_list: bool, most: usize) -> History {
     history(&random(stream, is_list, most), is_list)
 }
 
-/// What orders two transactions beside their answers.
+/// The order that transactions must respect in addition to their answers.
 #[derive(Clone, Copy, PartialEq)]
-enum Time {
+enum RequiredOrder {
     Free,
     Sessions,
     Real,
 }
 
-fn is_before(one: &Tried, two: &Tried, time: Time) -> bool {
+fn is_before(one: &TestTransaction, two: &TestTransaction, time: RequiredOrder) -> bool {
     match time {
-        Time::Free => false,
-        Time::Sessions => one.client == two.client && one.begin < two.begin,
-        Time::Real => one.end.is_some_and(|end| end < two.begin),
+        RequiredOrder::Free => false,
+        RequiredOrder::Sessions => one.client == two.client && one.begin < two.begin,
+        RequiredOrder::Real => one.end.is_some_and(|end| end < two.begin),
     }
 }
 
-/// Whether some order of transactions, those of unknown outcome or not, gives every answer.
-fn is_serial(all: &[Tried], done: usize, held: &Held, time: Time, is_list: bool) -> bool {
+/// Returns whether some serial order produces every answer. Transactions of unknown outcome are
+/// optional.
+fn is_serial(
+    all: &[TestTransaction],
+    done: usize,
+    held: &State,
+    time: RequiredOrder,
+    is_list: bool,
+) -> bool {
     let is_left = |index: usize| done & (1 << index) == 0;
     if (0..all.len()).all(|index| !is_left(index) || all[index].end.is_none()) {
         return true;
@@ -201,23 +208,23 @@ fn is_serial(all: &[Tried], done: usize, held: &Held, time: Time, is_list: bool)
     })
 }
 
-/// A transaction that has its snapshot and is not committed.
+/// A transaction that has taken its snapshot but has not committed.
 #[derive(Clone)]
-struct Running {
+struct OpenTransaction {
     index: usize,
-    snapshot: Held,
-    /// What was committed since its snapshot.
-    over: Vec<usize>,
+    snapshot: State,
+    /// The keys that other transactions have written since the snapshot.
+    overwritten: Vec<usize>,
 }
 
-/// Whether some order of snapshots and commits gives every answer, so that of two transactions that
-/// write one key one commits before the other takes its snapshot.
+/// Returns whether some order of snapshots and commits produces every answer, with no two
+/// concurrent writers of a key.
 fn is_isolated(
-    all: &[Tried],
+    all: &[TestTransaction],
     (begun, done): (usize, usize),
-    running: &[Running],
-    held: &Held,
-    time: Time,
+    running: &[OpenTransaction],
+    held: &State,
+    time: RequiredOrder,
     is_list: bool,
 ) -> bool {
     let is_left = |index: usize| begun & (1 << index) == 0;
@@ -235,15 +242,19 @@ fn is_isolated(
             return false;
         }
         let mut running = running.to_vec();
-        running.push(Running { index, snapshot: held.clone(), over: Vec::new() });
+        running.push(OpenTransaction { index, snapshot: held.clone(), overwritten: Vec::new() });
         is_isolated(all, (begun | 1 << index, done), &running, held, time, is_list)
     });
     begins
         || (0..running.len()).any(|place| {
-            let Running { index, mut snapshot, over } = running[place].clone();
-            let wrote: Vec<usize> =
-                all[index].steps.iter().filter(|it| it.wrote.is_some()).map(|it| it.key).collect();
-            if wrote.iter().any(|key| over.contains(key)) {
+            let OpenTransaction { index, mut snapshot, overwritten } = running[place].clone();
+            let wrote: Vec<usize> = all[index]
+                .steps
+                .iter()
+                .filter(|step| step.wrote.is_some())
+                .map(|step| step.key)
+                .collect();
+            if wrote.iter().any(|key| overwritten.contains(key)) {
                 return false;
             }
             if !runs(&all[index], &mut snapshot, is_list) {
@@ -255,14 +266,14 @@ fn is_isolated(
             }
             let mut running = running.to_vec();
             running.remove(place);
-            running.iter_mut().for_each(|it| it.over.extend(&wrote));
+            running.iter_mut().for_each(|txn| txn.overwritten.extend(&wrote));
             is_isolated(all, (begun, done | 1 << index), &running, &next, time, is_list)
         })
 }
 
-/// The levels that are defined by what may not be between transactions.
+/// The levels that are defined by forbidden dependencies.
 #[derive(Clone, Copy, PartialEq)]
-enum Defined {
+enum DefinedLevel {
     ReadCommitted,
     ConsistentView,
     Causal,
@@ -271,16 +282,16 @@ enum Defined {
     ReadYourWrites,
 }
 
-/// Whether a transaction sees what it saw and wrote before.
-fn sees_itself(it: &Tried, is_list: bool) -> bool {
-    // What it wrote since it last read, behind what it read then.
+/// Returns whether a transaction's reads agree with its own earlier reads and writes.
+fn sees_itself(txn: &TestTransaction, is_list: bool) -> bool {
+    // For each key, the last read and the transaction's writes since then.
     let mut known: BTreeMap<usize, (Option<Vec<i64>>, Vec<i64>)> = BTreeMap::new();
-    it.steps.iter().all(|step| {
+    txn.steps.iter().all(|step| {
         let (read, own) = known.entry(step.key).or_default();
         let Some(value) = step.wrote else {
             let fits = match read {
                 Some(read) if !is_list => {
-                    step.saw == own.last().map_or(read.clone(), |it| vec![*it])
+                    step.saw == own.last().map_or(read.clone(), |value| vec![*value])
                 }
                 Some(read) => step.saw == [&read[..], &own[..]].concat(),
                 None if !is_list => own.last().is_none_or(|own| step.saw == [*own]),
@@ -294,7 +305,7 @@ fn sees_itself(it: &Tried, is_list: bool) -> bool {
     })
 }
 
-/// Every order of some numbers.
+/// Returns all permutations.
 fn orders(numbers: &[usize]) -> Vec<Vec<usize>> {
     if numbers.is_empty() {
         return vec![Vec::new()];
@@ -311,28 +322,29 @@ fn orders(numbers: &[usize]) -> Vec<Vec<usize>> {
     all
 }
 
-/// Whether some order of all writers fits the definition. Of lists, it must also be that of their elements.
-fn is_defined(all: &[Tried], level: Defined, is_list: bool) -> bool {
+/// Returns whether some order of the writers satisfies the definition. For lists it must be the
+/// order of the elements.
+fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bool {
     let count = all.len();
-    let last = |it: &Tried, key: usize| {
-        it.steps
+    let last = |txn: &TestTransaction, key: usize| {
+        txn.steps
             .iter()
             .rev()
             .find(|step| step.key == key && step.wrote.is_some())
-            .and_then(|it| it.wrote)
+            .and_then(|step| step.wrote)
     };
     let writer = |value: i64| (value / 10 - 1) as usize;
-    // Who read what of whom that was not its own; nobody reads what is not left, or is torn.
+    // The external reads as (reader, key, writer). Intermediate reads violate all of these levels.
     let mut reads: Vec<(usize, usize, Option<usize>)> = Vec::new();
-    for (reader, it) in all.iter().enumerate().filter(|(_, it)| it.end.is_some()) {
-        for (place, step) in it.steps.iter().enumerate().filter(|(_, it)| it.wrote.is_none()) {
-            let own = it.steps[..place]
+    for (reader, txn) in all.iter().enumerate().filter(|(_, txn)| txn.end.is_some()) {
+        for (place, step) in txn.steps.iter().enumerate().filter(|(_, step)| step.wrote.is_none()) {
+            let own = txn.steps[..place]
                 .iter()
                 .rev()
                 .find(|own| own.key == step.key && own.wrote.is_some());
             let seen = step.saw.last().copied();
             if let Some(own) = own {
-                let all_own = it.steps[..place].iter().filter(|own| own.key == step.key);
+                let all_own = txn.steps[..place].iter().filter(|own| own.key == step.key);
                 let all_own: Vec<i64> = all_own.filter_map(|own| own.wrote).collect();
                 if seen != own.wrote || is_list && !step.saw.ends_with(&all_own) {
                     return false;
@@ -347,12 +359,13 @@ fn is_defined(all: &[Tried], level: Defined, is_list: bool) -> bool {
             reads.push((reader, step.key, seen.map(writer)));
         }
     }
-    let mut answered = all.iter().filter(|it| it.end.is_some());
-    if level != Defined::ReadCommitted && !answered.all(|it| sees_itself(it, is_list)) {
+    let mut answered = all.iter().filter(|txn| txn.end.is_some());
+    if level != DefinedLevel::ReadCommitted && !answered.all(|txn| sees_itself(txn, is_list)) {
         return false;
     }
-    let answers = all.iter().filter(|it| it.end.is_some()).flat_map(|it| &it.steps);
-    let shown: Vec<usize> = answers.flat_map(|it| &it.saw).map(|value| writer(*value)).collect();
+    let answers = all.iter().filter(|txn| txn.end.is_some()).flat_map(|txn| &txn.steps);
+    let shown: Vec<usize> =
+        answers.flat_map(|step| &step.saw).map(|value| writer(*value)).collect();
     let is_seen = |index: &usize| all[*index].end.is_some() || shown.contains(index);
     let seen: Vec<usize> = (0..count).filter(is_seen).collect();
     let reach = |edges: &[(usize, usize)]| {
@@ -369,53 +382,57 @@ fn is_defined(all: &[Tried], level: Defined, is_list: bool) -> bool {
     };
     let mut wr: Vec<(usize, usize)> =
         reads.iter().filter_map(|(reader, _, by)| Some(((*by)?, *reader))).collect();
-    // Who reads a list sees all its elements.
-    for (reader, it) in all.iter().enumerate().filter(|(_, it)| it.end.is_some()) {
-        let by = it.steps.iter().flat_map(|step| &step.saw).map(|value| writer(*value));
+    // A read of a list depends on the writers of all its elements.
+    for (reader, txn) in all.iter().enumerate().filter(|(_, txn)| txn.end.is_some()) {
+        let by = txn.steps.iter().flat_map(|step| &step.saw).map(|value| writer(*value));
         wr.extend(by.filter(|by| *by != reader).map(|by| (by, reader)));
     }
-    let mut heard = wr.clone();
+    let mut happens_before = wr.clone();
     for one in &seen {
-        let later = seen.iter().filter(|two| is_before(&all[*one], &all[**two], Time::Sessions));
-        heard.extend(later.map(|two| (*one, *two)));
+        let later =
+            seen.iter().filter(|two| is_before(&all[*one], &all[**two], RequiredOrder::Sessions));
+        happens_before.extend(later.map(|two| (*one, *two)));
     }
-    let heard = reach(&heard);
+    let happens_before = reach(&happens_before);
     let writes = |index: usize, key: usize| last(&all[index], key).is_some();
     // A version of a list has the elements of all versions before it, in their order.
-    let fits = |order: &[usize], step: &Did| {
+    let fits = |order: &[usize], step: &TestStep| {
         let mut by: Vec<usize> = step.saw.iter().map(|value| writer(*value)).collect();
         by.dedup();
-        let until = by.last().and_then(|last| order.iter().position(|it| it == last));
+        let until = by.last().and_then(|last| order.iter().position(|index| index == last));
         let writers = order[..until.map_or(0, |last| last + 1)].iter().copied();
-        !is_list || by == writers.filter(|it| writes(*it, step.key)).collect::<Vec<_>>()
+        !is_list || by == writers.filter(|index| writes(*index, step.key)).collect::<Vec<_>>()
     };
-    let steps = || all.iter().filter(|it| it.end.is_some()).flat_map(|it| &it.steps);
-    let is_later = |one: usize, two: usize| is_before(&all[one], &all[two], Time::Sessions);
-    // Each client has an order of all writes, and of what it read itself.
+    let steps = || all.iter().filter(|txn| txn.end.is_some()).flat_map(|txn| &txn.steps);
+    let is_later =
+        |one: usize, two: usize| is_before(&all[one], &all[two], RequiredOrder::Sessions);
+    // Each client needs its own order of all writes that explains its own reads.
     let is_explained = |client: u32, order: &[usize]| {
         let is_kept = |one: usize, two: usize| match level {
-            Defined::Causal => !heard[two][one],
+            DefinedLevel::Causal => !happens_before[two][one],
             _ => !is_later(two, one),
         };
-        let mut held = Held::new();
+        let mut held = State::new();
         (0..order.len()).all(|at| order[at..].iter().all(|two| is_kept(order[at], *two)))
             && order.iter().all(|index| match &all[*index] {
                 own if own.client == client => runs(own, &mut held, is_list),
                 other => {
-                    let writes = other.steps.iter().filter_map(|it| Some((it.key, it.wrote?)));
+                    let writes =
+                        other.steps.iter().filter_map(|step| Some((step.key, step.wrote?)));
                     writes.for_each(|(key, value)| write(&mut held, key, value, is_list));
                     true
                 }
             })
     };
-    // The versions of a key have an order for each client, in which what it read never goes back, or is
-    // never older than what it wrote.
+    // Each client needs a version order in which its reads never go back, or never precede its own
+    // writes.
     let never_goes_back = |client: u32, key: usize| {
         let of_key = |index: &usize| writes(*index, key);
         let writers: Vec<usize> = seen.iter().copied().filter(of_key).collect();
-        let own = (0..count).filter(|it| all[*it].client == client && all[*it].end.is_some());
+        let own =
+            (0..count).filter(|index| all[*index].client == client && all[*index].end.is_some());
         let own: Vec<(usize, Option<usize>)> = match is_list {
-            // Behind its own elements it saw what was there before.
+            // Skip the reader's own elements to find the version that it saw.
             true => own
                 .flat_map(|reader| all[reader].steps.iter().map(move |step| (reader, step)))
                 .filter(|(_, step)| step.key == key && step.wrote.is_none())
@@ -425,69 +442,72 @@ fn is_defined(all: &[Tried], level: Defined, is_list: bool) -> bool {
                 })
                 .collect(),
             false => {
-                let own = reads.iter().filter(|it| all[it.0].client == client && it.1 == key);
+                let own = reads.iter().filter(|read| all[read.0].client == client && read.1 == key);
                 own.map(|(reader, _, by)| (*reader, *by)).collect()
             }
         };
         orders(&writers).iter().any(|order| {
-            let place = |by: Option<usize>| order.iter().position(|it| Some(*it) == by);
+            let place = |by: Option<usize>| order.iter().position(|index| Some(*index) == by);
             let is_in_order = |at: usize| order[at..].iter().all(|two| !is_later(*two, order[at]));
             (is_list || (0..order.len()).all(is_in_order))
                 && steps().filter(|step| step.key == key).all(|step| fits(order, step))
                 && match level {
-                    Defined::MonotonicReads => {
+                    DefinedLevel::MonotonicReads => {
                         own.windows(2).all(|pair| place(pair[0].1) <= place(pair[1].1))
                     }
                     _ => own.iter().all(|(reader, saw)| {
-                        let wrote = order.iter().copied().filter(|it| all[*it].end.is_some());
-                        let mut wrote = wrote.filter(|it| is_later(*it, *reader));
+                        let wrote = order.iter().copied().filter(|index| all[*index].end.is_some());
+                        let mut wrote = wrote.filter(|index| is_later(*index, *reader));
                         wrote.all(|own| place(Some(own)) <= place(*saw))
                     }),
                 }
         })
     };
-    let clients = || all.iter().map(|it| it.client);
+    let clients = || all.iter().map(|txn| txn.client);
     match level {
-        Defined::Causal | Defined::Pram => {
+        DefinedLevel::Causal | DefinedLevel::Pram => {
             let orders = orders(&seen);
-            return clients().all(|client| orders.iter().any(|it| is_explained(client, it)));
+            return clients().all(|client| orders.iter().any(|order| is_explained(client, order)));
         }
-        Defined::MonotonicReads | Defined::ReadYourWrites => {
+        DefinedLevel::MonotonicReads | DefinedLevel::ReadYourWrites => {
             return clients().all(|client| (0..2).all(|key| never_goes_back(client, key)));
         }
-        Defined::ReadCommitted | Defined::ConsistentView => {}
+        DefinedLevel::ReadCommitted | DefinedLevel::ConsistentView => {}
     }
     orders(&seen).iter().any(|order| {
-        let place = |index: usize| order.iter().position(|it| *it == index).unwrap_or(0);
+        let place = |index: usize| order.iter().position(|other| *other == index).unwrap_or(0);
         if !steps().all(|step| fits(order, step)) {
             return false;
         }
         let mut ww = Vec::new();
         for key in 0..2 {
-            let writers: Vec<usize> = order.iter().copied().filter(|it| writes(*it, key)).collect();
+            let writers: Vec<usize> =
+                order.iter().copied().filter(|other| writes(*other, key)).collect();
             for (at, one) in writers.iter().enumerate() {
                 ww.extend(writers[at + 1..].iter().map(|two| (*one, *two)));
             }
         }
         let missed = |reader: usize, key: usize, by: Option<usize>| {
-            let later =
-                order.iter().copied().filter(move |it| by.is_none_or(|by| place(by) < place(*it)));
+            let later = order
+                .iter()
+                .copied()
+                .filter(move |other| by.is_none_or(|by| place(by) < place(*other)));
             later
-                .filter(move |it| *it != reader && writes(*it, key) && by != Some(*it))
+                .filter(move |other| *other != reader && writes(*other, key) && by != Some(*other))
                 .collect::<Vec<_>>()
         };
         let all_of: Vec<(usize, usize)> = ww.iter().chain(&wr).copied().collect();
         let reach = reach(&all_of);
         let has_no_cycle = (0..count).all(|index| !reach[index][index]);
         has_no_cycle
-            && (level == Defined::ReadCommitted
+            && (level == DefinedLevel::ReadCommitted
                 || reads.iter().all(|(reader, key, by)| {
                     missed(*reader, *key, *by).iter().all(|other| !reach[*other][*reader])
                 }))
     })
 }
 
-/// The weakest of the levels here that forbids a kind of cycle.
+/// Returns the weakest of these levels that forbids a kind of cycle.
 fn refutes(kind: AnomalyKind) -> Option<&'static str> {
     Some(match kind {
         AnomalyKind::G0 | AnomalyKind::G1c => "read-committed",
@@ -505,8 +525,8 @@ fn refutes(kind: AnomalyKind) -> Option<&'static str> {
     })
 }
 
-/// Holds a random history against every level; says at which of them the judges disagree. Counts what the
-/// checker leaves open.
+/// Judges a random history at every level, and returns whether it is not strictly serializable.
+/// Adds the undecided verdicts to `open`.
 pub(crate) fn level_case(
     stream: &mut Stream,
     case: usize,
@@ -515,35 +535,36 @@ pub(crate) fn level_case(
     let is_list = case.is_multiple_of(2);
     let all = random(stream, is_list, 4);
     let history = history(&all, is_list);
-    let serial = |time| is_serial(&all, 0, &Held::new(), time, is_list);
-    let isolated = |time| is_isolated(&all, (0, 0), &[], &Held::new(), time, is_list);
-    let is_strict = serial(Time::Real);
-    let steps = || all.iter().flat_map(|it| &it.steps);
+    let serial = |time| is_serial(&all, 0, &State::new(), time, is_list);
+    let isolated = |time| is_isolated(&all, (0, 0), &[], &State::new(), time, is_list);
+    let is_strict = serial(RequiredOrder::Real);
+    let steps = || all.iter().flat_map(|txn| &txn.steps);
     let repeats = steps().any(|step| step.wrote == Some(REPEATED));
-    // The definitions ask who wrote what was read.
+    // The definitions need a unique writer for each read.
     let is_defined_at_all = !steps().any(|step| step.saw.last() == Some(&REPEATED));
     let defined = |level| is_defined_at_all && is_defined(&all, level, is_list);
     let levels = [
         ("strict-serializable", is_strict),
-        ("strong-session-serializable", serial(Time::Sessions)),
-        ("serializable", serial(Time::Free)),
-        ("strong-snapshot-isolation", isolated(Time::Real)),
-        ("strong-session-snapshot-isolation", isolated(Time::Sessions)),
-        ("snapshot-isolation", isolated(Time::Free)),
-        ("consistent-view", defined(Defined::ConsistentView)),
-        ("read-committed", defined(Defined::ReadCommitted)),
-        ("causal-memory", defined(Defined::Causal)),
-        ("pram", defined(Defined::Pram)),
-        ("monotonic-reads", defined(Defined::MonotonicReads)),
-        ("read-your-writes", defined(Defined::ReadYourWrites)),
+        ("strong-session-serializable", serial(RequiredOrder::Sessions)),
+        ("serializable", serial(RequiredOrder::Free)),
+        ("strong-snapshot-isolation", isolated(RequiredOrder::Real)),
+        ("strong-session-snapshot-isolation", isolated(RequiredOrder::Sessions)),
+        ("snapshot-isolation", isolated(RequiredOrder::Free)),
+        ("consistent-view", defined(DefinedLevel::ConsistentView)),
+        ("read-committed", defined(DefinedLevel::ReadCommitted)),
+        ("causal-memory", defined(DefinedLevel::Causal)),
+        ("pram", defined(DefinedLevel::Pram)),
+        ("monotonic-reads", defined(DefinedLevel::MonotonicReads)),
+        ("read-your-writes", defined(DefinedLevel::ReadYourWrites)),
     ];
     let levels = &levels[..if is_defined_at_all { 12 } else { 6 }];
     for (level, is_kept) in levels.iter().copied() {
         let judgement = judge(&history, Level::named(level));
-        // What is found has the name of something that a level forbids which is broken.
+        // Each reported anomaly must be one that some violated level forbids.
         let refuted = judgement.found.keys().filter_map(|kind| refutes(*kind));
-        let is_wrong =
-            |(name, is_kept): &&(&str, bool)| *is_kept && refuted.clone().any(|it| it == *name);
+        let is_wrong = |(name, is_kept): &&(&str, bool)| {
+            *is_kept && refuted.clone().any(|level| level == *name)
+        };
         if let Some((name, _)) = levels.iter().find(is_wrong) {
             return Err(format!("{name} is kept, but {judgement:#?}\n{}", file(&history)));
         }
@@ -552,10 +573,10 @@ pub(crate) fn level_case(
             Verdict::Fail => !is_kept,
             Verdict::Unknown => {
                 let is_answered = !judgement.summary.contains("nothing can be checked");
-                // Lists with several orders, and what sessions read that they should never see.
-                let is_torn = judgement.summary.contains("no order in common");
+                // Incompatible orders and the session guarantees may stay undecided.
+                let is_incompatible = judgement.summary.contains("no order in common");
                 let is_session = ["monotonic-reads", "read-your-writes"].contains(&level);
-                *open += usize::from(is_answered && !repeats && !is_torn && !is_session);
+                *open += usize::from(is_answered && !repeats && !is_incompatible && !is_session);
                 true
             }
         };
@@ -567,7 +588,7 @@ pub(crate) fn level_case(
 }
 
 #[test]
-fn every_level_is_judged_as_trying_all_orders_judges_it() {
+fn every_level_agrees_with_its_definition() {
     let mut stream = Seed(20_261_219).stream("levels");
     let (mut broken, mut open) = (0, 0);
     let count = cases(40_000);

@@ -1,6 +1,6 @@
-//! The levels of consistency against the second checker, on random histories: both give the same verdict,
-//! the second one confirms each counterexample from its few operations, and bugs that are seeded in the
-//! checker of transactions are found.
+//! Compares the consistency levels with the brute force on random histories. The brute force must
+//! give the same verdicts, confirm each counterexample, and reveal the bugs seeded in the
+//! transaction checker.
 
 use std::fmt::Write as _;
 use std::panic::catch_unwind;
@@ -20,8 +20,8 @@ use crate::verdict::{AnomalyKind, Verdict};
 
 const CASES: usize = 6000;
 
-/// Transactions, or single operations, of a store whose three replicas apply the writes of the others late
-/// and mostly in causal order. With `values` there are only so many different ones.
+/// Generates a history of three replicas that apply each other's writes late, and mostly in causal
+/// order. `values` limits the number of distinct values.
 fn replicated(stream: &mut Stream, is_single: bool, values: Option<u32>) -> History {
     let mut held = [[None::<u32>; 3]; 3];
     let mut log: Vec<Vec<(usize, u32)>> = Vec::new();
@@ -73,7 +73,7 @@ fn replicated(stream: &mut Stream, is_single: bool, values: Option<u32>) -> Hist
     testing::history(if is_single { "register" } else { "rw-register" }, &lines)
 }
 
-/// Overlapping transactions whose reads see anything that any of them writes, committed or not.
+/// Generates concurrent transactions whose reads may see any write, committed or not.
 fn without_isolation(stream: &mut Stream, is_list: bool) -> History {
     let mut written: [Vec<u32>; 2] = Default::default();
     let mut transactions: Vec<Vec<(usize, Option<u32>)>> = Vec::new();
@@ -128,7 +128,7 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
     };
     let text = file(&history);
     let found = judge(&history, Level::named("read-committed")).found;
-    let is_torn = found.contains_key(&AnomalyKind::IncompatibleOrder);
+    let is_incompatible = found.contains_key(&AnomalyKind::IncompatibleOrder);
     let mut refuted: Vec<&LevelSpec> = Vec::new();
     for row in LEVELS
         .iter()
@@ -172,9 +172,9 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
                 return wrong("the second checker contradicts the counterexample");
             }
             Ok(_) => {}
-            // Cutting down lists whose reads disagree changes which of them is the longest.
+            // Shrinking lists whose reads disagree changes which read is the longest.
             Err(_)
-                if !is_torn
+                if !is_incompatible
                     && matches!(row.rule, Rule::CommitOrder { .. } | Rule::CausalMemory) =>
             {
                 return wrong("the counterexample lacks an operation");
@@ -185,7 +185,8 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
     Ok(())
 }
 
-/// The same cases with and without a seeded bug, so that a disagreement can only come from the bug.
+/// Runs the same cases with and without a seeded bug, so that only the bug can cause a
+/// disagreement.
 fn compare_all(count: usize) -> Result<Counts, String> {
     let (mut stream, mut counts) = (Seed(20_261_226).stream("second checker"), Counts::default());
     for case in 0..count {

@@ -1,4 +1,4 @@
-//! The weaker levels on histories that were once judged wrongly or not at all, and on long ones.
+//! Checks that the weaker levels are decided on long histories.
 
 use std::fmt::Write as _;
 
@@ -26,7 +26,7 @@ fn registers(lines: &str) -> History {
     testing::history("rw-register", lines)
 }
 
-/// A serializable history that is listed client by client, so that its times are of no help.
+/// Generates a serializable history that is listed client by client, so that its times are no help.
 fn listed_by_client(transactions: usize, clients: usize, keys: usize) -> String {
     let mut stream = Seed(30).stream("listed by client");
     let (mut held, mut sessions) = (vec![0; keys], vec![Vec::new(); clients]);
@@ -83,7 +83,7 @@ fn causal_and_pram_are_decided_with_hundreds_of_sessions() {
 }
 
 #[test]
-fn no_level_is_searched_or_passed_after_the_time_is_over() {
+fn no_level_passes_after_the_time_limit() {
     let history = registers(&listed_by_client(600, 12, 40));
     for level in ["serializable", "snapshot-isolation", "read-atomic", "causal", "pram"] {
         let judgement = observed(|_| false, || judge(&history, level.parse().unwrap()));
@@ -92,7 +92,7 @@ fn no_level_is_searched_or_passed_after_the_time_is_over() {
     }
 }
 
-/// As ZooKeeper without `sync`: one log of writes, of which each client reads an ever longer beginning.
+/// Models ZooKeeper without `sync`: one log of writes, of which each client reads a growing prefix.
 #[test]
 fn stale_reads_of_five_values_are_proven_sequential() {
     for seed in 0..crate::long_tests::cases(10) as u64 {

@@ -1,5 +1,4 @@
-//! Long histories that the exact algorithm leaves over, since keys are deleted and refusals do not say
-//! what they saw: the search decides them window by window.
+//! Checks that the general search decides long histories with deletes and silent refusals.
 
 use std::sync::LazyLock;
 
@@ -17,42 +16,44 @@ use crate::verdict::Verdict;
 
 static OPERATIONS: LazyLock<usize> = LazyLock::new(|| cases(100_000));
 
-/// What one client is at.
-enum Turn {
+/// The state of one client.
+enum ClientState {
     Free,
-    Asked(usize),
-    Done(usize, Reply),
+    Invoked(usize),
+    Applied(usize, Reply),
 }
 
-/// A right register under busy clients, each of which has an operation open nearly all the time. Of a
-/// hundred operations three delete, and of the refused compare-and-sets half do not say what they saw.
+/// Generates a history of a correct register whose clients nearly always have an operation open.
+/// Three percent are deletes, and half of the refused compare-and-sets do not report what they saw.
 fn busy(clients: usize, seed: u64) -> Vec<Operation> {
     let mut random = Seed(seed).stream("windows");
-    let mut turns: Vec<Turn> = (0..clients).map(|_| Turn::Free).collect();
+    let mut states: Vec<ClientState> = (0..clients).map(|_| ClientState::Free).collect();
     let mut operations: Vec<Operation> = Vec::new();
     let (mut held, mut before, mut seq) = (None, None, 0);
-    while operations.len() < *OPERATIONS || turns.iter().any(|it| !matches!(it, Turn::Free)) {
+    while operations.len() < *OPERATIONS
+        || states.iter().any(|state| !matches!(state, ClientState::Free))
+    {
         let client = random.random_range(0..clients);
         let stamp = Stamp { seq, at: Micros(seq) };
-        match std::mem::replace(&mut turns[client], Turn::Free) {
-            Turn::Free if operations.len() == *OPERATIONS => continue,
-            Turn::Free => {
+        match std::mem::replace(&mut states[client], ClientState::Free) {
+            ClientState::Free if operations.len() == *OPERATIONS => continue,
+            ClientState::Free => {
                 let expect = [held, held, before][random.random_range(0..3)];
-                turns[client] = Turn::Asked(operations.len());
-                operations.push(asked(&mut random, operations.len(), expect, stamp));
+                states[client] = ClientState::Invoked(operations.len());
+                operations.push(random_operation(&mut random, operations.len(), expect, stamp));
                 seq += 1;
             }
-            Turn::Asked(index) => {
+            ClientState::Invoked(index) => {
                 let (reply, now) = answer(&operations[index].op, held);
                 if now != held {
                     (before, held) = (held, now);
                 }
                 let is_lost = random.random_range(0..100) == 0 && !operations[index].op.is_read();
                 if !is_lost {
-                    turns[client] = Turn::Done(index, reply);
+                    states[client] = ClientState::Applied(index, reply);
                 }
             }
-            Turn::Done(index, reply) => {
+            ClientState::Applied(index, reply) => {
                 let is_refused = matches!(reply, Reply::Compared { swapped: false, .. });
                 operations[index].outcome = match is_refused && random.random_range(0..2) == 0 {
                     true => Outcome::Fail(Reason::new(Reason::MISMATCH)),
@@ -66,7 +67,12 @@ fn busy(clients: usize, seed: u64) -> Vec<Operation> {
     operations
 }
 
-fn asked(random: &mut Stream, index: usize, expect: Option<Value>, at: Stamp) -> Operation {
+fn random_operation(
+    random: &mut Stream,
+    index: usize,
+    expect: Option<Value>,
+    at: Stamp,
+) -> Operation {
     let value = Value(index as i64);
     let key = key("r");
     let op = match random.random_range(0..100) {
@@ -88,7 +94,7 @@ fn asked(random: &mut Stream, index: usize, expect: Option<Value>, at: Stamp) ->
     }
 }
 
-/// What a register answers, and what it then holds.
+/// Returns a register's reply and its new value.
 fn answer(op: &Op, held: Option<Value>) -> (Reply, Option<Value>) {
     match op {
         Op::Read { .. } => (Reply::Read(held), held),
@@ -115,15 +121,18 @@ fn long_histories_with_deletes_are_decided_window_by_window() {
         assert_eq!(judgement.verdict, Verdict::Pass, "{clients}: {}", judgement.summary);
         assert_eq!(judgement.counts["searched-keys"], 1);
         let orders = witness_registers(&whole, Budget::default()).unwrap();
-        let orders: Vec<Vec<OperationId>> = orders.into_iter().map(|it| it.1).collect();
+        let orders: Vec<Vec<OperationId>> = orders.into_iter().map(|pair| pair.1).collect();
         replay::replay(&whole, &orders).unwrap();
 
-        // A read in the middle sees what was read long before.
-        let seen = |it: &Operation| match it.reply() {
+        // Make a read in the middle return a long overwritten value.
+        let seen = |operation: &Operation| match operation.reply() {
             Some(Reply::Read(Some(value))) => Some(*value),
             _ => None,
         };
-        let mut reads = operations.iter().enumerate().filter_map(|(at, it)| Some((at, seen(it)?)));
+        let mut reads = operations
+            .iter()
+            .enumerate()
+            .filter_map(|(at, operation)| Some((at, seen(operation)?)));
         let (_, old) = reads.find(|read| read.0 > 1_000).unwrap();
         let (middle, _) = reads.find(|read| read.0 > *OPERATIONS / 2).unwrap();
         let mut wrong = operations;

@@ -12,11 +12,11 @@ use crate::operation::{ClientId, Consistency, Key, Op, Outcome, Reason, Reply, V
 use crate::seed::Stream;
 
 #[test]
-fn sessions_are_judged_as_every_pair_of_their_operations_is() {
+fn sessions_agree_with_a_check_of_all_pairs() {
     agree("sessions", cases(5000), sessions_case);
 }
 
-/// Each client writes its two keys and reads those of all.
+/// Judges one random history in which each client writes two keys of its own and reads any key.
 pub(crate) fn sessions_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let mut written: Vec<(u32, Key, Value)> = Vec::new();
     let staleness = stream.random_range(2..4);
@@ -34,17 +34,17 @@ pub(crate) fn sessions_case(stream: &mut Stream, case: usize) -> Result<bool, St
             };
             if matches!(outcome, Outcome::Fail(_)) {
                 written.pop();
-                // The number is used up, so that no value comes twice.
+                // Reserve the value, so that none is written twice.
                 written.push((u32::MAX, Key::new(""), value));
             }
             return (Op::Write { key, value }, outcome);
         }
-        // Mostly of one's own or of one other, so that reads have something to be held against.
-        let whose = [client, client, (client + 1) % 3, 0][stream.random_range(0..4)];
-        let of = own(whose, stream.random_range(0..2));
-        let all = written.iter().filter(|it| it.1 == of).map(|it| it.2);
+        // Concentrate the reads on few keys, so that they constrain each other.
+        let owner = [client, client, (client + 1) % 3, 0][stream.random_range(0..4)];
+        let of = own(owner, stream.random_range(0..2));
+        let all = written.iter().filter(|entry| entry.1 == of).map(|entry| entry.2);
         let all: Vec<Option<Value>> = [None].into_iter().chain(all.map(Some)).collect();
-        // Mostly the last; one of the others, or one that nobody wrote there, at times.
+        // Usually the newest value; sometimes an older one, or one never written to this key.
         let seen = match stream.random_range(0..staleness) {
             0 => all[stream.random_range(0..all.len())],
             1 if stream.random_range(0..6) == 0 => Some(Value(stream.random_range(1..5))),
@@ -58,9 +58,9 @@ pub(crate) fn sessions_case(stream: &mut Stream, case: usize) -> Result<bool, St
     });
     let history = complete("sessions", operations);
     stays_proven(&history, case)?;
-    let promise = case % 4;
-    let is_broken = breaks_session(&history, promise);
-    let judgement = match promise {
+    let guarantee = case % 4;
+    let is_broken = breaks_session(&history, guarantee);
+    let judgement = match guarantee {
         0 => sessions::check(&history),
         1 => consistency::judge(&history, Level::named("read-your-writes")),
         2 => consistency::judge(&history, Level::named("monotonic-reads")),
@@ -69,26 +69,29 @@ pub(crate) fn sessions_case(stream: &mut Stream, case: usize) -> Result<bool, St
     compare_verdict(&history, judgement.verdict, is_broken, &judgement)
 }
 
-/// Whether a read of a session sees less than something that the session did before says it must.
-/// Promises: all of them, its own writes, reads of this key, reads of other keys.
-fn breaks_session(history: &History, promise: usize) -> bool {
-    // The writes of each writer in its order.
+/// Returns whether a read contradicts an earlier operation of its session. `guarantee` is 0 for all
+/// guarantees, 1 for read your writes, 2 for monotonic reads, and 3 for monotonic writes.
+fn breaks_session(history: &History, guarantee: usize) -> bool {
+    // All writes that may have taken effect, in order of invocation.
     let writes: Vec<&Operation> = history
         .operations
         .iter()
-        .filter(|it| matches!(it.op, Op::Write { .. }) && !matches!(it.outcome, Outcome::Fail(_)))
+        .filter(|write| {
+            matches!(write.op, Op::Write { .. }) && !matches!(write.outcome, Outcome::Fail(_))
+        })
         .collect();
     let value_of = |write: &Operation| match write.op {
         Op::Write { value, .. } => Some(value),
         _ => None,
     };
-    // How many of its writer's writes one saw; too many if that was none of them.
+    // Returns a key's writer and the position of a value among its writes; `None` for a phantom.
     let place = |key: &Key, seen: Option<Value>| -> Option<(Option<ClientId>, usize)> {
-        let writer = writes.iter().find(|it| it.op.key() == key).map(|it| it.client);
+        let writer = writes.iter().find(|write| write.op.key() == key).map(|write| write.client);
         let Some(value) = seen else { return Some((writer, 0)) };
-        let own = writes.iter().filter(|it| Some(it.client) == writer).enumerate();
-        let mut it = own.filter(|(_, it)| it.op.key() == key && value_of(it) == Some(value));
-        it.next().map(|(place, _)| (writer, place + 1))
+        let own = writes.iter().filter(|write| Some(write.client) == writer).enumerate();
+        let mut matching =
+            own.filter(|(_, write)| write.op.key() == key && value_of(write) == Some(value));
+        matching.next().map(|(place, _)| (writer, place + 1))
     };
     history.operations.iter().any(|read| {
         let (Op::Read { key, .. }, Some(Reply::Read(seen))) = (&read.op, read.reply()) else {
@@ -96,26 +99,29 @@ fn breaks_session(history: &History, promise: usize) -> bool {
         };
         let Some((writer, seen)) = place(key, *seen) else { return true };
         let Some(writer) = writer else { return false };
-        let of_writer = writes.iter().filter(|it| it.client == writer);
+        let of_writer = writes.iter().filter(|write| write.client == writer);
         let write = seen.checked_sub(1).and_then(|at| of_writer.clone().nth(at));
-        if promise == 0 && write.is_some_and(|it| Some(it.invoked.seq) > read.ended()) {
+        if guarantee == 0 && write.is_some_and(|write| Some(write.invoked.seq) > read.ended()) {
             return true;
         }
         let all: Vec<&&Operation> = of_writer.collect();
-        // The last write of this key among so many of the writer.
+        // Returns the position of the last write of this key among the writer's first `known`
+        // writes.
         let least = |known: usize| {
             (0..known.min(all.len()))
                 .rev()
                 .find(|at| all[*at].op.key() == key)
                 .map_or(0, |at| at + 1)
         };
-        let earlier =
-            history.operations.iter().filter(|it| it.client == read.client && it.id < read.id);
-        earlier.filter(|it| matches!(it.outcome, Outcome::Ok(_))).any(|before| {
+        let earlier = history
+            .operations
+            .iter()
+            .filter(|other| other.client == read.client && other.id < read.id);
+        earlier.filter(|other| matches!(other.outcome, Outcome::Ok(_))).any(|before| {
             let known = match (&before.op, before.reply()) {
                 (Op::Write { .. }, _) if before.client == writer => {
-                    let at = all.iter().position(|it| it.id == before.id);
-                    let counts = match promise {
+                    let at = all.iter().position(|write| write.id == before.id);
+                    let counts = match guarantee {
                         0 => !read.op.is_local(),
                         1 => before.op.key() == key,
                         _ => false,
@@ -123,7 +129,7 @@ fn breaks_session(history: &History, promise: usize) -> bool {
                     at.filter(|_| counts).map(|at| at + 1)
                 }
                 (Op::Read { key: other, .. }, Some(Reply::Read(value))) => {
-                    let counts = match promise {
+                    let counts = match guarantee {
                         0 => before.op.is_local() == read.op.is_local(),
                         1 => false,
                         2 => other == key,

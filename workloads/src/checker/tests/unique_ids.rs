@@ -10,7 +10,7 @@ use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use crate::seed::Stream;
 
 #[test]
-fn ids_are_judged_as_every_pair_of_them_is() {
+fn ids_agree_with_a_check_of_all_pairs() {
     agree("unique-ids", cases(5000), ids_case);
 }
 
@@ -26,8 +26,11 @@ pub(crate) fn ids_case(stream: &mut Stream, case: usize) -> Result<bool, String>
     });
     let history = complete("unique-ids", operations);
     stays_proven(&history, case)?;
-    let all: Vec<(&Key, &Reply)> =
-        history.operations.iter().filter_map(|it| Some((it.op.key(), it.reply()?))).collect();
+    let all: Vec<(&Key, &Reply)> = history
+        .operations
+        .iter()
+        .filter_map(|operation| Some((operation.op.key(), operation.reply()?)))
+        .collect();
     let is_broken = (0..all.len()).any(|index| all[..index].contains(&all[index]));
     let judgement = unique_ids::check(&history);
     compare_verdict(&history, judgement.verdict, is_broken, &judgement)

@@ -13,7 +13,7 @@
 use rustc_hash::FxHashMap;
 
 use super::{text_key, value_or_nil};
-use crate::checker::streams::log::{Action, History, How, LogId, Message, Operation, Step};
+use crate::checker::streams::log::{Action, AssignMode, History, LogId, Message, Operation, Step};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
@@ -58,14 +58,16 @@ impl Reader {
     }
 
     fn action(&mut self, raw: &RawOperation<'_>) -> Result<Option<Action>, HistoryError> {
-        let how = match raw.function {
+        let mode = match raw.function {
             "debug-topic-partitions" => return Ok(None),
             // The client's next consumer starts without logs.
-            "crash" => return Ok(Some(Action::Choose { logs: Vec::new(), how: How::Assigned })),
+            "crash" => {
+                return Ok(Some(Action::Assign { logs: Vec::new(), mode: AssignMode::Assigned }));
+            }
             "send" | "poll" | "txn" => return self.transaction(raw).map(Some),
-            "assign" if raw.consumer.from_beginning => How::AssignedFromBeginning,
-            "assign" => How::Assigned,
-            "subscribe" => How::Subscribed,
+            "assign" if raw.consumer.from_beginning => AssignMode::AssignedFromBeginning,
+            "assign" => AssignMode::Assigned,
+            "subscribe" => AssignMode::Subscribed,
             _ => {
                 let expected = "a function of a log: send, poll, txn, assign or subscribe";
                 return Err(raw.malformed(expected, &raw.argument));
@@ -73,7 +75,7 @@ impl Reader {
         };
         let logs = self.logs(&raw.argument);
         let logs = logs.ok_or_else(|| raw.malformed("logs such as [x y]", &raw.argument))?;
-        Ok(Some(Action::Choose { logs, how }))
+        Ok(Some(Action::Assign { logs, mode }))
     }
 
     fn transaction(&mut self, raw: &RawOperation<'_>) -> Result<Action, HistoryError> {
@@ -110,7 +112,7 @@ impl Reader {
         let steps = steps.collect::<Result<Vec<_>, _>>()?;
         let mut rebalanced = Vec::new();
         if let Some(Edn::Sequence(events)) = raw.consumer.rebalances {
-            self.history.tells_rebalances = true;
+            self.history.records_rebalances = true;
             for keys in events.iter().filter_map(|event| event.get("keys")) {
                 rebalanced.extend(self.logs(keys).unwrap_or_default());
             }

@@ -1,10 +1,10 @@
-//! Counters of other tools: additions that are answered without a sum, and reads.
+//! Linearizability of imported counters, whose additions return no sum.
 //!
-//! If all additions to a counter add the same, the sums are numbers of additions, and [`super`] decides
-//! in O(n log n). Which additions of different amounts make up a sum is a puzzle that is NP-complete
-//! (subset sum); such counters are searched. Called by `recording`.
+//! If all additions to a counter have the same amount, a sum is a number of additions, and
+//! [`super`] decides in O(n log n). With different amounts the problem is NP-complete (subset sum),
+//! and the general search is used.
 //!
-//! A violation is told by two reads and the additions between them, however much was added before:
+//! A violation is explained by two reads and the additions between them, however many came before:
 //!
 //! ```text
 //!   read 5 |--|                          |--| read 6     more additions ended in between than the sum grew
@@ -20,10 +20,10 @@
 
 use std::cmp::Reverse;
 
-use super::{Counter as Steps, Proof, Seen, Unnumbered};
+use super::{CounterHistory, CounterViolation, SumObservation};
 use crate::checker::search::{self, Budget, Decision, Refusal};
 use crate::checker::support::findings::{Candidate, Findings};
-use crate::checker::support::time::{LogicalTime, NEVER};
+use crate::checker::support::time::{Interval, LogicalTime, NEVER};
 use crate::history::OperationId;
 use crate::model::counter::{Action, Counter, Output};
 use crate::model::{CallOf, Model};
@@ -34,68 +34,68 @@ pub(in crate::checker) mod tests;
 
 type Call = CallOf<Counter>;
 
-/// Whether some order explains every answer of all counters.
+/// Decides whether all counters are linearizable.
 pub fn decide(model: &Counter, calls: &[Call], budget: Budget) -> Decision {
     let mut searched = Vec::new();
     for part in search::parts(model, calls) {
-        match Part::of(model, calls, &part) {
-            None => match out_of_reach(model, calls, &part) {
-                Some(Reach { read, .. }) => {
-                    let nothing =
+        match UniformCounter::of(model, calls, &part) {
+            None => match find_unreachable_sum(model, calls, &part) {
+                Some(UnreachableSum { read, .. }) => {
+                    let refusal =
                         Refusal { refused: read, since: None, last: Vec::new(), states: 0 };
-                    return Decision::Impossible(nothing);
+                    return Decision::Impossible(refusal);
                 }
                 None => searched.extend(part),
             },
             Some(part) => {
                 if let Some(refused) = part.refused() {
-                    let nothing = Refusal { refused, since: None, last: Vec::new(), states: 0 };
-                    return Decision::Impossible(nothing);
+                    let refusal = Refusal { refused, since: None, last: Vec::new(), states: 0 };
+                    return Decision::Impossible(refusal);
                 }
             }
         }
     }
     searched.sort_unstable();
-    let few: Vec<Call> = searched.iter().map(|index| calls[*index].clone()).collect();
-    match search::decide(model, &few, budget) {
+    let remaining: Vec<Call> = searched.iter().map(|index| calls[*index].clone()).collect();
+    match search::decide(model, &remaining, budget) {
         Decision::Impossible(refusal) => Decision::Impossible(refusal.of(&searched)),
         decision => decision,
     }
 }
 
-/// Why no order exists: a few calls, and sentences about them.
+/// A small counterexample with its explanation.
 pub struct Contradiction {
-    /// The calls by index, in order of beginning.
+    /// The indices of its calls, in order of invocation.
     pub calls: Vec<usize>,
-    /// The read that is wrong.
+    /// The index of the impossible read.
     pub refused: usize,
-    /// What is wrong.
+    /// The explanation.
     pub sentences: Vec<String>,
 }
 
-/// Explains what [`decide`] refused. `None` for a counter that was searched.
+/// Explains a violation that [`decide`] found. Returns `None` if the general search found it.
 pub fn explain(model: &Counter, calls: &[Call], refusal: &Refusal) -> Option<Contradiction> {
     let key = model.partition(&calls[refusal.refused].input);
     let of_it = |index: &usize| model.partition(&calls[*index].input) == key;
     let part: Vec<usize> = (0..calls.len()).filter(of_it).collect();
-    let Some(part) = Part::of(model, calls, &part) else {
-        return Some(out_of_reach(model, calls, &part)?.told(calls));
+    let Some(part) = UniformCounter::of(model, calls, &part) else {
+        return Some(find_unreachable_sum(model, calls, &part)?.explain(calls));
     };
     part.contradiction()
 }
 
-/// A read of what additions of different amounts can never make, whatever their order.
-struct Reach {
+/// A read of a sum that no subset of the additions can produce.
+struct UnreachableSum {
     read: usize,
     sum: i64,
-    /// The least and the most that there can have been.
+    /// The bounds on the sum at the time of the read.
     least: i128,
     most: i128,
 }
 
-/// Looks for a read beyond what all additions until then can add up to: those that had ended must have been
-/// added, and those that had begun may have been.
-fn out_of_reach(model: &Counter, calls: &[Call], part: &[usize]) -> Option<Reach> {
+/// Finds a read outside the bounds that the additions allow. An addition that ended before the read
+/// must be included, and one that had begun may be.
+fn find_unreachable_sum(model: &Counter, calls: &[Call], part: &[usize]) -> Option<UnreachableSum> {
     let additions = part.iter().filter_map(|index| match calls[*index].input.action {
         Action::Add(amount) => Some((&calls[*index], i128::from(amount))),
         Action::Read => None,
@@ -105,16 +105,16 @@ fn out_of_reach(model: &Counter, calls: &[Call], part: &[usize]) -> Option<Reach
         begun.push((call.began, amount));
         ended.extend(call.ended.map(|end| (end, amount)));
     }
-    // The sums of what only adds and of what only takes away, up to each place.
-    let sums = |mut places: Vec<(LogicalTime, i128)>| {
-        places.sort_unstable();
+    // Prefix sums of the positive and of the negative amounts, by time.
+    let sums = |mut moments: Vec<(LogicalTime, i128)>| {
+        moments.sort_unstable();
         let mut sums = vec![(0, 0, 0)];
-        for (place, amount) in places {
+        for (moment, amount) in moments {
             let (_, up, down) = sums[sums.len() - 1];
-            sums.push((place, up + amount.max(0), down + amount.min(0)));
+            sums.push((moment, up + amount.max(0), down + amount.min(0)));
         }
         move |before: LogicalTime| {
-            sums[sums.partition_point(|(place, ..)| *place < before).max(1) - 1]
+            sums[sums.partition_point(|(moment, ..)| *moment < before).max(1) - 1]
         }
     };
     let (begun, ended) = (sums(begun), sums(ended));
@@ -129,15 +129,15 @@ fn out_of_reach(model: &Counter, calls: &[Call], part: &[usize]) -> Option<Reach
         let initial = i128::from(model.initial);
         let (least, most) = (initial + must_up + may_down, initial + may_up + must_down);
         let is_out = i128::from(*sum) < least || i128::from(*sum) > most;
-        is_out.then_some(Reach { read: *index, sum: *sum, least, most })
+        is_out.then_some(UnreachableSum { read: *index, sum: *sum, least, most })
     })
 }
 
-impl Reach {
-    fn told(self, calls: &[Call]) -> Contradiction {
-        let Reach { read, sum, least, most } = self;
+impl UnreachableSum {
+    fn explain(self, calls: &[Call]) -> Contradiction {
+        let UnreachableSum { read, sum, least, most } = self;
         let client = calls[read].client;
-        let text = match i128::from(sum) > most {
+        let sentence = match i128::from(sum) > most {
             true => format!(
                 "All additions that {client}'s read can have seen make at most {most}. It read {sum}."
             ),
@@ -145,133 +145,131 @@ impl Reach {
                 "The additions that {client}'s read must have seen make at least {least}. It read {sum}."
             ),
         };
-        Contradiction { calls: vec![read], refused: read, sentences: vec![text] }
+        Contradiction { calls: vec![read], refused: read, sentences: vec![sentence] }
     }
 }
 
-/// One counter to which every addition adds the same.
-struct Part<'c> {
+/// A counter whose additions all have the same amount.
+struct UniformCounter<'c> {
     calls: &'c [Call],
     initial: i64,
-    /// What each addition adds; never zero.
+    /// The amount of each addition; never zero.
     amount: i64,
-    additions: Vec<Span>,
-    reads: Vec<Read>,
-}
-
-/// The time of a call.
-#[derive(Clone, Copy)]
-struct Span {
-    begin: LogicalTime,
-    end: LogicalTime,
-    index: usize,
+    additions: Vec<Interval>,
+    reads: Vec<SumRead>,
 }
 
 #[derive(Clone, Copy)]
-struct Read {
-    span: Span,
-    /// How many additions make the sum that it saw; `None` if no number does.
+struct SumRead {
+    time: Interval,
+    /// The number of additions that produce the sum that was read; `None` if no number does.
     additions: Option<i64>,
 }
 
-impl<'c> Part<'c> {
-    /// `None` if the additions differ.
+impl<'c> UniformCounter<'c> {
+    /// Returns `None` if the amounts differ.
     fn of(model: &Counter, calls: &'c [Call], part: &[usize]) -> Option<Self> {
         let initial = model.initial;
-        let mut it = Part { calls, initial, amount: 0, additions: Vec::new(), reads: Vec::new() };
+        let mut counter =
+            UniformCounter { calls, initial, amount: 0, additions: Vec::new(), reads: Vec::new() };
         let mut seen = Vec::new();
         for index in part.iter().copied() {
             let call = &calls[index];
-            let span = Span { begin: call.began, end: call.ended.unwrap_or(NEVER), index };
+            let time = Interval {
+                begin: call.began,
+                end: call.ended.unwrap_or(NEVER),
+                by: OperationId(index as u32),
+            };
             match (call.input.action, &call.output) {
                 (Action::Add(0), _) => {}
-                (Action::Add(amount), _) if it.amount == 0 || it.amount == amount => {
-                    it.amount = amount;
-                    it.additions.push(span);
+                (Action::Add(amount), _) if counter.amount == 0 || counter.amount == amount => {
+                    counter.amount = amount;
+                    counter.additions.push(time);
                 }
                 (Action::Add(_), _) => return None,
                 (Action::Read, Some(Output::Sum(sum))) if call.ended.is_some() => {
-                    seen.push((span, *sum));
+                    seen.push((time, *sum));
                 }
                 (Action::Read, _) => {}
             }
         }
-        // Without an addition, any amount will do to say that the sum cannot have changed.
-        it.amount = if it.amount == 0 { 1 } else { it.amount };
-        let reads = seen.into_iter().map(|(span, sum)| Read { span, additions: it.number(sum) });
-        it.reads = reads.collect();
-        Some(it)
+        // Without additions any amount shows that the sum cannot change.
+        counter.amount = if counter.amount == 0 { 1 } else { counter.amount };
+        let reads = seen
+            .into_iter()
+            .map(|(time, sum)| SumRead { time, additions: counter.additions_for(sum) });
+        counter.reads = reads.collect();
+        Some(counter)
     }
 
-    /// How many additions make a sum.
-    fn number(&self, sum: i64) -> Option<i64> {
+    /// Returns the number of additions that produce `sum`, if there is one.
+    fn additions_for(&self, sum: i64) -> Option<i64> {
         let grown = i128::from(sum) - i128::from(self.initial);
-        let number = grown / i128::from(self.amount);
-        let is_whole = grown % i128::from(self.amount) == 0 && number >= 0;
-        i64::try_from(number).ok().filter(|_| is_whole)
+        let count = grown / i128::from(self.amount);
+        let is_whole = grown % i128::from(self.amount) == 0 && count >= 0;
+        i64::try_from(count).ok().filter(|_| is_whole)
     }
 
-    /// The clearest violation that `super` finds.
-    fn violation(&self) -> Option<Candidate<Proof>> {
-        let mut steps = Steps::default();
+    /// Returns the smallest violation that the algorithm of `super` finds.
+    fn violation(&self) -> Option<Candidate<CounterViolation>> {
+        let mut history = CounterHistory::default();
         for read in &self.reads {
-            let Span { begin, end, index } = read.span;
-            let by = OperationId(index as u32);
-            let seen = Seen { begin, end, by, is_read: true, is_final: false };
-            steps.seen.entry(read.additions?).or_default().push(seen);
+            let seen = SumObservation { time: read.time, is_read: true, is_final: false };
+            history.by_sum.entry(read.additions?).or_default().push(seen);
         }
-        let unnumbered = self.additions.iter().map(|it| {
-            let by = OperationId(it.index as u32);
-            Unnumbered { begin: it.begin, end: it.end, by }
-        });
-        steps.unnumbered = unnumbered.collect();
+        history.unnumbered.clone_from(&self.additions);
         let mut findings = Findings::new();
-        steps.check(&mut findings);
+        history.check(&mut findings);
         findings.clearest()
     }
 
-    /// A read that no order explains.
+    /// Returns the index of a read that no order explains.
     fn refused(&self) -> Option<usize> {
-        let odd = self.reads.iter().find(|read| read.additions.is_none());
-        let odd = odd.map(|read| read.span.index);
-        odd.or_else(|| Some(self.violation()?.culprit.0 as usize))
+        let impossible = self.reads.iter().find(|read| read.additions.is_none());
+        let impossible = impossible.map(|read| read.time.by.0 as usize);
+        impossible.or_else(|| Some(self.violation()?.culprit.0 as usize))
     }
 
     fn contradiction(&self) -> Option<Contradiction> {
-        if let Some(odd) = self.reads.iter().find(|read| read.additions.is_none()) {
-            let refused = odd.span.index;
-            let text = format!(
+        if let Some(impossible) = self.reads.iter().find(|read| read.additions.is_none()) {
+            let refused = impossible.time.by.0 as usize;
+            let sentence = format!(
                 "The counter began with {}, and every addition to it is of {}: they never make {}.",
                 self.initial,
                 self.amount,
-                self.sum(odd)
+                self.sum(impossible)
             );
-            return Some(Contradiction { calls: vec![refused], refused, sentences: vec![text] });
+            return Some(Contradiction {
+                calls: vec![refused],
+                refused,
+                sentences: vec![sentence],
+            });
         }
         let violation = self.violation()?;
-        let read = |id: OperationId| {
-            self.reads.iter().find(|read| read.span.index == id.0 as usize).copied()
-        };
+        let read = |id: OperationId| self.reads.iter().find(|read| read.time.by == id).copied();
         match violation.proof {
-            Proof::Back { earlier, later } => self.too_little(read(later)?, Some(read(earlier)?)),
-            Proof::Missed { seen } => self.too_little(read(seen)?, None),
-            Proof::TooMuch { seen, .. } => self.too_much(read(seen)?),
-            // Nothing was answered with a sum but reads, and none of them saw less than nothing.
-            Proof::Same { .. } | Proof::TooLittle { .. } => None,
+            CounterViolation::Decrease { earlier, later } => {
+                self.explain_too_low(read(later)?, Some(read(earlier)?))
+            }
+            CounterViolation::MissedIncrement { seen } => self.explain_too_low(read(seen)?, None),
+            CounterViolation::TooHigh { seen, .. } => self.explain_too_high(read(seen)?),
+            // Only reads return sums here, and none of them is negative.
+            CounterViolation::SameSum { .. } | CounterViolation::TooLow { .. } => None,
         }
     }
 
-    /// Tells a read that saw less than what had ended since an earlier read, or since the beginning.
-    fn too_little(&self, late: Read, early: Option<Read>) -> Option<Contradiction> {
-        let is_before = |span: &Span| span.end < late.span.begin;
-        let mut reads: Vec<Read> =
-            self.reads.iter().filter(|read| is_before(&read.span)).copied().collect();
-        reads.sort_unstable_by_key(|read| Reverse(read.span.end));
-        let mut additions: Vec<Span> =
-            self.additions.iter().filter(|it| is_before(it)).copied().collect();
+    /// Explains a read that misses additions that ended after an earlier read, or after the start.
+    fn explain_too_low(&self, late: SumRead, early: Option<SumRead>) -> Option<Contradiction> {
+        let is_before = |time: &Interval| time.end < late.time.begin;
+        let mut reads: Vec<SumRead> =
+            self.reads.iter().filter(|read| is_before(&read.time)).copied().collect();
+        reads.sort_unstable_by_key(|read| Reverse(read.time.end));
+        let mut additions: Vec<Interval> =
+            self.additions.iter().filter(|addition| is_before(addition)).copied().collect();
         additions.sort_unstable_by_key(|addition| Reverse(addition.begin));
-        let since = |read: &Option<Read>| read.map_or(0, |read| read.span.end);
-        // The nearest read after which more additions ended than the sum grew; at last the beginning.
+        let since = |read: &Option<SumRead>| read.map_or(0, |read| read.time.end);
+        // Find the nearest read after which more additions ended than the sum grew. The start comes
+        // last.
         let candidates = match early {
             Some(early) => vec![Some(early)],
             None => reads.into_iter().map(Some).chain([None]).collect(),
@@ -280,7 +278,7 @@ impl<'c> Part<'c> {
         for early in candidates {
             while additions
                 .get(inside)
-                .is_some_and(|it| early.is_none() || it.begin > since(&early))
+                .is_some_and(|addition| early.is_none() || addition.begin > since(&early))
             {
                 inside += 1;
             }
@@ -291,49 +289,49 @@ impl<'c> Part<'c> {
             // One more than the sum grew is enough.
             let needed = usize::try_from(grown + 1).unwrap_or(0);
             let between = additions[..needed].to_vec();
-            let text = match needed {
+            let sentence = match needed {
                 0 => format!(
                     "{} After that, {} read {}, but no addition can undo another.",
-                    self.known(early),
+                    self.describe_start(early),
                     self.client(late),
                     self.sum(&late)
                 ),
                 _ => format!(
                     "{} After that, {} of {} ended before {}'s read began, so it must have seen them \
                      all. It read {}.",
-                    self.known(early),
+                    self.describe_start(early),
                     counted(needed as u64, "addition"),
                     self.amount,
                     self.client(late),
                     self.sum(&late),
                 ),
             };
-            return Some(self.told(early, between, late, text));
+            return Some(self.contradiction_of(early, between, late, sentence));
         }
         None
     }
 
-    /// Tells a read that saw more than what can have been added since an earlier read, or since the
-    /// beginning.
-    fn too_much(&self, late: Read) -> Option<Contradiction> {
-        let has_begun = |span: &Span| span.begin <= late.span.end;
-        let mut reads: Vec<Read> =
-            self.reads.iter().filter(|read| has_begun(&read.span)).copied().collect();
-        reads.sort_unstable_by_key(|read| Reverse(read.span.begin));
-        let mut additions: Vec<Span> =
-            self.additions.iter().filter(|it| has_begun(it)).copied().collect();
+    /// Explains a read that exceeds what can have been added since an earlier read, or since the
+    /// start.
+    fn explain_too_high(&self, late: SumRead) -> Option<Contradiction> {
+        let has_begun = |time: &Interval| time.begin <= late.time.end;
+        let mut reads: Vec<SumRead> =
+            self.reads.iter().filter(|read| has_begun(&read.time)).copied().collect();
+        reads.sort_unstable_by_key(|read| Reverse(read.time.begin));
+        let mut additions: Vec<Interval> =
+            self.additions.iter().filter(|addition| has_begun(addition)).copied().collect();
         additions.sort_unstable_by_key(|addition| Reverse(addition.end));
         for early in reads.into_iter().map(Some).chain([None]) {
-            let from = early.map_or(0, |early| early.span.begin);
-            let open = additions.partition_point(|it| it.end >= from);
+            let from = early.map_or(0, |early| early.time.begin);
+            let open = additions.partition_point(|addition| addition.end >= from);
             let grown = late.additions? - early.map_or(Some(0), |early| early.additions)?;
             if grown <= open as i64 {
                 continue;
             }
             let between = additions[..open].to_vec();
-            let text = format!(
+            let sentence = format!(
                 "{} Until {}'s read ended, {} of {} can have been added to that. It read {}.",
-                self.known(early),
+                self.describe_start(early),
                 self.client(late),
                 match open {
                     0 => "no addition".to_string(),
@@ -342,27 +340,27 @@ impl<'c> Part<'c> {
                 self.amount,
                 self.sum(&late),
             );
-            return Some(self.told(early, between, late, text));
+            return Some(self.contradiction_of(early, between, late, sentence));
         }
         None
     }
 
-    fn told(
+    fn contradiction_of(
         &self,
-        early: Option<Read>,
-        between: Vec<Span>,
-        late: Read,
-        text: String,
+        early: Option<SumRead>,
+        between: Vec<Interval>,
+        late: SumRead,
+        sentence: String,
     ) -> Contradiction {
-        let ends = early.into_iter().chain([late]).map(|read| read.span);
-        let mut spans: Vec<Span> = ends.chain(between).collect();
-        spans.sort_unstable_by_key(|span| (span.begin, span.index));
-        let calls = spans.into_iter().map(|span| span.index).collect();
-        Contradiction { calls, refused: late.span.index, sentences: vec![text] }
+        let ends = early.into_iter().chain([late]).map(|read| read.time);
+        let mut times: Vec<Interval> = ends.chain(between).collect();
+        times.sort_unstable_by_key(|time| (time.begin, time.by));
+        let calls = times.into_iter().map(|time| time.by.0 as usize).collect();
+        Contradiction { calls, refused: late.time.by.0 as usize, sentences: vec![sentence] }
     }
 
-    /// What the counter was at some moment, and how that is known.
-    fn known(&self, read: Option<Read>) -> String {
+    /// States the counter's value at an earlier read, or at the start.
+    fn describe_start(&self, read: Option<SumRead>) -> String {
         match read {
             Some(read) => {
                 format!("The counter was {} when {} read it.", self.sum(&read), self.client(read))
@@ -371,12 +369,12 @@ impl<'c> Part<'c> {
         }
     }
 
-    fn client(&self, read: Read) -> String {
-        self.calls[read.span.index].client.to_string()
+    fn client(&self, read: SumRead) -> String {
+        self.calls[read.time.by.0 as usize].client.to_string()
     }
 
-    fn sum(&self, read: &Read) -> String {
-        match &self.calls[read.span.index].output {
+    fn sum(&self, read: &SumRead) -> String {
+        match &self.calls[read.time.by.0 as usize].output {
             Some(Output::Sum(sum)) => sum.to_string(),
             _ => "nothing".to_string(),
         }

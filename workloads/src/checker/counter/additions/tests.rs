@@ -1,5 +1,5 @@
-//! Counters to which every addition adds the same, against every order; and that the few calls of a
-//! contradiction contradict each other whatever was added before.
+//! Compares counters of equal additions with a search of all orders, and checks that each
+//! counterexample is impossible from any initial sum.
 
 use std::sync::LazyLock;
 
@@ -18,16 +18,16 @@ use crate::seed::Stream;
 static CASES: LazyLock<usize> = LazyLock::new(|| cases(40_000));
 
 #[test]
-fn counters_of_equal_additions_are_judged_as_every_order_judges_them() {
+fn counters_of_equal_additions_agree_with_a_search_of_all_orders() {
     agree("additions", *CASES, additions_case);
 }
 
 fn is_possible(initial: i64, calls: &[CallOf<Counter>]) -> bool {
-    let plain = |sum: &i64, input: &Input, output: Option<&Output>| match input.action {
+    let reference = |sum: &i64, input: &Input, output: Option<&Output>| match input.action {
         Action::Add(by) => Some(sum + by),
         Action::Read => output.is_none_or(|output| *output == Output::Sum(*sum)).then_some(*sum),
     };
-    any_order::<Counter, i64>(&plain, calls, 0, &initial)
+    any_order::<Counter, i64>(&reference, calls, 0, &initial)
 }
 
 pub(in crate::checker) fn additions_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
@@ -39,7 +39,7 @@ pub(in crate::checker) fn additions_case(stream: &mut Stream, case: usize) -> Re
     };
     let outputs = |stream: &mut Stream, input: &Input| match input.action {
         Action::Add(_) => vec![Output::Done],
-        // The right sum is among them; of a wrong one, any will do.
+        // The correct sum is among these.
         Action::Read => {
             let odd = stream.random_range(0..40) == 0;
             (-1..=7).map(|times| Output::Sum(initial + times * by + i64::from(odd))).collect()
@@ -59,13 +59,18 @@ pub(in crate::checker) fn additions_case(stream: &mut Stream, case: usize) -> Re
         (Decision::Impossible(refusal), false) => refusal,
         (decision, truth) => return Err(format!("{decision:?}, and {truth}: {calls:#?}")),
     };
-    let told = explain(&model, &calls, &refusal).ok_or(format!("no explanation of {calls:#?}"))?;
-    let few: Vec<CallOf<Counter>> = told.calls.iter().map(|index| calls[*index].clone()).collect();
-    // Between two reads, it does not matter what the sum was before.
-    let reads = few.iter().filter(|call| call.input.action == Action::Read).count();
+    let contradiction =
+        explain(&model, &calls, &refusal).ok_or(format!("no explanation of {calls:#?}"))?;
+    let counterexample: Vec<CallOf<Counter>> =
+        contradiction.calls.iter().map(|index| calls[*index].clone()).collect();
+    // A counterexample with two reads must not depend on the initial sum.
+    let reads = counterexample.iter().filter(|call| call.input.action == Action::Read).count();
     let mut initials = if reads == 2 { initial - 30..=initial + 30 } else { initial..=initial };
-    match initials.any(|initial| is_possible(initial, &few)) {
-        true => Err(format!("{few:#?} proves nothing of {calls:#?}: {:?}", told.sentences)),
+    match initials.any(|initial| is_possible(initial, &counterexample)) {
+        true => Err(format!(
+            "{counterexample:#?} proves nothing of {calls:#?}: {:?}",
+            contradiction.sentences
+        )),
         false => Ok(true),
     }
 }

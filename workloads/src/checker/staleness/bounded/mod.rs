@@ -1,73 +1,57 @@
-//! Reads that may be old: by a bound, or by any time as long as all see the writes in one order.
+//! Bounded staleness and consistent prefix: reads may be stale by a given time, or by any time.
 //!
-//! It needs no new algorithm: a read that may look back by T is one that may have begun T earlier (W.
-//! Golab, X. Li and M. Shah, "Analyzing consistency properties for fun and profit", PODC 2011). So the
-//! history is judged by `linearizable` with the beginnings of its reads moved. Writes and compare-and-sets
-//! stay where they are. [`crate::checker::consistency`] calls it for the levels `bounded-staleness` and
-//! `consistent-prefix`, and the workload `bounded-reads`, whose reads say themselves how old they may be
-//! ([`check_bounds`]).
+//! A read that may be stale by T is equivalent to a read that began T earlier (W. Golab, X. Li and
+//! M. Shah, "Analyzing consistency properties for fun and profit", PODC 2011). So this checker
+//! backdates the invocations of reads, and then checks linearizability.
 
 use std::time::Duration;
 
+use crate::checker::support::findings::restore_ids;
 use crate::checker::{linearizable, unjudged};
 use crate::history::Kind;
 use crate::history::{History, Micros, Operation, OperationId, Operations};
 use crate::operation::{Consistency, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
-fn span(time: Micros) -> String {
+fn format_bound(time: Micros) -> String {
     format!("{:?}", Duration::from_micros(time.0))
 }
 
-/// The name of [`check_bounds`] in judgements.
-const BOUNDS: &str = "bounded-staleness";
+const NAME: &str = "bounded-staleness";
 
-/// Judges reads by the bounds that they asked for, each by its own. All other reads must be the
-/// newest.
+/// Judges each read by the bound that it requested. Reads without a bound must be linearizable.
 pub fn check_bounds(history: &History) -> Judgement {
-    if let Some(unknown) = unjudged(BOUNDS, history) {
+    if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let asked = |operation: &Operation| match operation.op {
+    let requested = |operation: &Operation| match operation.op {
         Op::Read { consistency: Consistency::Bounded(ms), .. } => {
-            Back::By(Micros(u64::from(ms) * 1000))
+            Lookback::By(Micros(u64::from(ms) * 1000))
         }
-        _ => Back::Nowhere,
+        _ => Lookback::None,
     };
-    let mut judgement = order_of_moved(BOUNDS, moved(history, asked));
+    let mut judgement = judge_backdated(NAME, backdate_reads(history, requested));
     if judgement.verdict == Verdict::Pass {
         judgement.summary = "no read is older than its bound".to_string();
     }
     for anomaly in &mut judgement.anomalies {
         if matches!(anomaly.kind, AnomalyKind::StaleRead | AnomalyKind::FlipFlop) {
-            let what = "Even if reads can be as old as their bounds allow, no order explains these \
+            let sentence = "Even if reads can be as old as their bounds allow, no order explains these \
                         operations.";
-            anomaly.explanation.push(what.to_string());
+            anomaly.explanation.push(sentence.to_string());
         }
     }
     judgement
 }
 
-/// Judges a history whose reads were moved, in the words of the one that it was.
-fn order_of_moved(name: &str, (moved, ids): (History, Vec<OperationId>)) -> Judgement {
-    let mut judgement = order(&moved);
-    judgement.checker = name.to_string();
-    let was = |id: &mut OperationId| *id = ids[id.0 as usize];
-    for culprits in judgement.culprits.values_mut() {
-        culprits.iter_mut().for_each(was);
-        culprits.sort_unstable();
-    }
-    for anomaly in &mut judgement.anomalies {
-        was(&mut anomaly.culprit);
-        anomaly.operations.iter_mut().chain(&mut anomaly.swaps).for_each(was);
-        anomaly.operations.sort_unstable();
-    }
-    judgement
+/// Judges a backdated history, and reports the operation IDs of the original one.
+fn judge_backdated(name: &str, (backdated, ids): (History, Vec<OperationId>)) -> Judgement {
+    Judgement { checker: name.to_string(), ..restore_ids(check_linearizable(&backdated), &ids) }
 }
 
-/// Judges with reads that may be so old, or of any age.
+/// Judges a history in which all reads may be stale by `bound`, or by any time if it is `None`.
 pub(crate) fn check(name: &str, history: &History, bound: Option<Micros>) -> Judgement {
-    let mut judgement = order_of_moved(name, moved(history, all_reads(bound)));
+    let mut judgement = judge_backdated(name, backdate_reads(history, all_reads(bound)));
     let Some(bound) = bound else {
         if judgement.verdict == Verdict::Pass {
             judgement.summary = "each read saw a beginning of one order of all writes".to_string();
@@ -75,41 +59,48 @@ pub(crate) fn check(name: &str, history: &History, bound: Option<Micros>) -> Jud
         return judgement;
     };
     match judgement.verdict {
-        Verdict::Pass => judgement.summary = format!("no read is older than {}", span(bound)),
+        Verdict::Pass => {
+            judgement.summary = format!("no read is older than {}", format_bound(bound))
+        }
         Verdict::Unknown => {}
         Verdict::Fail => {
             for anomaly in &mut judgement.anomalies {
                 if matches!(anomaly.kind, AnomalyKind::StaleRead | AnomalyKind::FlipFlop) {
-                    let what = format!(
+                    let sentence = format!(
                         "Even if reads can be {} old, no order explains these operations.",
-                        span(bound)
+                        format_bound(bound)
                     );
-                    anomaly.explanation.push(what);
+                    anomaly.explanation.push(sentence);
                 }
             }
-            if let Some(least) = least(history, bound) {
-                judgement.counts.insert("holds-from-ms".to_string(), least.0.div_ceil(1000));
+            if let Some(smallest) = smallest_bound(history, bound) {
+                judgement.counts.insert("holds-from-ms".to_string(), smallest.0.div_ceil(1000));
             }
         }
     }
     judgement
 }
 
-fn order(history: &History) -> Judgement {
+fn check_linearizable(history: &History) -> Judgement {
     match history.header.kind == Kind::Set {
         true => linearizable::check_set(history),
         false => linearizable::check_registers(history),
     }
 }
 
-/// The smallest bound that holds, to the millisecond, of a history that one does not; `None` if
-/// none does, or if the time limit is over.
-fn least(history: &History, too_small: Micros) -> Option<Micros> {
-    let holds = |bound| order(&moved(history, all_reads(bound)).0).verdict == Verdict::Pass;
+/// Bisects for the smallest bound that holds, to the millisecond. Returns `None` if none holds or
+/// the time limit has passed.
+fn smallest_bound(history: &History, too_small: Micros) -> Option<Micros> {
+    let holds = |bound| {
+        check_linearizable(&backdate_reads(history, all_reads(bound)).0).verdict == Verdict::Pass
+    };
     if !holds(None) {
         return None;
     }
-    let ends = history.operations.iter().map(|it| it.completed.unwrap_or(it.invoked).at.0);
+    let ends = history
+        .operations
+        .iter()
+        .map(|operation| operation.completed.unwrap_or(operation.invoked).at.0);
     let (mut low, mut high) = (too_small.0, ends.max().unwrap_or(0).max(too_small.0 + 1));
     while high - low > 1000 {
         if crate::checker::search::is_time_over() {
@@ -124,45 +115,50 @@ fn least(history: &History, too_small: Micros) -> Option<Micros> {
     Some(Micros(high))
 }
 
-/// How far an operation may look back.
+/// The staleness that an operation is allowed.
 #[derive(Clone, Copy)]
-enum Back {
-    Nowhere,
+enum Lookback {
+    None,
     By(Micros),
-    ToTheBeginning,
+    Unbounded,
 }
 
-/// Every read by the same bound, if any.
-fn all_reads(bound: Option<Micros>) -> impl Fn(&Operation) -> Back {
+/// Allows every read the same staleness.
+fn all_reads(bound: Option<Micros>) -> impl Fn(&Operation) -> Lookback {
     move |operation| match operation.op {
-        Op::Read { .. } | Op::List { .. } => bound.map_or(Back::ToTheBeginning, Back::By),
-        _ => Back::Nowhere,
+        Op::Read { .. } | Op::List { .. } => bound.map_or(Lookback::Unbounded, Lookback::By),
+        _ => Lookback::None,
     }
 }
 
-/// The history with each read that was answered begun so much earlier as it may look back. Its operations are by order of invocation again, as checkers need them, and beside
-/// it stands which operation each of them was. Times stay, so that what is said of it is true.
-fn moved(history: &History, back: impl Fn(&Operation) -> Back) -> (History, Vec<OperationId>) {
+/// Moves the invocation of each answered read back by its allowed staleness. Returns the history,
+/// again in order of invocation, and the original ID of each operation. Only sequence numbers
+/// change, so explanations show the true clock times.
+fn backdate_reads(
+    history: &History,
+    lookback: impl Fn(&Operation) -> Lookback,
+) -> (History, Vec<OperationId>) {
     let mut events: Vec<(u64, Micros)> = Vec::with_capacity(2 * history.operations.len());
     for operation in &history.operations {
         events.push((operation.invoked.seq, operation.invoked.at));
         events.extend(operation.completed.map(|stamp| (stamp.seq, stamp.at)));
     }
     events.sort_unstable();
-    // Clocks order nothing, so a time before the one before is as good as that.
+    // Make the clock times monotonic.
     let mut last = Micros(0);
     for (_, at) in &mut events {
         last = last.max(*at);
         *at = last;
     }
-    // The place of an event, or just before the first event that a read may lag behind.
+    // The sort key of an invocation: `(seq, true)` is an event, and `(seq, false)` is just before
+    // it.
     let begin = |operation: &Operation| {
         let own = operation.invoked.seq;
-        let bound = match back(operation) {
+        let bound = match lookback(operation) {
             _ if operation.reply().is_none() => return (own, true),
-            Back::Nowhere => return (own, true),
-            Back::By(bound) => Some(bound),
-            Back::ToTheBeginning => None,
+            Lookback::None => return (own, true),
+            Lookback::By(bound) => Some(bound),
+            Lookback::Unbounded => None,
         };
         let index = events.partition_point(|event| event.0 < own);
         let since = bound.and_then(|bound| events[index].1.0.checked_sub(bound.0));
@@ -170,16 +166,16 @@ fn moved(history: &History, back: impl Fn(&Operation) -> Back) -> (History, Vec<
         let first = events.partition_point(|event| event.1.0 < since);
         (events[first.min(index)].0, false)
     };
-    // Beginnings and ends by their new places.
-    let mut places: Vec<((u64, bool), usize, bool)> = Vec::with_capacity(events.len());
+    // Invocations and completions in their new order.
+    let mut reordered: Vec<((u64, bool), usize, bool)> = Vec::with_capacity(events.len());
     for (index, operation) in history.operations.iter().enumerate() {
-        places.push((begin(operation), index, false));
-        places.extend(operation.completed.map(|stamp| ((stamp.seq, true), index, true)));
+        reordered.push((begin(operation), index, false));
+        reordered.extend(operation.completed.map(|stamp| ((stamp.seq, true), index, true)));
     }
-    places.sort_unstable();
+    reordered.sort_unstable();
     let (mut operations, mut ids) = (Vec::with_capacity(history.operations.len()), Vec::new());
     let mut number = vec![0; history.operations.len()];
-    for (seq, (_, index, is_end)) in (0..).zip(places) {
+    for (seq, (_, index, is_end)) in (0..).zip(reordered) {
         if is_end {
             let operation: &mut Operation = &mut operations[number[index]];
             if let Some(completed) = &mut operation.completed {

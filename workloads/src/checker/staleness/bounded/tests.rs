@@ -14,8 +14,8 @@ use crate::long_tests::cases;
 use crate::operation::{Outcome, Reply, Value};
 use crate::seed::{Seed, Stream};
 
-/// One write after the other, and a read of the first at the end.
-const OLD: &str = "
+/// Three sequential writes, then a read of the first.
+const STALE: &str = "
     c1 n1 10-20 write r1=1
     c1 n1 30-40 write r1=2
     c1 n1 50-60 write r1=3
@@ -24,12 +24,12 @@ const OLD: &str = "
     ";
 
 #[test]
-fn reads_are_held_to_the_bounds_that_they_ask_for_and_all_others_to_none() {
+fn each_read_is_judged_by_its_own_bound() {
     let judged = |within: &str| {
-        let lines = OLD.replace("read r1=1", &format!("read r1=1 {within}"));
+        let lines = STALE.replace("read r1=1", &format!("read r1=1 {within}"));
         let history = testing::history("bounded-reads", &lines);
         let judgement = check_bounds(&history);
-        // The minimal history says the same to whoever tries every order.
+        // The brute force must confirm the minimal history.
         for anomaly in &judgement.anomalies {
             let minimal = crate::judge::minimal(&history, &judgement, anomaly).unwrap();
             assert!(!brute_force::judge_file(&file(&minimal)).unwrap().possible);
@@ -46,7 +46,7 @@ fn reads_are_held_to_the_bounds_that_they_ask_for_and_all_others_to_none() {
 }
 
 #[test]
-fn reads_that_may_be_old_are_judged_as_every_order_judges_them() {
+fn backdated_histories_agree_with_the_brute_force() {
     let mut stream = Seed(20_261_121).stream("promise");
     let mut failed: BTreeMap<Option<u64>, usize> = BTreeMap::new();
     for case in 0..3000 {
@@ -55,9 +55,9 @@ fn reads_that_may_be_old_are_judged_as_every_order_judges_them() {
         let mut before = None;
         // Events are a millisecond apart.
         for bound in [Some(1), Some(2500), Some(8000), None] {
-            let (moved, _) = moved(&history, all_reads(bound.map(Micros)));
-            let judged = order(&moved).verdict == Verdict::Fail;
-            let small = file(&moved);
+            let (backdated, _) = backdate_reads(&history, all_reads(bound.map(Micros)));
+            let judged = check_linearizable(&backdated).verdict == Verdict::Fail;
+            let small = file(&backdated);
             assert_eq!(judged, !brute_force::judge_file(&small).unwrap().possible, "{small}");
             assert!(
                 before != Some(false) || !judged,
@@ -67,22 +67,24 @@ fn reads_that_may_be_old_are_judged_as_every_order_judges_them() {
             before = Some(judged);
             *failed.entry(bound).or_default() += usize::from(judged);
         }
-        let strict = order(&history).verdict == Verdict::Fail;
+        let strict = check_linearizable(&history).verdict == Verdict::Fail;
         assert_eq!(
             strict,
-            order(&moved(&history, all_reads(Some(Micros(1)))).0).verdict == Verdict::Fail
+            check_linearizable(&backdate_reads(&history, all_reads(Some(Micros(1)))).0).verdict
+                == Verdict::Fail
         );
     }
-    let failed: Vec<usize> = [Some(1), Some(2500), Some(8000), None].map(|it| failed[&it]).into();
+    let failed: Vec<usize> =
+        [Some(1), Some(2500), Some(8000), None].map(|bound| failed[&bound]).into();
     assert!(failed.is_sorted_by(|a, b| a > b) && failed[3] > 300, "{failed:?}");
 }
 
 #[test]
-fn old_reads_are_judged_as_every_order_of_old_reads_judges_them() {
+fn stale_reads_agree_with_a_search_of_all_orders() {
     agree("old-reads", cases(5000), old_reads_case);
 }
 
-/// Reads may be so much older than their beginning, or of any age.
+/// Judges one random history with a random bound, or none.
 pub(crate) fn old_reads_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let history = testing::random(stream, Model::Registers { keys: 1 });
     let mut operations = history.operations.into_vec();
@@ -90,7 +92,7 @@ pub(crate) fn old_reads_case(stream: &mut Stream, case: usize) -> Result<bool, S
         let index = stream.random_range(0..operations.len());
         move_end(stream, &mut operations, index);
     }
-    // One event a millisecond.
+    // Events are a millisecond apart.
     for operation in &mut operations {
         let time = |stamp: &mut Stamp| stamp.at = Micros(stamp.seq * 1000);
         time(&mut operation.invoked);
@@ -106,33 +108,41 @@ pub(crate) fn old_reads_case(stream: &mut Stream, case: usize) -> Result<bool, S
         None => "consistent-prefix".to_string(),
         Some(Micros(bound)) => format!("bounded-staleness={bound}us"),
     };
-    let since = |it: &Operation| match (&it.op, it.reply(), bound) {
+    let since = |operation: &Operation| match (&operation.op, operation.reply(), bound) {
         (Op::Read { .. }, Some(_), None) => 0,
-        (Op::Read { .. }, Some(_), Some(bound)) => it.invoked.at.0.saturating_sub(bound.0),
-        _ => it.invoked.at.0,
+        (Op::Read { .. }, Some(_), Some(bound)) => operation.invoked.at.0.saturating_sub(bound.0),
+        _ => operation.invoked.at.0,
     };
-    let mut left: Vec<&Operation> =
-        history.operations.iter().filter(|it| !matches!(it.outcome, Outcome::Fail(_))).collect();
+    let mut left: Vec<&Operation> = history
+        .operations
+        .iter()
+        .filter(|operation| !matches!(operation.outcome, Outcome::Fail(_)))
+        .collect();
     let is_broken = !any_order(&mut left, &since, None);
     let judgement = consistency::judge(&history, promised.parse()?);
     compare_verdict(&history, judgement.verdict, is_broken, &judgement)
 }
 
-/// Whether the operations left have an order, from what one register holds.
+/// Returns whether the remaining operations have a legal order, starting from the value `held`.
 fn any_order(
     left: &mut Vec<&Operation>,
     since: &impl Fn(&Operation) -> u64,
     held: Option<Value>,
 ) -> bool {
-    let ends = |it: &&&Operation| it.reply().is_some();
-    let first_end = left.iter().filter(ends).filter_map(|it| it.completed).map(|it| it.at.0).min();
+    let ends = |operation: &&&Operation| operation.reply().is_some();
+    let first_end = left
+        .iter()
+        .filter(ends)
+        .filter_map(|operation| operation.completed)
+        .map(|stamp| stamp.at.0)
+        .min();
     let Some(first_end) = first_end else { return true };
     (0..left.len()).any(|index| {
-        let it = left[index];
-        if since(it) > first_end {
+        let operation = left[index];
+        if since(operation) > first_end {
             return false;
         }
-        let after = match (&it.op, it.reply()) {
+        let after = match (&operation.op, operation.reply()) {
             (Op::Read { .. }, Some(Reply::Read(seen))) if *seen == held => held,
             (Op::Read { .. }, None) => held,
             (Op::Write { value, .. }, _) => Some(*value),
@@ -149,7 +159,7 @@ fn any_order(
         };
         left.swap_remove(index);
         let found = any_order(left, since, after);
-        left.push(it);
+        left.push(operation);
         let last = left.len() - 1;
         left.swap(index, last);
         found

@@ -1,4 +1,4 @@
-//! Tests of the checker of jobs.
+//! Compares the job checker with a direct definition, on random histories.
 
 use rand::RngExt;
 
@@ -6,34 +6,41 @@ use super::*;
 use crate::checker::testing::jepsen;
 use crate::import::{ModelName, ParsedHistory};
 
-/// The promise, in words about one job.
+/// Returns whether one job violates exactly-once execution, by the definition.
 fn is_broken(all: &[Operation], job: Value) -> bool {
-    let times = |it: &Operation| match &it.what {
-        Action::Read(jobs) if it.is_done() => jobs.iter().filter(|it| **it == job).count(),
-        Action::Run(of) => usize::from(*of == job && it.is_done()),
+    let times = |operation: &Operation| match &operation.what {
+        Action::Read(jobs) if operation.is_done() => {
+            jobs.iter().filter(|other| **other == job).count()
+        }
+        Action::Run(of) => usize::from(*of == job && operation.is_done()),
         _ => 0,
     };
-    let is_read = |it: &&Operation| matches!(it.what, Action::Read(_)) && it.is_done();
-    let adds = || all.iter().filter(|it| it.what == Action::Add(job));
+    let is_read =
+        |operation: &&Operation| matches!(operation.what, Action::Read(_)) && operation.is_done();
+    let adds = || all.iter().filter(|operation| operation.what == Action::Add(job));
     let may_be_after = |add: &Operation, done: &Operation| !add.is_failed && !done.is_before(add);
-    let seen = || all.iter().filter(|it| times(it) > 0);
-    // It was done, but nobody can have added it before.
+    let seen = || all.iter().filter(|operation| times(operation) > 0);
+    // The job ran, but no add can have preceded the run.
     if seen().any(|done| !adds().any(|add| may_be_after(add, done))) {
         return true;
     }
     let Some(last) = all.iter().rfind(is_read) else {
         return seen().count() > 1;
     };
-    let is_work = |it: &&Operation| !matches!(it.what, Action::Read(_));
-    let is_over =
-        all.iter().filter(is_work).all(|it| it.began.max(it.ended.unwrap_or(0)) < last.began);
-    let is_due = |it: &Operation| it.is_before(last) && (times(it) > 0 || is_over && !it.is_failed);
+    let is_work = |operation: &&Operation| !matches!(operation.what, Action::Read(_));
+    let is_over = all
+        .iter()
+        .filter(is_work)
+        .all(|operation| operation.began.max(operation.ended.unwrap_or(0)) < last.began);
+    let is_due = |operation: &Operation| {
+        operation.is_before(last) && (times(operation) > 0 || is_over && !operation.is_failed)
+    };
     let is_undone = times(last) == 0 && seen().chain(adds()).any(is_due);
-    is_undone || all.iter().filter(is_read).any(|it| times(it) > 1)
+    is_undone || all.iter().filter(is_read).any(|operation| times(operation) > 1)
 }
 
 #[test]
-fn random_histories_are_judged_as_the_promise_says_job_by_job() {
+fn random_histories_agree_with_the_definition() {
     jepsen::try_all("jobs", |stream| {
         let mut operations: Vec<(usize, String)> = Vec::new();
         for job in 1..=2 {

@@ -1,35 +1,37 @@
-//! What each consumer got: every message of its logs, once, in the order of offsets. And which
-//! messages nobody got, although somebody passed over them.
+//! Checks that each consumer gets every message of its logs once and in order, and finds messages
+//! that were skipped and never polled.
 
 use rustc_hash::FxHashMap;
 
-use super::stored::Stored;
-use super::{Action, Before, History, How, LogId, Message, Operation, Passed, Proof, Step, push};
+use super::offsets::OffsetIndex;
+use super::{
+    Action, AssignMode, Gap, GapStart, History, LogId, LogViolation, Message, Operation, Step, push,
+};
 use crate::checker::observation::numbered;
 use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
 use crate::operation::ClientId;
 use crate::verdict::AnomalyKind;
 
-/// What no consumer proves anything of.
+/// Counts of observations that prove neither a violation nor its absence.
 #[derive(Debug, Default)]
-pub(super) struct Consumed {
-    /// Acknowledged messages that nobody got or passed over.
+pub(super) struct Undecided {
+    /// Acknowledged messages that no consumer got or skipped.
     pub(super) unread: u64,
-    /// How often messages came again, perhaps after their logs had been shared out anew.
+    /// Repeated deliveries that an unrecorded rebalance may explain.
     pub(super) repeated: u64,
 }
 
-/// Follows all consumers.
+/// Replays the polls of all consumers.
 pub(super) fn check(
     history: &History,
-    stored: &Stored,
-    findings: &mut Findings<Proof>,
-) -> Consumed {
-    let mut group = Group {
-        stored,
-        next_read: next_read(stored),
-        is_shared: !history.tells_rebalances && subscribers(history) > 1,
+    offsets: &OffsetIndex,
+    findings: &mut Findings<LogViolation>,
+) -> Undecided {
+    let mut checker = ConsumerChecker {
+        offsets,
+        next_read: next_read(offsets),
+        is_shared: !history.records_rebalances && subscribers(history) > 1,
         is_certain: !history.operations.iter().any(is_unanswered_poll),
         skips: Vec::new(),
         starts: Vec::new(),
@@ -39,14 +41,14 @@ pub(super) fn check(
     for (id, operation) in numbered(&history.operations) {
         let consumer = consumers.entry(operation.client).or_default();
         match &operation.what {
-            Action::Choose { .. } if operation.is_failed => {}
-            Action::Choose { logs, how } => {
-                consumer.choose(logs, *how);
+            Action::Assign { .. } if operation.is_failed => {}
+            Action::Assign { logs, mode } => {
+                consumer.assign(logs, *mode);
                 let ended = operation.ended.filter(|_| !logs.is_empty());
-                consumer.chosen = ended.map(|ended| (id, ended));
+                consumer.assignment = ended.map(|ended| (id, ended));
             }
             Action::Transaction { steps, rebalanced } => {
-                // One that was not committed leaves the consumer where it was.
+                // A transaction that was not committed leaves the consumer's position unchanged.
                 let kept = (!operation.is_done()).then(|| consumer.positions.clone());
                 let polls = steps.iter().filter_map(|step| match step {
                     Step::Poll(messages) => Some(messages),
@@ -54,7 +56,7 @@ pub(super) fn check(
                 });
                 for message in polls.flatten() {
                     let is_moved = rebalanced.contains(&message.log);
-                    group.take(consumer, *message, id, is_moved, findings);
+                    checker.record(consumer, *message, id, is_moved, findings);
                 }
                 if let Some(kept) = kept {
                     consumer.positions = kept;
@@ -62,32 +64,34 @@ pub(super) fn check(
             }
         }
     }
-    let unread = lost(history, stored, furthest(group.skips), furthest(group.starts), findings);
-    Consumed { unread, repeated: group.repeated }
+    let unread =
+        find_lost(history, offsets, furthest(checker.skips), furthest(checker.starts), findings);
+    Undecided { unread, repeated: checker.repeated }
 }
 
-/// Whether a consumer may have got messages that nobody tells of, and have gone on behind them.
+/// Returns whether a poll may have consumed messages that the history does not record.
 fn is_unanswered_poll(operation: &Operation) -> bool {
     let is_empty = |step: &Step| matches!(step, Step::Poll(messages) if messages.is_empty());
     operation.is_unknown() && operation.what.steps().iter().any(is_empty)
 }
 
-/// How many consumers subscribed.
+/// Counts the consumers that subscribed.
 fn subscribers(history: &History) -> usize {
-    let subscribed = history.operations.iter().filter(|it| {
-        matches!(it.what, Action::Choose { how: How::Subscribed, .. }) && !it.is_failed
+    let subscribed = history.operations.iter().filter(|operation| {
+        matches!(operation.what, Action::Assign { mode: AssignMode::Subscribed, .. })
+            && !operation.is_failed
     });
-    let mut clients: Vec<ClientId> = subscribed.map(|it| it.client).collect();
+    let mut clients: Vec<ClientId> = subscribed.map(|operation| operation.client).collect();
     clients.sort_unstable();
     clients.dedup();
     clients.len()
 }
 
-/// For each slot the first from it on that somebody got.
-fn next_read(stored: &Stored) -> Vec<u32> {
-    let mut next = stored.slots.len() as u32;
-    let mut all = vec![next; stored.slots.len()];
-    for (index, slot) in stored.slots.iter().enumerate().rev() {
+/// Returns, for each slot, the first polled slot at or after it.
+fn next_read(offsets: &OffsetIndex) -> Vec<u32> {
+    let mut next = offsets.slots.len() as u32;
+    let mut all = vec![next; offsets.slots.len()];
+    for (index, slot) in offsets.slots.iter().enumerate().rev() {
         if slot.reader.is_some() {
             next = index as u32;
         }
@@ -99,12 +103,12 @@ fn next_read(stored: &Stored) -> Vec<u32> {
 /// The consumer of one client.
 #[derive(Default)]
 struct Consumer {
-    /// The last message that it got of each log that it still has.
+    /// The last polled message of each log that is still assigned.
     positions: FxHashMap<LogId, Position>,
-    /// How it came to its logs, if it was ever told.
-    how: Option<How>,
-    /// The operation that told it, and when that had ended.
-    chosen: Option<(OperationId, u64)>,
+    /// The kind of its last assignment, if it had one.
+    mode: Option<AssignMode>,
+    /// The ID and the completion of its last assignment.
+    assignment: Option<(OperationId, u64)>,
 }
 
 #[derive(Clone, Copy)]
@@ -114,102 +118,101 @@ struct Position {
 }
 
 impl Consumer {
-    fn choose(&mut self, logs: &[LogId], how: How) {
-        self.how = Some(how);
-        if how == How::AssignedFromBeginning {
+    fn assign(&mut self, logs: &[LogId], mode: AssignMode) {
+        self.mode = Some(mode);
+        if mode == AssignMode::AssignedFromBeginning {
             self.positions.clear();
         }
         self.positions.retain(|log, _| logs.contains(log));
     }
 }
 
-/// That a consumer passed over messages of a log: all up to a slot without it, from one on.
+/// The messages of a log that a consumer skipped, up to but excluding the slot `to`.
 struct Skip {
-    /// The log, and the first slot; or when the consumer was given the log, if it passed over what was
-    /// sent from then on.
+    /// The log, and the first skipped slot. In `starts` the time of the assignment replaces the
+    /// slot.
     from: (LogId, u64),
     to: u32,
-    passed: Passed,
+    gap: Gap,
 }
 
-/// Sorts skips, and lets each reach as far as the furthest before it. Slots of later logs are greater, so
-/// none reaches into another log.
+/// Sorts skips and extends each to the furthest end among those before it. Later logs have greater
+/// slots, so no skip extends into another log.
 fn furthest(mut skips: Vec<Skip>) -> Vec<Skip> {
     skips.sort_by_key(|skip| skip.from);
     for index in 1..skips.len() {
-        let Skip { to, passed, .. } = skips[index - 1];
+        let Skip { to, gap, .. } = skips[index - 1];
         if to > skips[index].to {
             skips[index].to = to;
-            skips[index].passed = passed;
+            skips[index].gap = gap;
         }
     }
     skips
 }
 
-/// Who passed over a slot.
-fn passed(skips: &[Skip], from: (LogId, u64), slot: u32) -> Option<Passed> {
+/// Returns a gap that covers `slot` and starts at or before `from`.
+fn find_gap(skips: &[Skip], from: (LogId, u64), slot: u32) -> Option<Gap> {
     let before = skips.partition_point(|skip| skip.from <= from);
-    skips[..before].last().filter(|skip| slot < skip.to).map(|skip| skip.passed)
+    skips[..before].last().filter(|skip| slot < skip.to).map(|skip| skip.gap)
 }
 
-struct Group<'s> {
-    stored: &'s Stored,
+struct ConsumerChecker<'s> {
+    offsets: &'s OffsetIndex,
     next_read: Vec<u32>,
-    /// Whether several consumers share logs, and nobody says when they were shared out anew.
+    /// Whether several consumers share logs and the history does not record rebalances.
     is_shared: bool,
-    /// Whether all polls were answered. Otherwise a consumer may begin behind messages that came to
-    /// somebody whose answer got lost.
+    /// Whether all polls were answered. Otherwise a consumer may start after messages that an
+    /// unanswered poll consumed.
     is_certain: bool,
-    /// By slot.
+    /// Skips that start at a known slot.
     skips: Vec<Skip>,
-    /// By time.
+    /// Skips of the messages that were sent after an assignment.
     starts: Vec<Skip>,
     repeated: u64,
 }
 
-impl Group<'_> {
-    fn take(
+impl ConsumerChecker<'_> {
+    fn record(
         &mut self,
         consumer: &mut Consumer,
         at: Message,
         id: OperationId,
         is_moved: bool,
-        findings: &mut Findings<Proof>,
+        findings: &mut Findings<LogViolation>,
     ) {
-        let Some(slot) = self.stored.slot(at.log, at.offset) else { return };
+        let Some(slot) = self.offsets.slot(at.log, at.offset) else { return };
         let last = consumer.positions.get(&at.log).copied().filter(|_| !is_moved);
-        let is_shared = self.is_shared && consumer.how == Some(How::Subscribed);
+        let is_shared = self.is_shared && consumer.mode == Some(AssignMode::Subscribed);
         let after = (id, at.offset);
-        let skip = |from, before| Skip {
-            from: (at.log, from),
-            to: slot,
-            passed: Passed { before, after },
-        };
-        match (last, consumer.how, consumer.chosen) {
-            (None, Some(How::AssignedFromBeginning), _) => {
-                self.skips.push(skip(u64::from(self.stored.first(at.log)), Before::Beginning));
+        let skip =
+            |from, before| Skip { from: (at.log, from), to: slot, gap: Gap { before, after } };
+        match (last, consumer.mode, consumer.assignment) {
+            (None, Some(AssignMode::AssignedFromBeginning), _) => {
+                self.skips.push(skip(u64::from(self.offsets.first(at.log)), GapStart::Beginning));
             }
             (None, ..) if is_moved || !self.is_certain => {}
             (None, None, _) => {
-                self.skips.push(skip(u64::from(self.stored.first(at.log)), Before::Beginning));
+                self.skips.push(skip(u64::from(self.offsets.first(at.log)), GapStart::Beginning));
             }
-            (None, Some(_), Some((by, ended))) => self.starts.push(skip(ended, Before::Chosen(by))),
+            (None, Some(_), Some((by, ended))) => {
+                self.starts.push(skip(ended, GapStart::Assignment(by)))
+            }
             (None, Some(_), None) => {}
-            // Between two operations it may have lost the log and got it back.
+            // A rebalance between two operations may have revoked the log and assigned it again.
             (Some(last), ..) if is_shared && last.by != id => {
                 self.repeated += u64::from(slot <= last.slot);
             }
             (Some(last), ..) => {
-                let offset = self.stored.slots[last.slot as usize].at.offset;
+                let offset = self.offsets.slots[last.slot as usize].at.offset;
                 if slot <= last.slot {
-                    let proof = Proof::Back { at, by: last.by, offset };
+                    let proof = LogViolation::WentBack { at, by: last.by, offset };
                     push(findings, AnomalyKind::NonmonotonicPoll, id, proof);
                 } else if slot > last.slot + 1 {
-                    let skip = skip(u64::from(last.slot) + 1, Before::Message(last.by, offset));
+                    let skip = skip(u64::from(last.slot) + 1, GapStart::Message(last.by, offset));
                     let missed = self.next_read[last.slot as usize + 1];
-                    let read = &self.stored.slots[missed as usize];
+                    let read = &self.offsets.slots[missed as usize];
                     if let Some(reader) = read.reader.filter(|_| missed < slot) {
-                        let proof = Proof::Skipped { at: read.at, passed: skip.passed, reader };
+                        let proof = LogViolation::Skipped { at: read.at, gap: skip.gap, reader };
                         push(findings, AnomalyKind::PollSkip, id, proof);
                     }
                     self.skips.push(skip);
@@ -220,35 +223,36 @@ impl Group<'_> {
     }
 }
 
-/// Finds the messages that somebody passed over and nobody got, and counts those of which nobody can
-/// tell.
-fn lost(
+/// Reports the messages that a consumer skipped and none got. Returns the number of acknowledged
+/// messages that no consumer reached.
+fn find_lost(
     history: &History,
-    stored: &Stored,
+    offsets: &OffsetIndex,
     skips: Vec<Skip>,
     starts: Vec<Skip>,
-    findings: &mut Findings<Proof>,
+    findings: &mut Findings<LogViolation>,
 ) -> u64 {
     let mut unread = 0;
     for (id, operation) in numbered(&history.operations) {
-        if !stored.is_done(history, id) {
+        if !offsets.is_done(history, id) {
             continue;
         }
         for (log, value, offset) in operation.what.sent() {
-            if stored.is_read(log, value, offset) {
+            if offsets.is_read(log, value, offset) {
                 continue;
             }
-            let slot = offset.and_then(|offset| stored.slot(log, offset));
+            let slot = offset.and_then(|offset| offsets.slot(log, offset));
             let over = slot.and_then(|slot| {
-                let by_slot = passed(&skips, (log, u64::from(slot)), slot);
-                by_slot.or_else(|| passed(&starts, (log, operation.began), slot))
+                let by_slot = find_gap(&skips, (log, u64::from(slot)), slot);
+                by_slot.or_else(|| find_gap(&starts, (log, operation.began), slot))
             });
             match over {
-                Some(passed) => {
+                Some(gap) => {
                     let at = Message { log, offset: offset.unwrap_or_default(), value };
-                    push(findings, AnomalyKind::LostWrite, id, Proof::Lost { at, passed });
+                    push(findings, AnomalyKind::LostWrite, id, LogViolation::Lost { at, gap });
                 }
-                // Of one that nobody acknowledged nothing is known but that the rest of it was done.
+                // An unacknowledged send is not counted, even if the rest of its transaction was
+                // committed.
                 None => unread += u64::from(operation.is_done()),
             }
         }

@@ -1,27 +1,31 @@
-//! The words for what broke the promises of a log, and for its operations.
+//! Explains the anomalies of logs, and describes their operations.
 
-use super::{Action, Before, History, How, LogId, Message, Operation, Passed, Proof, Step};
+use super::{
+    Action, AssignMode, Gap, GapStart, History, LogId, LogViolation, Message, Operation, Step,
+};
 use crate::checker::observation::outcome;
 use crate::checker::support::findings::Candidate;
 use crate::history::OperationId;
 use crate::operation::Key;
 use crate::verdict::Anomaly;
 
-/// More messages of one log than this make no line.
-const SHOWN: usize = 6;
+/// The number of messages above which a poll is abbreviated.
+const SHOWN_MAX: usize = 6;
 
 impl History {
-    /// An operation in words: `send b to x: offset 1`, `poll: x [0 a] [1 b]`. Of a long poll only the
-    /// log of the anomaly is told, and of that the first and last messages.
+    /// Describes an operation: `send b to x: offset 1`, `poll: x [0 a] [1 b]`. For a long poll it
+    /// shows only the first and last messages of the log `key`.
     pub fn show(&self, operation: &Operation, key: &Key) -> String {
         let name = |log: LogId| self.logs[log as usize].as_str();
         let names =
             |logs: &[LogId]| logs.iter().map(|log| name(*log)).collect::<Vec<_>>().join(" ");
         let what = match &operation.what {
-            Action::Choose { logs, how } => match how {
-                How::Assigned => format!("assign {}", names(logs)),
-                How::AssignedFromBeginning => format!("assign {} from the beginning", names(logs)),
-                How::Subscribed => format!("subscribe to {}", names(logs)),
+            Action::Assign { logs, mode } => match mode {
+                AssignMode::Assigned => format!("assign {}", names(logs)),
+                AssignMode::AssignedFromBeginning => {
+                    format!("assign {} from the beginning", names(logs))
+                }
+                AssignMode::Subscribed => format!("subscribe to {}", names(logs)),
             },
             Action::Transaction { steps, .. } => {
                 let step = |step: &Step| match step {
@@ -42,9 +46,9 @@ impl History {
     fn polled(&self, messages: &[Message], key: &Key) -> String {
         let of_one = |messages: &[Message]| {
             let name = &self.logs[messages[0].log as usize];
-            let show = |it: &Message| format!("[{} {}]", it.offset, it.value);
+            let show = |message: &Message| format!("[{} {}]", message.offset, message.value);
             let shown = match messages {
-                [first, .., last] if messages.len() > SHOWN => {
+                [first, .., last] if messages.len() > SHOWN_MAX => {
                     format!("{} .. {} ({} messages)", show(first), show(last), messages.len())
                 }
                 all => all.iter().map(show).collect::<Vec<_>>().join(" "),
@@ -52,33 +56,34 @@ impl History {
             (name, format!("{name} {shown}"))
         };
         let logs: Vec<_> = messages.chunk_by(|a, b| a.log == b.log).map(of_one).collect();
-        let is_long = messages.len() > SHOWN && logs.iter().any(|(name, _)| *name == key);
+        let is_long = messages.len() > SHOWN_MAX && logs.iter().any(|(name, _)| *name == key);
         let shown = logs.into_iter().filter(|(name, _)| !is_long || *name == key);
         let shown: Vec<String> = shown.map(|(_, text)| text).collect();
         if shown.is_empty() { "nothing".to_string() } else { shown.join(", ") }
     }
 }
 
-/// The operations that prove an anomaly, by order of beginning. Those of a cycle are added later.
-pub(super) fn operations(proof: Proof, culprit: OperationId) -> Vec<OperationId> {
-    let passed = |Passed { before, after: (after, _) }: Passed| match before {
-        Before::Message(by, _) | Before::Chosen(by) => vec![by, after],
-        Before::Beginning => vec![after],
+/// Returns the operations that prove an anomaly, in order of invocation. [`anomaly`] adds those of
+/// a cycle.
+pub(super) fn operations(proof: LogViolation, culprit: OperationId) -> Vec<OperationId> {
+    let gap = |Gap { before, after: (after, _) }: Gap| match before {
+        GapStart::Message(by, _) | GapStart::Assignment(by) => vec![by, after],
+        GapStart::Beginning => vec![after],
     };
     let mut all = match proof {
-        Proof::OtherMessage { by, .. }
-        | Proof::StoredTwice { by, .. }
-        | Proof::SentBefore { by, .. }
-        | Proof::Back { by, .. } => vec![by],
-        Proof::Unsent { failed, .. } => failed.into_iter().collect(),
-        Proof::Early { sender, since, .. } => vec![sender, since],
-        Proof::Own { .. } | Proof::Cycle { .. } => Vec::new(),
-        Proof::Skipped { passed: over, reader, .. } => {
-            let mut all = passed(over);
+        LogViolation::OtherMessage { by, .. }
+        | LogViolation::StoredTwice { by, .. }
+        | LogViolation::SentBefore { by, .. }
+        | LogViolation::WentBack { by, .. } => vec![by],
+        LogViolation::Unsent { failed, .. } => failed.into_iter().collect(),
+        LogViolation::FutureRead { sender, since, .. } => vec![sender, since],
+        LogViolation::OwnMessage { .. } | LogViolation::Cycle { .. } => Vec::new(),
+        LogViolation::Skipped { gap: over, reader, .. } => {
+            let mut all = gap(over);
             all.push(reader);
             all
         }
-        Proof::Lost { passed: over, .. } => passed(over),
+        LogViolation::Lost { gap: over, .. } => gap(over),
     };
     all.push(culprit);
     all.sort_unstable();
@@ -86,111 +91,103 @@ pub(super) fn operations(proof: Proof, culprit: OperationId) -> Vec<OperationId>
     all
 }
 
-/// An anomaly in full.
+/// Builds the anomaly with its explanation.
 pub(super) fn anomaly(
     history: &History,
     cycles: &[Vec<OperationId>],
-    candidate: &Candidate<Proof>,
+    candidate: &Candidate<LogViolation>,
 ) -> Anomaly {
     let (culprit, proof) = (candidate.culprit, candidate.proof);
     let client = |id: OperationId| history.operations[id.0 as usize].client;
-    let who = client(culprit);
+    let actor = client(culprit);
     let at = match proof {
-        Proof::OtherMessage { at, .. }
-        | Proof::StoredTwice { at, .. }
-        | Proof::Unsent { at, .. }
-        | Proof::Early { at, .. }
-        | Proof::Own { at }
-        | Proof::Cycle { at, .. }
-        | Proof::SentBefore { at, .. }
-        | Proof::Back { at, .. }
-        | Proof::Skipped { at, .. }
-        | Proof::Lost { at, .. } => at,
+        LogViolation::OtherMessage { at, .. }
+        | LogViolation::StoredTwice { at, .. }
+        | LogViolation::Unsent { at, .. }
+        | LogViolation::FutureRead { at, .. }
+        | LogViolation::OwnMessage { at }
+        | LogViolation::Cycle { at, .. }
+        | LogViolation::SentBefore { at, .. }
+        | LogViolation::WentBack { at, .. }
+        | LogViolation::Skipped { at, .. }
+        | LogViolation::Lost { at, .. } => at,
     };
     let Message { log, offset, value } = at;
     let log = &history.logs[log as usize];
-    let passed = |Passed { before, after: (by, after) }: Passed| match before {
-        Before::Message(_, before) => {
+    let gap = |Gap { before, after: (by, after) }: Gap| match before {
+        GapStart::Message(_, before) => {
             format!("{} got offset {after} of {log} directly after {before}", client(by))
         }
-        Before::Beginning => {
+        GapStart::Beginning => {
             format!("{} read {log} from the beginning and got offset {after} first", client(by))
         }
-        Before::Chosen(_) => {
+        GapStart::Assignment(_) => {
             format!("{} had been given {log} before that, but got offset {after} first", client(by))
         }
     };
     let mut operations = operations(proof, culprit);
     let sentence = match proof {
-        Proof::OtherMessage { other, by, .. } => format!(
-            "Offset {offset} of {log} holds {value} for {who}, and {other} for {}: an offset has one \
+        LogViolation::OtherMessage { other, by, .. } => format!(
+            "Offset {offset} of {log} holds {value} for {actor}, and {other} for {}: an offset has one \
              message.",
             client(by)
         ),
-        Proof::StoredTwice { also, .. } => {
+        LogViolation::StoredTwice { also, .. } => {
             format!(
                 "{value} was sent to {log} once, but is stored at the offsets {also} and {offset}."
             )
         }
-        Proof::Unsent { failed: None, .. } => {
-            format!("{who} got {value} at offset {offset} of {log}, but nobody ever sent it.")
+        LogViolation::Unsent { failed: None, .. } => {
+            format!("{actor} got {value} at offset {offset} of {log}, but nobody ever sent it.")
         }
-        Proof::Unsent { failed: Some(failed), .. } => format!(
-            "{who} got {value} at offset {offset} of {log}, but {} was told that its send had failed.",
+        LogViolation::Unsent { failed: Some(failed), .. } => format!(
+            "{actor} got {value} at offset {offset} of {log}, but {} was told that its send had failed.",
             client(failed)
         ),
-        Proof::Early { sender, since, .. } if sender == since => {
-            format!("{who} got {value} of {log} before {} began to send it.", client(sender))
+        LogViolation::FutureRead { sender, since, .. } if sender == since => {
+            format!("{actor} got {value} of {log} before {} began to send it.", client(sender))
         }
-        Proof::Early { sender, since, .. } => format!(
-            "{who} got {value} of {log} before {} can have committed it: that transaction depends on a \
+        LogViolation::FutureRead { sender, since, .. } => format!(
+            "{actor} got {value} of {log} before {} can have committed it: that transaction depends on a \
              message of {}, who had not begun yet.",
             client(sender),
             client(since)
         ),
-        Proof::Own { .. } => format!(
-            "{who} got {value} of {log} in the same transaction that sent it, so before it was committed."
+        LogViolation::OwnMessage { .. } => format!(
+            "{actor} got {value} of {log} in the same transaction that sent it, so before it was committed."
         ),
-        Proof::Cycle { cycle, .. } => {
-            operations = cycles[cycle].clone();
-            operations.sort_unstable();
+        LogViolation::Cycle { cycle, .. } => {
+            operations.clone_from(&cycles[cycle]);
             format!(
                 "Each of these {} transactions got a message of another one, in a cycle. So each was \
                  committed before itself.",
                 operations.len()
             )
         }
-        Proof::SentBefore { by, offset: before, .. } => format!(
-            "{who} sent {value} to {log} after {} had been told of offset {before}, but it got the \
+        LogViolation::SentBefore { by, offset: before, .. } => format!(
+            "{actor} sent {value} to {log} after {} had been told of offset {before}, but it got the \
              smaller offset {offset}.",
             client(by)
         ),
-        Proof::Back { offset: before, .. } if before == offset => {
-            format!("{who} got {value} at offset {offset} of {log} twice in a row.")
+        LogViolation::WentBack { offset: before, .. } if before == offset => {
+            format!("{actor} got {value} at offset {offset} of {log} twice in a row.")
         }
-        Proof::Back { offset: before, .. } => format!(
-            "{who} got {value} at offset {offset} of {log} after offset {before}, although its consumer \
+        LogViolation::WentBack { offset: before, .. } => format!(
+            "{actor} got {value} at offset {offset} of {log} after offset {before}, although its consumer \
              was not assigned anew."
         ),
-        Proof::Skipped { passed: over, reader, .. } if client(reader) == who => {
-            format!("{}. {value} at offset {offset} it got only at another time.", passed(over))
+        LogViolation::Skipped { gap: over, reader, .. } if client(reader) == actor => {
+            format!("{}. {value} at offset {offset} it got only at another time.", gap(over))
         }
-        Proof::Skipped { passed: over, reader, .. } => format!(
+        LogViolation::Skipped { gap: over, reader, .. } => format!(
             "{}, but not {value} at offset {offset}, which {} got.",
-            passed(over),
+            gap(over),
             client(reader)
         ),
-        Proof::Lost { passed: over, .. } => format!(
-            "{who} sent {value} to {log}, where it got offset {offset}. {}, and nobody ever got {value}.",
-            passed(over)
+        LogViolation::Lost { gap: over, .. } => format!(
+            "{actor} sent {value} to {log}, where it got offset {offset}. {}, and nobody ever got {value}.",
+            gap(over)
         ),
     };
-    Anomaly {
-        kind: candidate.kind,
-        key: log.clone(),
-        culprit,
-        operations,
-        swaps: Vec::new(),
-        explanation: vec![sentence],
-    }
+    candidate.anomaly(log, operations, vec![sentence])
 }

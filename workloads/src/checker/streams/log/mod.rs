@@ -1,4 +1,5 @@
-//! Logs with offsets: what Kafka, Redpanda and NATS promise to producers and consumers.
+//! Checks the guarantees that Kafka, Redpanda and NATS give to the producers and consumers of a
+//! log.
 //!
 //! | promise | broken |
 //! |---|---|
@@ -9,81 +10,80 @@
 //! | a consumer gets every message, once, in the order of offsets | `poll-skip`, `nonmonotonic-poll` |
 //! | it gets committed messages only | `phantom`, `aborted-read`, `future-read`, `g1c` |
 //!
-//! The first five are the guarantees of Kafka's manual (Introduction, "Guarantees"; KafkaConsumer), the
-//! last is `isolation.level=read_committed`. All of them are decided, but for what the verdict calls
-//! undecided. What is assumed:
+//! The first five are the guarantees of Kafka's manual (Introduction, "Guarantees"; KafkaConsumer).
+//! The last is `isolation.level=read_committed`. The checker assumes:
 //!
-//! - Several steps of one operation are one transaction, and offsets may have gaps.
-//! - No message is deleted by age, size or compaction.
-//! - A consumer that was never assigned anything begins at the first message. One that was
-//!   assigned a log, or subscribed, begins anywhere, but gets what is sent from then on. It goes on where it
-//!   was if it had the log before, as `KafkaConsumer.assign` does.
-//! - After a transaction that failed, a consumer goes back to where it was before.
-//! - A consumer that subscribed may be moved when its group is balanced anew. If the file does not say when
-//!   that was, only a group of one consumer is held to an order from one poll to the next.
+//! - The steps of one operation are one transaction, and offsets may have gaps.
+//! - No message is deleted by retention or compaction.
+//! - A consumer that was never assigned a log starts at the first message. After an assignment or
+//!   subscription it may start anywhere, but gets all messages sent from then on. It keeps its
+//!   position in a log that it already had, as `KafkaConsumer.assign` does.
+//! - After a failed transaction a consumer returns to its previous position.
+//! - A rebalance may move a subscribed consumer. If the history does not record rebalances, the
+//!   order between polls is checked only for a group of one consumer.
 //!
 //! It takes O(n log n) time for n messages sent and polled.
 
 mod commits;
 mod consumers;
 mod explain;
+mod offsets;
 mod producers;
-mod stored;
 
 use crate::checker::observation::Observation;
-use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
 use crate::names::counted;
 use crate::operation::{Key, Value};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
-use stored::Stored;
+use offsets::OffsetIndex;
 
 const NAME: &str = "log";
 
-/// Logs, and what producers and consumers did with them.
+/// The operations of producers and consumers on a set of logs.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// The names of the logs. [`LogId`]s are places in it.
+    /// The names of the logs, indexed by [`LogId`].
     pub logs: Vec<Key>,
-    /// By order of beginning; of one client, each ended before the next began.
+    /// The operations in order of invocation. Those of one client do not overlap.
     pub operations: Vec<Operation>,
-    /// Whether operations say when their consumer was moved.
-    pub tells_rebalances: bool,
+    /// Whether operations record the rebalances of their consumer.
+    pub records_rebalances: bool,
 }
 
 /// One operation on logs.
 pub type Operation = Observation<Action>;
 
-/// The place of a log in [`History::logs`]: a partition of a topic, or a stream.
+/// The index of a log in [`History::logs`]. A log is a partition of a topic, or a stream.
 pub type LogId = u32;
 
-/// What a client did.
+/// A request on logs and its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Its consumer reads these logs from now on, and no others.
-    Choose {
+    /// The client's consumer reads exactly these logs from now on.
+    Assign {
         /// The logs.
         logs: Vec<LogId>,
-        /// Where it begins.
-        how: How,
+        /// The kind of assignment, which determines where the consumer starts.
+        mode: AssignMode,
     },
     /// Sends and polls, in their order.
     Transaction {
-        /// The steps. Those of a transaction that failed may have been answered before it did.
+        /// The steps. Those of a failed transaction may have results from before the failure.
         steps: Vec<Step>,
-        /// The logs that were taken from the consumer or given to it meanwhile.
+        /// The logs that a rebalance revoked or assigned during this operation.
         rebalanced: Vec<LogId>,
     },
 }
 
-/// How a consumer came to its logs.
+/// The way in which a consumer got its logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum How {
-    /// It was told which to read.
+pub enum AssignMode {
+    /// The client assigned the logs.
     Assigned,
-    /// It was told to read them from the first message on.
+    /// The client assigned the logs and sought to their first messages.
     AssignedFromBeginning,
-    /// Its group shares them out.
+    /// The consumer group distributes the logs.
     Subscribed,
 }
 
@@ -92,23 +92,23 @@ pub enum How {
 pub enum Step {
     /// A message was sent.
     Send {
-        /// To which log.
+        /// The destination.
         log: LogId,
         /// The message.
         value: Value,
-        /// Where it was stored, if that was answered.
+        /// The offset, if the broker reported it.
         offset: Option<u64>,
     },
-    /// Messages came, those of one log in the order in which they are here.
+    /// The messages that a poll returned; those of one log are in order of delivery.
     Poll(Vec<Message>),
 }
 
 /// A message that a consumer got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// From which log.
+    /// The source.
     pub log: LogId,
-    /// Its place in the log.
+    /// The offset in that log.
     pub offset: u64,
     /// The message.
     pub value: Value,
@@ -118,11 +118,11 @@ impl Action {
     fn steps(&self) -> &[Step] {
         match self {
             Action::Transaction { steps, .. } => steps,
-            Action::Choose { .. } => &[],
+            Action::Assign { .. } => &[],
         }
     }
 
-    /// The messages that were sent, with the offsets that were answered.
+    /// Returns the sent messages, with their reported offsets.
     fn sent(&self) -> impl Iterator<Item = (LogId, Value, Option<u64>)> {
         self.steps().iter().filter_map(|step| match step {
             Step::Send { log, value, offset } => Some((*log, *value, *offset)),
@@ -130,7 +130,7 @@ impl Action {
         })
     }
 
-    /// The messages that came.
+    /// Returns the polled messages.
     fn polled(&self) -> impl Iterator<Item = Message> {
         let polls = self.steps().iter().filter_map(|step| match step {
             Step::Poll(messages) => Some(messages),
@@ -140,29 +140,29 @@ impl Action {
     }
 }
 
-/// Judges all promises. `unknown` without a message that came to anybody, and if nobody got an
-/// acknowledged message that nobody passed over either: then it may still be there.
+/// Judges all guarantees. The verdict is `unknown` if no message was polled, or if no consumer
+/// reached an acknowledged message, which may then still exist.
 pub fn check(history: &History) -> Judgement {
     let mut findings = Findings::new();
-    let stored = Stored::of(history, &mut findings);
-    producers::check(history, &stored, &mut findings);
-    let cycles = commits::check(history, &stored, &mut findings);
-    let consumed = consumers::check(history, &stored, &mut findings);
-    let polled = stored.slots.iter().filter(|slot| slot.reader.is_some()).count() as u64;
+    let offsets = OffsetIndex::of(history, &mut findings);
+    producers::check(history, &offsets, &mut findings);
+    let cycles = commits::check(history, &offsets, &mut findings);
+    let undecided = consumers::check(history, &offsets, &mut findings);
+    let polled = offsets.slots.iter().filter(|slot| slot.reader.is_some()).count() as u64;
     let messages = |number| counted(number, "acknowledged message");
     let (verdict, summary) = if polled == 0 {
         (Verdict::Unknown, "nobody polled a message, so nothing can be checked".to_string())
-    } else if consumed.unread > 0 {
+    } else if undecided.unread > 0 {
         let what = format!(
             "nobody got {}, and nobody is known to have passed over them: they may be lost",
-            messages(consumed.unread)
+            messages(undecided.unread)
         );
         (Verdict::Unknown, what)
-    } else if consumed.repeated > 0 {
+    } else if undecided.repeated > 0 {
         let what = format!(
             "consumers that share their logs got messages again, {}: that is allowed after a \
              rebalance, and the file does not say when there was one",
-            counted(consumed.repeated, "time")
+            counted(undecided.repeated, "time")
         );
         (Verdict::Unknown, what)
     } else {
@@ -174,55 +174,59 @@ pub fn check(history: &History) -> Judgement {
         .judge(NAME, verdict, summary, |candidate| explain::anomaly(history, &cycles, candidate))
 }
 
-/// What proves an anomaly, beside the culprit.
+/// The proof of an anomaly, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
-enum Proof {
-    /// An offset that holds another message for somebody else.
+enum LogViolation {
+    /// The operation `by` found another message at this offset.
     OtherMessage { at: Message, other: Value, by: OperationId },
     /// A message that is stored at a second offset.
     StoredTwice { at: Message, also: u64, by: OperationId },
-    /// A message came that nobody sent, or only somebody who was told that it failed.
+    /// A polled message was never sent, or its send failed.
     Unsent { at: Message, failed: Option<OperationId> },
-    /// A message came before it can have been committed: `since` began too late for that.
-    Early { at: Message, sender: OperationId, since: OperationId },
+    /// A message was polled before it can have been committed, because `since` had not begun.
+    FutureRead { at: Message, sender: OperationId, since: OperationId },
     /// A transaction got its own message.
-    Own { at: Message },
-    /// Transactions got messages of each other; a place in the list of cycles.
+    OwnMessage { at: Message },
+    /// Transactions polled each other's messages. `cycle` is an index into the list of cycles.
     Cycle { at: Message, cycle: usize },
-    /// A message was stored before one whose send had ended before.
+    /// A message has a smaller offset than one that was acknowledged before it was sent.
     SentBefore { at: Message, by: OperationId, offset: u64 },
-    /// A consumer went back: to what it had got, or to what it had not.
-    Back { at: Message, by: OperationId, offset: u64 },
-    /// A consumer did not get a message that somebody else got.
-    Skipped { at: Message, passed: Passed, reader: OperationId },
-    /// Nobody got a message, though somebody passed over it.
-    Lost { at: Message, passed: Passed },
+    /// A consumer got an offset that is not greater than its previous one.
+    WentBack { at: Message, by: OperationId, offset: u64 },
+    /// A consumer skipped a message that `reader` got.
+    Skipped { at: Message, gap: Gap, reader: OperationId },
+    /// A consumer skipped a message that no consumer got.
+    Lost { at: Message, gap: Gap },
 }
 
-/// That a consumer passed over a message.
+/// A range of offsets that a consumer skipped.
 #[derive(Clone, Copy, Debug)]
-struct Passed {
-    before: Before,
-    /// What came after.
+struct Gap {
+    before: GapStart,
+    /// The poll and the offset that follow the gap.
     after: (OperationId, u64),
 }
 
-/// Why a consumer should have got a message before the one that it got.
+/// The position from which a consumer should have got all messages.
 #[derive(Clone, Copy, Debug)]
-enum Before {
-    /// It had got one before that.
+enum GapStart {
+    /// The consumer's previous poll and offset.
     Message(OperationId, u64),
-    /// It began with the first message.
+    /// The first message of the log.
     Beginning,
-    /// It had been given the log before the message was sent.
-    Chosen(OperationId),
+    /// The consumer's assignment, which preceded the send.
+    Assignment(OperationId),
 }
 
-fn push(findings: &mut Findings<Proof>, kind: AnomalyKind, culprit: OperationId, proof: Proof) {
+fn push(
+    findings: &mut Findings<LogViolation>,
+    kind: AnomalyKind,
+    culprit: OperationId,
+    proof: LogViolation,
+) {
     let operations = explain::operations(proof, culprit);
-    let span = operations.iter().map(|it| u64::from(it.0.abs_diff(culprit.0))).max();
-    let rank = Rank { operations: operations.len() as u64, span: span.unwrap_or(0) };
-    findings.push(Candidate { kind, culprit, rank, proof });
+    let span = operations.iter().map(|id| u64::from(id.0.abs_diff(culprit.0))).max();
+    findings.add(kind, culprit, (operations.len() as u64, span.unwrap_or(0)), proof);
 }
 
 #[cfg(test)]

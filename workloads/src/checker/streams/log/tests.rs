@@ -1,5 +1,5 @@
-//! Random small histories of a broker that is right, or has one bug, against a judge that looks at every
-//! pair of operations.
+//! Compares the log checker with a check of all pairs of operations, on random histories of a
+//! broker with at most one bug.
 
 use rand::RngExt;
 
@@ -8,10 +8,10 @@ use crate::checker::testing::jepsen;
 use crate::import::{ModelName, ParsedHistory};
 use crate::seed::Stream;
 
-/// The number of bugs that the broker can have; zero is none.
+/// The broker's bugs are numbered from one up to this; zero means none.
 const BUGS: u32 = 9;
 
-/// A broker with two logs, and what its clients saw.
+/// A broker with two logs, and the events of its clients.
 struct Broker {
     logs: [Vec<(u64, u32)>; 2],
     /// The bug that happens once, if any.
@@ -20,21 +20,20 @@ struct Broker {
     events: String,
 }
 
-/// How a transaction will end, what it asked, and what will be answered once that is known.
-type Open = (&'static str, Vec<String>, Option<Vec<String>>);
+/// An open transaction: its outcome, its steps, and its results once it has executed.
+type OpenTransaction = (&'static str, Vec<String>, Option<Vec<String>>);
 
 /// A client with one consumer.
 #[derive(Clone, Default)]
 struct Client {
     process: usize,
-    /// Of each log how many messages it got, or passed when it was assigned the log.
+    /// The index of the next message in each assigned log.
     positions: [Option<usize>; 2],
-    /// What it asked, and what it will be answered.
-    open: Option<Open>,
+    open: Option<OpenTransaction>,
 }
 
 impl Broker {
-    /// Whether the bug happens now, if it is this one.
+    /// Returns whether `bug` strikes now. It strikes at most once.
     fn has(&mut self, bug: u32, stream: &mut Stream) -> bool {
         let happens = self.bug == bug && stream.random_range(0..2) == 0;
         self.bug = if happens { 0 } else { self.bug };
@@ -46,14 +45,17 @@ impl Broker {
         self.events += &format!("{} :{kind} :{function} [{steps}]\n", client.process);
     }
 
-    /// Stores a message and gives its offset.
+    /// Stores a message and returns its offset.
     fn store(&mut self, log: usize, value: u32, stream: &mut Stream) -> u64 {
         let last = self.logs[log].last().map_or(0, |(offset, _)| *offset);
         let mut offset = last + stream.random_range(1..3);
         if self.has(1, stream) && last > 0 {
             offset = last;
         }
-        if self.has(2, stream) && last > 1 && !self.logs[log].iter().any(|it| it.0 == last - 1) {
+        if self.has(2, stream)
+            && last > 1
+            && !self.logs[log].iter().any(|entry| entry.0 == last - 1)
+        {
             offset = last - 1;
         }
         self.logs[log].push((offset, value));
@@ -65,11 +67,12 @@ impl Broker {
     }
 
     fn send(&mut self, step: &str, stream: &mut Stream) -> String {
-        let words: Vec<u32> = step.split([' ', ']']).filter_map(|word| word.parse().ok()).collect();
-        let offset = self.store(words[0] as usize, words[1], stream);
+        let numbers: Vec<u32> =
+            step.split([' ', ']']).filter_map(|token| token.parse().ok()).collect();
+        let offset = self.store(numbers[0] as usize, numbers[1], stream);
         match stream.random_range(0..8) {
             0 => step.to_string(),
-            _ => format!("[:send {} [{offset} {}]]", words[0], words[1]),
+            _ => format!("[:send {} [{offset} {}]]", numbers[0], numbers[1]),
         }
     }
 
@@ -120,16 +123,16 @@ impl Broker {
                 self.event(client, "invoke", "txn", &steps);
                 client.open = Some(("ok", steps, None));
             }
-            Some((_, asked, None)) => {
+            Some((_, steps, None)) => {
                 let kind = ["ok", "ok", "ok", "ok", "fail", "info"][stream.random_range(0..6)];
                 let is_done = kind == "ok" || kind == "info" && stream.random_range(0..2) == 0;
                 let is_done = is_done || self.has(6, stream);
                 let kept = client.positions;
-                // A transaction sees nothing of itself.
-                let mut answers = asked.clone();
+                // Polls run first, so that a transaction does not see its own messages.
+                let mut answers = steps.clone();
                 let is_dirty = self.has(7, stream);
                 for polls in [!is_dirty, is_dirty] {
-                    for (answer, step) in answers.iter_mut().zip(&asked) {
+                    for (answer, step) in answers.iter_mut().zip(&steps) {
                         if step.starts_with("[:poll") == polls {
                             *answer = match polls {
                                 true => self.poll(client, stream),
@@ -146,7 +149,7 @@ impl Broker {
                     let log = &mut self.logs[stream.random_range(0..2)];
                     log.pop();
                 }
-                client.open = Some((kind, asked, Some(answers)));
+                client.open = Some((kind, steps, Some(answers)));
             }
             Some((kind, _, Some(answers))) => {
                 self.event(client, kind, "txn", &answers);
@@ -160,25 +163,35 @@ impl Broker {
     }
 }
 
-/// What a judge says who looks at every pair of operations: whether something is wrong.
+/// Returns whether the history has a violation, by comparing all pairs of operations.
 fn is_broken(history: &History) -> bool {
     let all = &history.operations;
     let sender = |message: Message| {
-        let sent = |it: &&Operation| {
-            it.what.sent().any(|(log, value, _)| (log, value) == (message.log, message.value))
+        let sent = |operation: &&Operation| {
+            operation
+                .what
+                .sent()
+                .any(|(log, value, _)| (log, value) == (message.log, message.value))
         };
         all.iter().find(sent)
     };
     let is_polled = |log, value| {
-        all.iter().any(|it| it.what.polled().any(|at| (at.log, at.value) == (log, value)))
+        all.iter()
+            .any(|operation| operation.what.polled().any(|at| (at.log, at.value) == (log, value)))
     };
-    let is_done = |it: &Operation| {
-        it.is_done()
-            || it.is_unknown() && it.what.sent().any(|(log, value, _)| is_polled(log, value))
+    let is_done = |operation: &Operation| {
+        operation.is_done()
+            || operation.is_unknown()
+                && operation.what.sent().any(|(log, value, _)| is_polled(log, value))
     };
-    // What is known to be stored.
-    let mut stored: Vec<Message> = all.iter().flat_map(|it| it.what.polled()).collect();
-    for (log, value, offset) in all.iter().filter(|it| is_done(it)).flat_map(|it| it.what.sent()) {
+    // The messages whose offsets are known.
+    let mut stored: Vec<Message> =
+        all.iter().flat_map(|operation| operation.what.polled()).collect();
+    for (log, value, offset) in all
+        .iter()
+        .filter(|operation| is_done(operation))
+        .flat_map(|operation| operation.what.sent())
+    {
         stored.extend(offset.map(|offset| Message { log, offset, value }));
     }
     let is_twice =
@@ -186,15 +199,18 @@ fn is_broken(history: &History) -> bool {
     if stored.iter().any(|a| stored.iter().any(|b| is_twice(a, b))) {
         return true;
     }
-    // The event behind which each operation can have been committed at the earliest, and how many others
-    // must have been between the two. More than there are is a cycle.
-    let mut earliest: Vec<(u64, usize)> = all.iter().map(|it| (it.began, 0)).collect();
+    // For each operation, the event after which it can commit at the earliest, and the length of
+    // the chain of dependencies since then. A chain longer than the history is a cycle.
+    let mut earliest: Vec<(u64, usize)> =
+        all.iter().map(|operation| (operation.began, 0)).collect();
     for _ in 0..=2 * all.len() {
         let before = earliest.clone();
         for (index, operation) in all.iter().enumerate() {
             for message in operation.what.polled() {
-                let Some(by) = sender(message).filter(|it| !it.is_failed) else { return true };
-                let by = all.iter().position(|it| std::ptr::eq(it, by)).unwrap();
+                let Some(by) = sender(message).filter(|other| !other.is_failed) else {
+                    return true;
+                };
+                let by = all.iter().position(|other| std::ptr::eq(other, by)).unwrap();
                 let (event, others) = earliest[by];
                 earliest[index] = earliest[index].max((event, others + 1));
                 if others >= all.len() || operation.ended.is_some_and(|ended| ended < event) {
@@ -207,11 +223,15 @@ fn is_broken(history: &History) -> bool {
         }
     }
     let offset = |log, value| {
-        stored.iter().find(|it| (it.log, it.value) == (log, value)).map(|it| it.offset)
+        stored
+            .iter()
+            .find(|message| (message.log, message.value) == (log, value))
+            .map(|message| message.offset)
     };
-    let done = all.iter().filter(|it| is_done(it));
-    let sends =
-        done.flat_map(|it| it.what.sent().zip(0..).map(move |(sent, step)| (it, step, sent)));
+    let done = all.iter().filter(|operation| is_done(operation));
+    let sends = done.flat_map(|operation| {
+        operation.what.sent().zip(0..).map(move |(sent, step)| (operation, step, sent))
+    });
     let sends: Vec<_> = sends.collect();
     for (one, first, (log, a, _)) in &sends {
         for (other, second, (of, b, _)) in &sends {
@@ -225,32 +245,35 @@ fn is_broken(history: &History) -> bool {
     is_consumed_wrongly(history, &stored, is_polled)
 }
 
-/// Goes through what each consumer got, message by message.
+/// Returns whether a consumer skipped or repeated a message.
 fn is_consumed_wrongly(
     history: &History,
     stored: &[Message],
     is_polled: impl Fn(LogId, Value) -> bool,
 ) -> bool {
-    let clients = history.operations.iter().map(|it| it.client);
-    // An answer that got lost may have held any messages, and consumers may go on behind them.
+    let clients = history.operations.iter().map(|operation| operation.client);
+    // An unanswered poll may have consumed any messages.
     let is_empty = |step: &Step| matches!(step, Step::Poll(messages) if messages.is_empty());
     let is_certain = !history
         .operations
         .iter()
-        .any(|it| it.is_unknown() && it.what.steps().iter().any(is_empty));
+        .any(|operation| operation.is_unknown() && operation.what.steps().iter().any(is_empty));
     let began = |message: &Message| {
-        let is_sender = |it: &&Operation| {
-            it.what.sent().any(|(log, value, _)| (log, value) == (message.log, message.value))
+        let is_sender = |operation: &&Operation| {
+            operation
+                .what
+                .sent()
+                .any(|(log, value, _)| (log, value) == (message.log, message.value))
         };
         history.operations.iter().find(is_sender).unwrap().began
     };
     clients.into_iter().any(|client| {
-        // The last offset that came of each log; `None` if it may begin anywhere.
+        // The last polled offset of each log; `None` if the consumer may start anywhere.
         let mut last: [Option<i64>; 2] = [Some(-1).filter(|_| is_certain); 2];
-        // What was sent from then on comes all the same.
+        // Messages sent after this time must be delivered even then.
         let mut chosen = u64::MAX;
-        history.operations.iter().filter(|it| it.client == client).any(|operation| {
-            if let Action::Choose { logs, .. } = &operation.what {
+        history.operations.iter().filter(|other| other.client == client).any(|operation| {
+            if let Action::Assign { logs, .. } = &operation.what {
                 for (log, last) in last.iter_mut().enumerate() {
                     let is_kept = logs.contains(&(log as u32)) && *last != Some(-1);
                     *last = last.filter(|_| is_kept);
@@ -260,14 +283,16 @@ fn is_consumed_wrongly(
             let mut now = last;
             let is_wrong = operation.what.polled().any(|at| {
                 let before = now[at.log as usize].replace(at.offset as i64);
-                let is_between = |it: &&Message| {
+                let is_between = |message: &&Message| {
                     let before = before.unwrap_or(-1);
-                    it.log == at.log && (it.offset as i64) > before && it.offset < at.offset
+                    message.log == at.log
+                        && (message.offset as i64) > before
+                        && message.offset < at.offset
                 };
-                let is_missed = |it: &Message| match before {
+                let is_missed = |message: &Message| match before {
                     Some(0..) => true,
-                    Some(_) => !is_polled(it.log, it.value),
-                    None => !is_polled(it.log, it.value) && began(it) > chosen,
+                    Some(_) => !is_polled(message.log, message.value),
+                    None => !is_polled(message.log, message.value) && began(message) > chosen,
                 };
                 before >= Some(at.offset as i64) || stored.iter().filter(is_between).any(is_missed)
             });
@@ -279,7 +304,7 @@ fn is_consumed_wrongly(
     })
 }
 
-/// One random history: whether it is impossible, or how the judges disagree.
+/// Judges one random history. Returns whether it is illegal, or how the two checks disagree.
 pub(in crate::checker) fn log_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let bug = if case.is_multiple_of(3) { 0 } else { stream.random_range(1..BUGS) };
     let mut broker = Broker { logs: Default::default(), bug, sent: 0, events: String::new() };
@@ -317,7 +342,7 @@ pub(in crate::checker) fn log_case(stream: &mut Stream, case: usize) -> Result<b
 }
 
 #[test]
-fn random_histories_are_judged_as_every_pair_of_operations_is() {
+fn random_histories_agree_with_a_check_of_all_pairs() {
     let mut case = 0;
     jepsen::try_all("log", |stream| {
         case += 1;

@@ -1,4 +1,4 @@
-//! Tests of the checker of watches.
+//! Compares the watch checker with a search of all orders, on random histories.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use crate::checker::testing::jepsen;
 use crate::import::{ModelName, ParsedHistory};
 
 #[test]
-fn random_histories_are_judged_as_every_order_of_the_writes_says() {
+fn random_histories_agree_with_a_search_of_all_orders() {
     jepsen::try_all("watch", |stream| {
         let count = stream.random_range(2..5);
         let mut order: Vec<usize> = (1..=count).collect();
         let mut operations: Vec<(usize, String)> = Vec::new();
         for value in 1..=count {
             let end = ["ok", "ok", "ok", "info", "fail"][stream.random_range(0..5)];
-            order.retain(|it| *it != value || end != "fail");
+            order.retain(|other| *other != value || end != "fail");
             operations.push((stream.random_range(0..3), format!("write {value} => {end}")));
         }
         for process in [3, 4] {
@@ -34,7 +34,7 @@ fn random_histories_are_judged_as_every_order_of_the_writes_says() {
         let ParsedHistory::Watch(all) = &recording else { unreachable!() };
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
         let mut logs: BTreeMap<ClientId, Vec<Value>> = BTreeMap::new();
-        for operation in all.iter().filter(|it| !it.is_failed) {
+        for operation in all.iter().filter(|operation| !operation.is_failed) {
             match &operation.what {
                 Action::Write(value) => writes.push((*value, operation.began, operation.ended)),
                 Action::Watch { seen, .. } => {

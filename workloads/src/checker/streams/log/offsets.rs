@@ -1,8 +1,8 @@
-//! Which message is stored where: what acknowledgements and polls say together.
+//! Combines acknowledgements and polls into an index of the message at each offset.
 
 use rustc_hash::FxHashMap;
 
-use super::{History, LogId, Message, Proof, push};
+use super::{History, LogId, LogViolation, Message, push};
 use crate::checker::observation::numbered;
 use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
@@ -10,39 +10,39 @@ use crate::operation::Value;
 use crate::verdict::AnomalyKind;
 
 /// All messages whose offset is known.
-pub(super) struct Stored {
-    /// By log and offset.
+pub(super) struct OffsetIndex {
+    /// Sorted by log and offset.
     pub(super) slots: Vec<Slot>,
-    /// The first slot of each log, and behind them the number of all.
+    /// The first slot of each log, followed by the number of all slots.
     firsts: Vec<u32>,
     sends: FxHashMap<(LogId, Value), Sends>,
-    /// Of each operation of unknown outcome whether it must have been done, as a message of it came.
+    /// For each operation, whether a poll of one of its messages proves that it was committed.
     proven: Vec<bool>,
 }
 
-/// One offset.
+/// A known offset and its message.
 pub(super) struct Slot {
     pub(super) at: Message,
-    /// Who got the message first, by order of beginning.
+    /// The first operation, in order of invocation, that polled the message.
     pub(super) reader: Option<OperationId>,
 }
 
 /// The sends of one message.
 struct Sends {
-    /// The first that may have been done, or else the first.
+    /// The first send that may have succeeded, or else the first.
     by: OperationId,
-    /// How many may have been done.
+    /// The number of sends that may have succeeded.
     possible: u32,
-    /// Where the message was found first, and who said so.
+    /// The message's lowest offset, and the operation that reported it.
     found: Option<(u64, OperationId)>,
-    /// At how many offsets.
+    /// The number of offsets that hold the message.
     offsets: u32,
     is_read: bool,
 }
 
-/// That a message is at an offset, as somebody says.
+/// An operation's report that a message is at an offset.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Said {
+struct OffsetClaim {
     log: LogId,
     offset: u64,
     value: Value,
@@ -50,10 +50,10 @@ struct Said {
     by: OperationId,
 }
 
-impl Stored {
-    /// Puts together what is said, and finds what contradicts itself.
-    pub(super) fn of(history: &History, findings: &mut Findings<Proof>) -> Self {
-        let mut stored = Stored {
+impl OffsetIndex {
+    /// Builds the index, and reports claims that contradict each other.
+    pub(super) fn of(history: &History, findings: &mut Findings<LogViolation>) -> Self {
+        let mut offsets = OffsetIndex {
             slots: Vec::new(),
             firsts: Vec::with_capacity(history.logs.len() + 1),
             sends: sends(history),
@@ -62,71 +62,79 @@ impl Stored {
         let mut all = Vec::new();
         for (by, operation) in numbered(&history.operations) {
             for Message { log, offset, value } in operation.what.polled() {
-                all.push(Said { log, offset, value, is_sent: false, by });
-                if let Some(sends) = stored.sends.get_mut(&(log, value)) {
+                all.push(OffsetClaim { log, offset, value, is_sent: false, by });
+                if let Some(sends) = offsets.sends.get_mut(&(log, value)) {
                     sends.is_read = true;
-                    stored.proven[sends.by.0 as usize] |= sends.possible == 1;
+                    offsets.proven[sends.by.0 as usize] |= sends.possible == 1;
                 }
             }
         }
-        for (by, _) in numbered(&history.operations).filter(|(by, _)| stored.is_done(history, *by))
+        for (by, _) in numbered(&history.operations).filter(|(by, _)| offsets.is_done(history, *by))
         {
             for (log, value, offset) in history.operations[by.0 as usize].what.sent() {
-                let said = |offset| Said { log, offset, value, is_sent: true, by };
-                all.extend(offset.map(said));
+                let claims = |offset| OffsetClaim { log, offset, value, is_sent: true, by };
+                all.extend(offset.map(claims));
             }
         }
         all.sort_unstable();
         for same in all.chunk_by(|a, b| (a.log, a.offset) == (b.log, b.offset)) {
-            stored.take(same, findings);
+            offsets.record(same, findings);
         }
-        stored.firsts.resize(history.logs.len() + 1, stored.slots.len() as u32);
-        stored
+        offsets.firsts.resize(history.logs.len() + 1, offsets.slots.len() as u32);
+        offsets
     }
 
-    /// Takes in all that is said of one offset.
-    fn take(&mut self, said: &[Said], findings: &mut Findings<Proof>) {
-        let message = |it: &Said| Message { log: it.log, offset: it.offset, value: it.value };
-        let read = said.iter().filter(|it| !it.is_sent).min_by_key(|it| it.by);
-        let first = read.unwrap_or(&said[0]);
+    /// Records all claims about one offset.
+    fn record(&mut self, claims: &[OffsetClaim], findings: &mut Findings<LogViolation>) {
+        let message = |claim: &OffsetClaim| Message {
+            log: claim.log,
+            offset: claim.offset,
+            value: claim.value,
+        };
+        let read = claims.iter().filter(|claim| !claim.is_sent).min_by_key(|claim| claim.by);
+        let first = read.unwrap_or(&claims[0]);
         self.firsts.resize(first.log as usize + 1, self.slots.len() as u32);
-        self.slots.push(Slot { at: message(first), reader: read.map(|it| it.by) });
-        for same in said.chunk_by(|a, b| a.value == b.value) {
-            let it = &same[0];
-            if it.value != first.value {
-                let proof =
-                    Proof::OtherMessage { at: message(it), other: first.value, by: first.by };
-                push(findings, AnomalyKind::InconsistentOffsets, it.by, proof);
+        self.slots.push(Slot { at: message(first), reader: read.map(|claim| claim.by) });
+        for same in claims.chunk_by(|a, b| a.value == b.value) {
+            let claim = &same[0];
+            if claim.value != first.value {
+                let proof = LogViolation::OtherMessage {
+                    at: message(claim),
+                    other: first.value,
+                    by: first.by,
+                };
+                push(findings, AnomalyKind::InconsistentOffsets, claim.by, proof);
             }
-            let sends = self.sends.get_mut(&(it.log, it.value));
+            let sends = self.sends.get_mut(&(claim.log, claim.value));
             let Some(sends) = sends.filter(|sends| sends.possible > 0) else {
-                let failed = self.sends.get(&(it.log, it.value)).map(|sends| sends.by);
+                let failed = self.sends.get(&(claim.log, claim.value)).map(|sends| sends.by);
                 let kind = match failed {
                     None => AnomalyKind::Phantom,
                     Some(_) => AnomalyKind::AbortedRead,
                 };
-                push(findings, kind, it.by, Proof::Unsent { at: message(it), failed });
+                push(findings, kind, claim.by, LogViolation::Unsent { at: message(claim), failed });
                 continue;
             };
             sends.offsets += 1;
             match sends.found {
-                None => sends.found = Some((it.offset, it.by)),
+                None => sends.found = Some((claim.offset, claim.by)),
                 Some((also, by)) if sends.offsets > sends.possible => {
-                    let proof = Proof::StoredTwice { at: message(it), also, by };
-                    push(findings, AnomalyKind::Duplicate, it.by, proof);
+                    let proof = LogViolation::StoredTwice { at: message(claim), also, by };
+                    push(findings, AnomalyKind::Duplicate, claim.by, proof);
                 }
                 Some(_) => {}
             }
         }
     }
 
-    /// Whether the sends of an operation were done: acknowledged, or proven by who got one of them.
+    /// Returns whether an operation was committed: it was acknowledged, or one of its messages was
+    /// polled.
     pub(super) fn is_done(&self, history: &History, id: OperationId) -> bool {
         let operation = &history.operations[id.0 as usize];
         operation.is_done() || operation.is_unknown() && self.proven[id.0 as usize]
     }
 
-    /// The slot of an offset that somebody got or was told of.
+    /// Returns the slot of an offset that was polled or acknowledged.
     pub(super) fn slot(&self, log: LogId, offset: u64) -> Option<u32> {
         let first = self.firsts[log as usize];
         let slots = &self.slots[first as usize..self.firsts[log as usize + 1] as usize];
@@ -134,24 +142,25 @@ impl Stored {
         found.ok().map(|index| first + index as u32)
     }
 
-    /// The first slot of a log.
+    /// Returns the first slot of a log.
     pub(super) fn first(&self, log: LogId) -> u32 {
         self.firsts[log as usize]
     }
 
-    /// Who sent a message, if only one operation can have.
+    /// Returns the sender of a message, if only one operation can have sent it.
     pub(super) fn sender(&self, message: Message) -> Option<OperationId> {
         let sends = self.sends.get(&(message.log, message.value))?;
         (sends.possible == 1).then_some(sends.by)
     }
 
-    /// Where a message is that one operation sent, whoever says so.
+    /// Returns the offset of a message that only one operation can have sent.
     pub(super) fn offset(&self, log: LogId, value: Value) -> Option<u64> {
         let sends = self.sends.get(&(log, value)).filter(|sends| sends.possible == 1)?;
         sends.found.map(|(offset, _)| offset)
     }
 
-    /// Whether a message came to somebody. If it was sent several times, that of this offset.
+    /// Returns whether a message was polled. If it was sent several times, only the copy at
+    /// `offset` counts.
     pub(super) fn is_read(&self, log: LogId, value: Value, offset: Option<u64>) -> bool {
         let sends = &self.sends[&(log, value)];
         match offset.and_then(|offset| self.slot(log, offset)) {
