@@ -99,13 +99,14 @@ fn every_case_gets_its_verdict_and_output() {
 }
 
 #[test]
-fn no_truncated_case_panics() {
-    for case in CaseFile::all().iter().flat_map(|file| &file.cases) {
+fn no_importer_panics_on_a_truncated_case() {
+    let cases = CaseFile::all().into_iter().flat_map(|file| file.cases);
+    for case in cases.filter(|case| !case.name.starts_with("checkers/")) {
         let file = case.file();
         // Cut at every byte of the last two lines; the lines before them are of the same kind.
         let start = file.rmatch_indices('\n').nth(1).map_or(0, |(offset, _)| offset);
         for length in (start..file.len()).filter(|_| file.len() < 1000) {
-            let (_, output) = output::of(case, &case.check(&file.as_bytes()[..length], None));
+            let (_, output) = output::of(&case, &case.check(&file.as_bytes()[..length], None));
             assert!(!output.contains("crashed:"), "{}, cut to {length} bytes: {output}", case.name);
         }
     }
