@@ -145,7 +145,7 @@ fn a_suite_can_be_repeated_shared_out_and_joined_again() {
     assert!(code == 0 && report.contains("one-1") && report.contains("two-2"), "{stderr}");
     let (_, checked, _) = ended(folder(), &["check", whole]);
     for name in ["one-1", "one-2", "two-1", "two-2"] {
-        assert!(checked.contains(&format!("{name}  same verdict as in the run")), "{checked}");
+        assert!(checked.contains(&format!("{name}  same result as in the run")), "{checked}");
     }
     let (code, stdout, _) = ended(folder(), &["merge", "two/latest", "--out", "half"]);
     assert_eq!(code, 3, "{stdout}");
@@ -205,7 +205,7 @@ fn a_repeated_run_is_counted_side_by_side_and_every_run_is_left() {
     assert_ne!(seed(&plans[0]), seed(&plans[1]), "a seed of its own for each");
     let (code, stdout, _) = ended(folder(), &["check", suite.to_str().unwrap()]);
     assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains("same verdict as in the run"), "{stdout}");
+    assert!(stdout.contains("same result as in the run"), "{stdout}");
 }
 
 #[test]

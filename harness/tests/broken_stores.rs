@@ -48,7 +48,7 @@ pub(crate) struct Toy {
 }
 
 impl Toy {
-    /// One correct node, under reads and writes of two registers for two seconds.
+    /// One correct node, with reads and writes of two registers for two seconds.
     pub(crate) fn new() -> Toy {
         let workload = "{ register: { keys: 2, compare-and-sets: 0 } }".to_string();
         Toy {
@@ -87,7 +87,7 @@ impl Toy {
         self
     }
 
-    /// Lets the description name the roles and log positions of the nodes.
+    /// Adds the pointers for roles and log positions to the description.
     pub(crate) fn with_positions(self) -> Toy {
         self.target("role: /role").target("applied: /applied").target("committed: /committed")
     }
@@ -109,17 +109,17 @@ impl Toy {
         self
     }
 
-    /// Runs the suite, and asserts its exit code and that the report contains each text. Runs of
-    /// white space in the report count as one space. Returns the report in that form.
+    /// Runs the suite, and asserts its exit code and that the report contains each string.
+    /// Sequences of whitespace in the report count as one space. Returns the report in that form.
     #[track_caller]
-    pub(crate) fn ends(self, code: i32, texts: &[&str]) -> String {
-        let folder = tempfile::tempdir().unwrap();
+    pub(crate) fn ends(self, code: i32, expected: &[&str]) -> String {
+        let directory = tempfile::tempdir().unwrap();
         // The flaws go into the script, because braces in a command line are template names.
         let flaws: Vec<&str> = self.flaws.iter().flat_map(|flaw| ["--flaw", flaw]).collect();
         let flaws = serde_json::to_string(&flaws).unwrap();
         let script = format!("import sys; sys.argv += {flaws}\n{}", include_str!("toy_store.py"));
-        fs::write(folder.path().join("toy_store.py"), script).unwrap();
-        fs::write(folder.path().join("toy_driver.py"), include_str!("toy_driver.py")).unwrap();
+        fs::write(directory.path().join("toy_store.py"), script).unwrap();
+        fs::write(directory.path().join("toy_driver.py"), include_str!("toy_driver.py")).unwrap();
         let (target, run) = (self.target.concat(), self.run.concat());
         let Toy { nodes, workload, http, command, .. } = self;
         let suite = format!(
@@ -127,24 +127,32 @@ impl Toy {
              defaults: {{ clients: 3, rate: 80, duration: 2s, timeout: 1s }}\n\
              runs:\n- name: only\n  workload: {workload}{run}\n"
         );
-        ends(folder.path(), &suite, code, texts)
+        ends(directory.path(), &suite, code, expected)
     }
 }
 
-/// Like [`Toy::ends`], for any suite.
+/// Like [`Toy::ends`], for any suite. Also asserts that `check` recomputes the same result.
 #[track_caller]
-fn ends(folder: &std::path::Path, suite: &str, code: i32, texts: &[&str]) -> String {
-    fs::write(folder.join("suite.yaml"), suite).unwrap();
+fn ends(directory: &std::path::Path, suite: &str, code: i32, expected: &[&str]) -> String {
+    fs::write(directory.join("suite.yaml"), suite).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    command.current_dir(folder).args(["run", "suite.yaml", "--seed", "1", "--verbose"]);
+    command.current_dir(directory).args(["run", "suite.yaml", "--seed", "1", "--verbose"]);
     let output = command.output().unwrap();
     let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{report}");
-    let words = report.split_whitespace().collect::<Vec<_>>().join(" ");
-    for text in texts {
-        assert!(words.contains(text), "no {text:?} in\n{report}");
+    if code != USAGE && directory.join("runs/latest/summary.json").is_file() {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let checked =
+            command.current_dir(directory).args(["check", "runs/latest"]).output().unwrap();
+        let lines = String::from_utf8_lossy(&checked.stdout);
+        assert_eq!(checked.status.code(), Some(code), "{lines}");
+        assert!(!lines.contains("in the run; now"), "{lines}");
     }
-    words
+    let normalized = report.split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in expected {
+        assert!(normalized.contains(part), "no {part:?} in\n{report}");
+    }
+    normalized
 }
 
 #[test]
@@ -196,7 +204,7 @@ fn a_missing_or_mistyped_field_is_a_malformed_answer() {
 }
 
 #[test]
-fn bytes_that_are_not_http_are_a_malformed_answer_and_a_cut_connection_is_not() {
+fn non_http_bytes_are_a_malformed_answer_but_a_closed_connection_is_not() {
     Toy::new().flaw("raw=+PONG\r\n\r\n").ends(FAIL, &["bytes that are not HTTP"]);
     Toy::new().flaw("raw=HTTP/1.0 200 OK\r\n\r\n").ends(PASS, &["connection-lost"]);
 }
@@ -207,7 +215,7 @@ fn integers_that_come_back_as_doubles_pass() {
 }
 
 #[test]
-fn empty_bodies_pass_where_nothing_is_read_from_them() {
+fn empty_bodies_pass_if_the_description_reads_no_field_from_them() {
     let toy = Toy::new().workload("{ register: { keys: 2 } }").flaw("terse");
     toy.instead_of("      done: { /swapped: true }\n", "").ends(PASS, &[]);
 }
@@ -342,7 +350,7 @@ fn a_broken_chunk_is_a_malformed_answer_and_a_cut_chunk_is_not() {
 
 #[test]
 fn a_typo_in_the_pointer_of_a_list_is_no_loss_of_writes() {
-    // Each of them waits for the element to appear, so they run side by side.
+    // Each run waits ten seconds for the element to appear, so they run in parallel.
     std::thread::scope(|scope| {
         for workload in ["set", "append"] {
             scope.spawn(move || {

@@ -10,8 +10,9 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use splitbrain::testbed::host::local::process_table::{Entry, ProcessTable};
 use splitbrain::testbed::host::local::{
-    Cause, ClusterError, ExitStatus, Owner, Process, ProcessSpec, Processes, Reaper,
+    ClusterError, ExitStatus, Owner, Process, ProcessSpec, Processes, Reaper,
 };
+use splitbrain_reports::record::ExitCause;
 use splitbrain_workloads::operation::NodeId;
 use tempfile::TempDir;
 
@@ -216,27 +217,27 @@ async fn an_exit_is_told_apart_by_who_caused_it() {
     let exit = next().await;
     assert_eq!(
         (exit.pid, exit.status, exit.cause),
-        (crashed.pid(), ExitStatus::Code(7), Cause::Crash)
+        (crashed.pid(), ExitStatus::Code(7), ExitCause::Crash)
     );
 
     let killed = shell(&processes, &dir, "sleep 1000").await;
     killed.kill().await.unwrap();
     let exit = next().await;
-    assert_eq!((exit.pid, exit.cause), (killed.pid(), Cause::Asked));
+    assert_eq!((exit.pid, exit.cause), (killed.pid(), ExitCause::Requested));
 
     let foreign = shell(&processes, &dir, "exec sleep 1000").await;
     kill(Pid::from_raw(foreign.pid() as i32), Signal::SIGKILL).unwrap();
     let exit = next().await;
-    assert_eq!((exit.pid, exit.cause), (foreign.pid(), Cause::Environment));
+    assert_eq!((exit.pid, exit.cause), (foreign.pid(), ExitCause::Environment));
 
     let aborted = shell(&processes, &dir, "kill -ABRT $$").await;
     let exit = next().await;
-    assert_eq!((exit.pid, exit.cause), (aborted.pid(), Cause::Crash));
+    assert_eq!((exit.pid, exit.cause), (aborted.pid(), ExitCause::Crash));
     assert_eq!(exit.status.to_string(), "signal SIGABRT");
 
     let polite = shell(&processes, &dir, "exec sleep 1000").await;
     polite.terminate(Signal::SIGTERM, &[], BOUND).await.unwrap();
-    assert_eq!(next().await.cause, Cause::Asked);
+    assert_eq!(next().await.cause, ExitCause::Requested);
     processes.shutdown().await.unwrap();
 }
 

@@ -191,13 +191,14 @@ fn the_folder_of_a_suite_with_a_proven_violation_is_checked_like_that_of_its_run
     let history = suite.join(&run).join("history.jsonl");
     fs::write(&history, altered(&read(&history))).unwrap();
     summary["runs"][0]["verdict"] = "fail".into();
+    summary["runs"][0]["result"] = "fail".into();
     fs::write(suite.join("summary.json"), summary.to_string()).unwrap();
     let check = |what: &str| ended(splitbrain(elsewhere.path()).args(["check", what]));
     let (code, stdout, _) = check(&format!("suite/{run}"));
     assert_eq!(code, 1, "{stdout}");
     let (code, stdout, _) = check("suite");
     assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains("same verdict as in the run"), "{stdout}");
+    assert!(stdout.contains("same result as in the run"), "{stdout}");
 }
 
 fn copy(from: &Path, to: &Path) {

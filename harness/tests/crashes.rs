@@ -1,10 +1,10 @@
-//! A node that crashes while it is asked to stop fails the run, and an orderly end does not.
+//! A node that crashes during a graceful stop fails the run; an orderly exit does not.
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy};
 
 const STOP: &str = "faults: [{ stop: { node: n1, at: 700ms, for: 100ms } }]";
 
-/// A node that is started by this shell script; `"$@"` is the server.
+/// Returns a store that this shell script starts; `"$@"` is the command of the server.
 fn behind(script: &str) -> Toy {
     Toy::new()
         .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")
@@ -14,7 +14,7 @@ fn behind(script: &str) -> Toy {
 }
 
 #[test]
-fn death_of_another_signal_is_a_crash() {
+fn death_by_another_signal_is_a_crash() {
     Toy::new().flaw("on-stop=SIGBUS").run(STOP).ends(FAIL, &["no-crash", "SIGBUS"]);
 }
 
@@ -28,19 +28,19 @@ fn an_unlisted_exit_code_in_a_rolling_restart_is_a_crash() {
 }
 
 #[test]
-fn a_crash_behind_a_shell_that_dies_first_is_seen() {
+fn a_crash_is_detected_even_if_the_wrapping_shell_dies_first() {
     behind(r#""$@"; echo ended"#).flaw("on-stop=SIGSEGV").ends(FAIL, &["no-crash", "SIGSEGV"]);
 }
 
 #[test]
-fn a_crash_that_a_shell_reports_as_its_exit_code_is_seen() {
+fn a_crash_that_a_shell_reports_as_its_exit_code_is_detected() {
     behind(r#"trap : TERM; "$@"; exit $?"#)
         .flaw("on-stop=SIGABRT")
         .ends(FAIL, &["no-crash", "exit code 134"]);
 }
 
 #[test]
-fn an_orderly_end_behind_a_shell_with_a_helper_passes() {
+fn an_orderly_exit_behind_a_shell_with_a_helper_passes() {
     behind(r#"sleep 100 & "$@"; echo ended"#).target("exits: [0]").ends(PASS, &[]);
 }
 

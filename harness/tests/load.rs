@@ -1,14 +1,13 @@
 //! What the load of a run asks of a store, and what counts against it: nodes that only sleep, and
 //! clients that answer from memory, as late as the test says.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain::results::directory::SuiteDirectory;
-use splitbrain::run::evaluate::examine;
-use splitbrain::run::{Surroundings, conduct};
+use splitbrain::run::evaluate::evaluate;
+use splitbrain::run::{RunContext, execute, setup};
 use splitbrain::store;
 use splitbrain::suite;
 use splitbrain::suite::plan::{self};
@@ -41,7 +40,7 @@ runs: [{{ name: it, {run} }}]",
     );
     let suite = suite::parse("load.yaml", &text, &[]).unwrap();
     let plan = plan::expand(&suite, &[], Seed(1), None).unwrap().remove(0);
-    let surroundings = Surroundings {
+    let context = RunContext {
         target: store::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: directory.clone(),
@@ -52,19 +51,13 @@ runs: [{{ name: it, {run} }}]",
         }),
         interrupt,
     };
-    let traces = conduct(&plan, surroundings).await;
-    assert_eq!(traces.trouble, None);
+    let record = TargetRecord { nodes: 3, ..TargetRecord::default() };
+    let setup = setup(&plan, &context.target, record);
+    let executed = execute(&plan, setup.clone(), context).await;
     processes.shutdown().await.unwrap();
-    let target = TargetRecord {
-        name: "memory".to_string(),
-        nodes: 3,
-        settings: BTreeMap::new(),
-        defaults: [].into(),
-        beside: BTreeMap::new(),
-        version: "1".to_string(),
-        binary: String::new(),
-    };
-    examine(&plan, target, &directory, traces)
+    let record = evaluate(&setup, &directory, executed);
+    assert_ne!(record.result, RunResult::Environment, "{}", record.why);
+    record
 }
 
 #[tokio::test(flavor = "multi_thread")]

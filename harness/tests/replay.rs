@@ -48,7 +48,7 @@ fn run(folder: &Path, arguments: &[&str]) -> String {
 
 fn lived(folder: &Path, run: &str) -> BTreeMap<FaultId, Lived> {
     let events = fs::File::open(folder.join(run).join("events.jsonl")).unwrap();
-    schedule::lived(&json::read_events(BufReader::new(events)).unwrap().records)
+    schedule::lived(&json::read_events(BufReader::new(events)).unwrap())
 }
 
 /// The faults that began, in the order in which they did.

@@ -7,8 +7,9 @@ use std::process::Command;
 use std::sync::Arc;
 
 use splitbrain::results::directory::SuiteDirectory;
+use splitbrain::run::evaluate::evaluate;
 use splitbrain::run::recording::Listener;
-use splitbrain::run::{Surroundings, Traces, conduct};
+use splitbrain::run::{RunContext, execute, setup};
 use splitbrain::store;
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
@@ -17,7 +18,7 @@ use splitbrain::testbed::cluster::Cluster;
 use splitbrain::testbed::events::EventLog;
 use splitbrain::testbed::host::local::process::Reaper;
 use splitbrain::testbed::host::local::process_table::Entry;
-use splitbrain_reports::record::{Event, ProcessChange};
+use splitbrain_reports::record::{Event, ProcessChange, RunRecord, RunResult, TargetRecord};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 use tokio::sync::watch::{self, Receiver};
@@ -76,35 +77,38 @@ runs: [{{ name: it, workload: register }}]"
 }
 
 /// Tries to carry out a run on nodes with such a script.
-async fn tried(script: &'static str, listener: Listener, interrupt: Receiver<bool>) -> Traces {
+async fn tried(script: &'static str, listener: Listener, interrupt: Receiver<bool>) -> RunRecord {
     let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
     let folder = tempfile::tempdir().unwrap();
     let plan = planned(script);
-    let surroundings = Surroundings {
+    let context = RunContext {
         target: store::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: SuiteDirectory::at(folder.path()).run("it"),
         listener,
         interrupt,
     };
-    let traces = conduct(&plan, surroundings).await;
+    let directory = context.directory.clone();
+    let setup = setup(&plan, &context.target, TargetRecord { nodes: 3, ..TargetRecord::default() });
+    let executed = execute(&plan, setup.clone(), context).await;
     processes.shutdown().await.unwrap();
-    traces
+    evaluate(&setup, &directory, executed)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_ends_while_the_cluster_starts_ends_the_run_at_once_with_its_last_words() {
     let (_stop, interrupt) = watch::channel(false);
     let script = "echo unknown flag --frob >&2; exit 64";
-    let traces = tried(script, Box::new(|_, _, _| {}), interrupt).await;
+    let record = tried(script, Box::new(|_, _, _| {}), interrupt).await;
     // A cluster whose nodes do not join is given up with other words, a minute later.
-    let trouble = traces.trouble.expect("a cluster without nodes is in trouble");
-    let mut lines = trouble.lines();
+    assert_eq!(record.result, RunResult::Environment);
+    let why = record.why;
+    let mut lines = why.lines();
     let first = lines.next().unwrap();
-    assert!(first.contains(" ended by itself (exit code 64) before it was ready"), "{trouble}");
-    assert_eq!(lines.next(), Some("  | unknown flag --frob"), "{trouble}");
-    assert!(lines.next().is_some_and(|line| line.contains("help: see ")), "{trouble}");
+    assert!(first.contains(" ended by itself (exit code 64) before it was ready"), "{why}");
+    assert_eq!(lines.next(), Some("  | unknown flag --frob"), "{why}");
+    assert!(lines.next().is_some_and(|line| line.contains("help: see ")), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -116,8 +120,8 @@ async fn an_interrupt_ends_a_run_whose_nodes_do_not_join() {
             stop.send_replace(true);
         }
     };
-    let traces = tried("sleep 1000", Box::new(stops_at_the_last), interrupt).await;
-    assert!(traces.interrupted && traces.trouble.is_none(), "{:?}", traces.trouble);
+    let record = tried("sleep 1000", Box::new(stops_at_the_last), interrupt).await;
+    assert_eq!((record.result, record.why.as_str()), (RunResult::Undecided, "interrupted"));
 }
 
 /// A program that is the store the first time it is started in a folder, and from then on hangs.

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use splitbrain_reports::record::{
-    Event, FaultId, FaultStep, Purpose, Role, RunRecord, RunResult, TargetRecord, called,
+    EarlyViolation, Event, FaultId, FaultStep, Purpose, Role, RunRecord, RunResult, TargetRecord,
+    process_name,
 };
 use splitbrain_reports::text::{self, Style};
 use splitbrain_workloads::history::Micros;
@@ -89,7 +90,7 @@ impl Progress for Bar {
                 .iter()
                 .map(|planned| (planned.id, (planned.fault.kind().to_string(), false)))
                 .collect(),
-            beside: target.beside.clone(),
+            beside: target.sidecars.clone(),
             ..CurrentRun::default()
         };
     }
@@ -105,7 +106,7 @@ impl Progress for Bar {
             }
             Some(Event::Fault { fault, step }) => current.fault(*fault, step),
             // A violation in a canary is expected.
-            Some(Event::ViolationFound { kind, what, .. }) if current.is_test => {
+            Some(Event::ViolationFound(EarlyViolation { kind, what, .. })) if current.is_test => {
                 self.bar.println(text::progress::violation(at, *kind, what, &self.style));
             }
             _ => {}
@@ -137,7 +138,7 @@ impl CurrentRun {
         let Some((fault, in_force)) = self.faults.get_mut(&id) else { return };
         match step {
             FaultStep::Requested { victims, .. } => {
-                let called = |node: &NodeId| format!(" {}", called(&self.beside, *node));
+                let called = |node: &NodeId| format!(" {}", process_name(&self.beside, *node));
                 fault.extend(victims.iter().map(called));
             }
             FaultStep::InForce => *in_force = true,
@@ -191,7 +192,7 @@ impl Progress for Lines {
         let mut faults = self.faults.lock().expect("no holder of this lock panics");
         let kind = |fault: &crate::suite::plan::PlannedFault| fault.fault.kind().to_string();
         *faults = run.faults.iter().map(|fault| (fault.id, (kind(fault), Vec::new()))).collect();
-        self.beside.lock().expect("no holder of this lock panics").clone_from(&target.beside);
+        self.beside.lock().expect("no holder of this lock panics").clone_from(&target.sidecars);
         let workload = run.workload.describe();
         let (name, style) = (&run.name, &self.style);
         let (part, of) = (&run.purpose, of);
@@ -208,7 +209,8 @@ impl Progress for Lines {
                 let Some((kind, victim_names)) = faults.get_mut(fault) else { return };
                 if let FaultStep::Requested { victims, .. } = step {
                     let beside = self.beside.lock().expect("no holder of this lock panics");
-                    *victim_names = victims.iter().map(|node| called(&beside, *node)).collect();
+                    *victim_names =
+                        victims.iter().map(|node| process_name(&beside, *node)).collect();
                 }
                 // The confirmation follows at once, and gets the line.
                 if matches!(step, FaultStep::Requested { .. } | FaultStep::HealRequested) {
@@ -219,7 +221,7 @@ impl Progress for Lines {
                     text::progress::fault(at, id, kind, victim_names, step, operations_ok, style)
                 });
             }
-            Event::ViolationFound { kind, what, .. } => {
+            Event::ViolationFound(EarlyViolation { kind, what, .. }) => {
                 print_fitted(|| text::progress::violation(at, *kind, what, &self.style));
             }
             Event::Frozen { nodes } => {

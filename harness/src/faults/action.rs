@@ -92,7 +92,7 @@ pub trait Action: Send {
     ///
     /// # Errors
     ///
-    /// [`TargetFailed`](crate::testbed::TargetFailed) if the target does not recover; the run
+    /// [`TargetFailure`](splitbrain_reports::record::TargetFailure) if the target does not recover; the run
     /// continues and fails. Any other error ends the run as `environment`.
     async fn undo(&mut self, _site: &FaultContext<'_>) -> anyhow::Result<()> {
         Ok(())

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use splitbrain_reports::record::{Effect, Event, FaultRecord, FaultStep};
+use splitbrain_reports::record::{Effect, Event, FaultRecord, FaultStep, TargetFailure};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -19,15 +19,15 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{
-    Action, ActivePeriod, ClusterView, Evidence, FaultContext, MAX_WAIT, ResolvedFault, Resource,
-    Skip, catch_up,
+    Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, MAX_WAIT, ResolvedFault,
+    Resource, Skip, catch_up,
 };
 use crate::faults::schedule::{Condition, End, FaultPlan, Follow, PlannedFault, Start};
 use crate::store::GroupId;
+use crate::testbed::Testbed;
 use crate::testbed::clock::{Clock, micros};
 use crate::testbed::events::EventLog;
 use crate::testbed::status::ClusterStatus;
-use crate::testbed::{TargetFailed, Testbed};
 
 /// How often conditions and reservations are polled. The counters of acknowledged writes send no
 /// notifications.
@@ -244,7 +244,7 @@ impl FaultTask {
         }
         let done = done.or_else(|error| {
             let name = || format!("fault {} ({})", record.id.0, record.kind);
-            let TargetFailed(what) = error.downcast().with_context(name)?;
+            let what: TargetFailure = error.downcast().with_context(name)?;
             self.note(format!("met a failure: {what}"));
             record.failure = Some(what);
             Ok(())
@@ -255,15 +255,16 @@ impl FaultTask {
     fn initial_record(&self) -> FaultRecord {
         let PlannedFault { id, fault, start, .. } = &self.fault;
         FaultRecord {
-            shape: self.fault.describe(),
+            description: self.fault.describe(),
             form: fault.form().unwrap_or_default().to_string(),
             on_links: fault.needs().links.unwrap_or_default(),
-            drawn: self.fault.drawn,
+            from_mix: self.fault.drawn,
+            promotes: fault.needs().has(Feature::Promote),
             planned: match start {
                 Start::At(at) => Some(micros(at.duration())),
                 Start::When { .. } => None,
             },
-            ..FaultRecord::to_come(*id, fault.kind())
+            ..FaultRecord::pending(*id, fault.kind())
         }
     }
 
@@ -395,7 +396,7 @@ impl FaultTask {
             let (action, site) = fault.on(testbed);
             let undone = action.undo(&site).await;
             if let Err(error) = &failed
-                && !error.is::<TargetFailed>()
+                && !error.is::<TargetFailure>()
             {
                 let why = format!("{error:#}");
                 let why = why.lines().next().unwrap_or_default().to_string();
@@ -448,7 +449,7 @@ impl FaultTask {
     fn record_victims(&self, fault: &ResolvedFault, record: &mut FaultRecord) {
         let hit: BTreeSet<NodeId> = record.victims.iter().chain(&fault.victims).copied().collect();
         record.victims = hit.into_iter().collect();
-        for link in fault.links.iter().map(ToString::to_string) {
+        for &link in &fault.links {
             if !record.links.contains(&link) {
                 record.links.push(link);
             }

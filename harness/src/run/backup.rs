@@ -1,8 +1,8 @@
-//! The restore drill: while clients write, the store is backed up, and a copy is restored and read.
+//! Tests a backup: the store is backed up under load, and a copy is restored and read.
 //!
-//! For the checkers this is a client that reads everything, and whose reads began before the backup. So
-//! they find out whether the copy has all that was acknowledged before, and whether it is a state that the
-//! store was ever in.
+//! In the history this is a read of all data that begins before the backup. The checkers thereby
+//! verify that the copy has every write that was acknowledged before, and that the store was once
+//! in that state.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,51 +13,47 @@ use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, Outcome, Reply,
 
 use super::Run;
 
-/// How long a backup and its restore may take. Those of an empty store take some seconds.
+/// The time limit for a backup and its restore, which take seconds even for an empty store.
 const BOUND: Duration = Duration::from_secs(60);
 
-/// Who backs up and restores.
+/// The node on which the backup command runs.
 const OPERATOR: NodeId = NodeId(1);
 
 impl Run<'_> {
-    /// Backs up the store when its time has come. Returns how many keys the copy has; `None` if no
-    /// backup is planned.
-    pub(super) async fn drill(&self) -> anyhow::Result<Option<u64>> {
-        let Some(at) = self.plan.backup else { return Ok(None) };
-        tokio::time::sleep(at.duration()).await;
-        let recorder = &self.callers.recorder;
-        // A client has one operation open at a time.
-        let questions = self.plan.workload.final_operations().into_iter();
-        let questions: Vec<(ClientId, Op)> =
-            questions.map(|question| (self.callers.next_id(), question)).collect();
-        for (client, question) in &questions {
-            recorder.invoke(*client, OPERATOR, false, Micros(0), question);
+    /// Backs up the store and records the reads of the restored copy. Returns its number of keys.
+    pub(super) async fn back_up_and_restore(&self) -> anyhow::Result<u64> {
+        let recorder = &self.clients.recorder;
+        // Each read needs its own client id, because all are open at the same time.
+        let reads = self.plan.workload.final_operations().into_iter();
+        let reads: Vec<(ClientId, Op)> = reads.map(|read| (self.clients.next_id(), read)).collect();
+        for (client, read) in &reads {
+            recorder.invoke(*client, OPERATOR, false, Micros(0), read);
         }
-        let copy = self.restored().await?;
-        for (client, question) in &questions {
-            let reply = answer(&copy, question)
-                .with_context(|| format!("a backup does not answer {question}"))?;
-            recorder.complete(*client, OPERATOR, question, &Outcome::Ok(reply));
+        let copy = self.restore().await?;
+        for (client, read) in &reads {
+            let reply =
+                answer(&copy, read).with_context(|| format!("a backup does not answer {read}"))?;
+            recorder.complete(*client, OPERATOR, read, &Outcome::Ok(reply));
         }
-        Ok(Some(copy.len() as u64))
+        Ok(copy.len() as u64)
     }
 
-    /// What a restored backup holds.
-    async fn restored(&self) -> anyhow::Result<BTreeMap<Key, Value>> {
+    /// Runs the backup command, and parses the content of the restored copy from its output.
+    async fn restore(&self) -> anyhow::Result<BTreeMap<Key, Value>> {
         let topology = self.cluster.topology();
         let line = self.target.description().backup.as_deref();
         let line = line.context("the description of the target has no `backup`")?;
-        let words = self.target.argv(line, OPERATOR, &topology)?;
+        let argv = self.target.argv(line, OPERATOR, &topology)?;
         let commands = topology.commands.as_ref().context("no command can be run")?;
-        let (status, text) = commands.run(&words, BOUND).await?;
+        let (status, output) = commands.run(&argv, BOUND).await?;
         if status != 0 {
-            bail!("the backup failed with exit code {status}: {text}");
+            bail!("the backup failed with exit code {status}: {output}");
         }
         let pair = |line: &str| {
             let (key, value) = line.split_once(' ')?;
             Some((Key::new(key), Value(value.trim().parse().ok()?)))
         };
-        let pairs = text.lines().map(|line| {
+        let pairs = output.lines().map(|line| {
             pair(line).with_context(|| {
                 format!("`backup` printed `{line}`, expected a key and a number, such as `r0 7`")
             })
@@ -66,9 +62,9 @@ impl Run<'_> {
     }
 }
 
-/// What a copy answers; `None` if it cannot be asked that.
-fn answer(copy: &BTreeMap<Key, Value>, question: &Op) -> Option<Reply> {
-    match question {
+/// Answers a read from the copy; `None` if a copy cannot answer that kind of read.
+fn answer(copy: &BTreeMap<Key, Value>, read: &Op) -> Option<Reply> {
+    match read {
         Op::Read { key, .. } => Some(Reply::Read(copy.get(key).copied())),
         Op::List { prefix, .. } => {
             let listed = copy.iter().filter(|(key, _)| key.as_str().starts_with(prefix.as_str()));
@@ -78,9 +74,9 @@ fn answer(copy: &BTreeMap<Key, Value>, question: &Op) -> Option<Reply> {
     }
 }
 
-/// Whether the final questions of a workload can be asked of a copy.
-pub(crate) fn answers(questions: &[Op]) -> bool {
-    questions.iter().all(|question| answer(&BTreeMap::new(), question).is_some())
+/// Returns whether a copy can answer all these final reads.
+pub(crate) fn answers(reads: &[Op]) -> bool {
+    reads.iter().all(|read| answer(&BTreeMap::new(), read).is_some())
 }
 
 #[cfg(test)]
@@ -90,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_answers_for_single_keys_and_for_all_below_a_prefix() {
+    fn a_copy_answers_reads_of_keys_and_of_prefixes() {
         let pairs = [("r0", 7), ("s/1", 1), ("s/2", 2)];
         let copy = pairs.map(|(key, value)| (Key::new(key), Value(value))).into();
         let consistency = Consistency::Linearizable;

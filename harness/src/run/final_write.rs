@@ -1,10 +1,9 @@
 //! The final write: a healed cluster must accept a write again.
 //!
-//! It comes after the final reads, because a write can repair what those are to find, and it is not
+//! It comes after the final reads, because a write can repair the damage that they are to find, and it is not
 //! part of the history. The workload chooses the operations, so the store gets only keys and requests
-//! of the kind that it has served before.
+//! of a kind that it has served before.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splitbrain_reports::record::FinalWrite;
@@ -14,9 +13,6 @@ use tokio::time::Instant;
 use super::{Run, SETTLE_BOUND};
 use crate::store::GroupId;
 use crate::testbed::clock::micros;
-
-/// The shortest timeout of an attempt. A suite may test a shorter one; this write does not.
-pub(super) const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// The pause after an attempt that wrote nothing.
 pub(super) const PAUSE: Duration = Duration::from_millis(20);
@@ -28,14 +24,12 @@ impl Run<'_> {
     pub(super) async fn final_write(&self) -> FinalWrite {
         let generator = || self.generator.lock().expect("a generator does not panic");
         let bound = self.plan.liveness.map_or(SETTLE_BOUND, |bound| bound.duration());
-        let timeout = self.plan.timeout.duration().max(TIMEOUT_MIN);
-        let topology = self.cluster.topology();
         let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
         let mut nodes: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
         nodes.sort_by_key(|node| Some(*node) != leader);
 
         let began = Instant::now();
-        let mut id = self.callers.next_id();
+        let mut id = self.clients.next_id();
         let mut refusals = Vec::new();
         let is_over = |refusals: usize| {
             began.elapsed() >= bound && (refusals == 0 || refusals >= nodes.len())
@@ -47,8 +41,7 @@ impl Run<'_> {
                 return FinalWrite::Skipped("the workload has no operation left".to_string());
             };
             let node = nodes[turn % nodes.len()];
-            let address = topology.nodes[&node].client;
-            let mut client = self.target.client(&topology, address, &BTreeMap::new(), timeout);
+            let mut client = self.clients.direct(node);
             let outcome = client.call(&op).await;
             generator().completed(id, &op, &outcome);
             if let Some((_, text)) = outcome.as_invalid() {
@@ -63,7 +56,7 @@ impl Run<'_> {
                 Outcome::Fail(reason) | Outcome::Info(reason) => {
                     refusals.extend(is_write.then(|| format!("`{op}` at {node}: {reason}")));
                     turn += 1;
-                    id = self.callers.next_id();
+                    id = self.clients.next_id();
                 }
             }
             tokio::time::sleep(PAUSE).await;

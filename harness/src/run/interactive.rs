@@ -13,7 +13,7 @@ use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Value};
 
 use super::batch::{Batch, Progress, listener};
 use super::pool::Aborted;
-use super::{Clock, Run, Surroundings, begin};
+use super::{Run, RunContext, begin};
 use crate::store::GroupId;
 use crate::store::description::Description;
 use crate::store::{Endpoints, Topology};
@@ -45,24 +45,24 @@ impl Batch<'_> {
     ) -> Result<anyhow::Result<()>, Aborted> {
         let (target, record) = self.targets.of(plan);
         progress.run_begins(1, 1, plan, record);
-        let surroundings = Surroundings {
+        let context = RunContext {
             target: target.clone(),
             processes: self.pool.worker().clone(),
             directory: self.directory.run(&plan.name),
             listener: listener(progress),
             interrupt: self.pool.signals.interrupt.subscribe(),
         };
-        self.pool.block_on(serve(plan, surroundings, on_ready))
+        self.pool.block_on(serve(plan, context, on_ready))
     }
 }
 
 /// Runs the cluster until it is interrupted. Fails if it does not become ready or a fault fails.
 pub(super) async fn serve(
     plan: &PlannedRun,
-    surroundings: Surroundings,
+    context: RunContext,
     on_ready: OnReady<'_>,
 ) -> anyhow::Result<()> {
-    let (recording, started) = begin(plan, surroundings, Clock::start()).await?;
+    let (recording, started) = begin(plan, None, context).await?;
     let run = started?;
     let result = run.until_interrupted(on_ready).await;
     let stopped = run.cluster.stop().await;
@@ -76,7 +76,7 @@ impl Run<'_> {
     async fn until_interrupted(&self, on_ready: OnReady<'_>) -> anyhow::Result<()> {
         let mut interrupt = self.interrupt.clone();
         tokio::select! {
-            ready = self.ready() => ready?,
+            ready = self.await_ready() => ready?,
             _ = interrupt.wait_for(|stop| *stop) => return Ok(()),
         }
         self.cluster.allow_unknown_clients();

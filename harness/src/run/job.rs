@@ -6,9 +6,9 @@ use anyhow::Context as _;
 use splitbrain_reports::record::{RunRecord, RunResult, TargetRecord};
 use tokio::sync::watch;
 
-use super::evaluate::examine;
+use super::evaluate::evaluate;
 use super::recording::Listener;
-use super::{Surroundings, conduct};
+use super::{RunContext, execute, setup};
 use crate::results::compressed;
 use crate::results::directory::{RunDirectory, write};
 use crate::store::Target;
@@ -42,18 +42,18 @@ impl Job {
         directory.create(0).with_context(|| format!("cannot create {path}"))?;
         write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;
 
-        let surroundings =
-            Surroundings { target, processes, directory: directory.clone(), listener, interrupt };
-        let traces = conduct(&plan, surroundings).await;
+        let setup = setup(&plan, &target, target_record);
+        let context =
+            RunContext { target, processes, directory: directory.clone(), listener, interrupt };
+        let executed = execute(&plan, setup.clone(), context).await;
         let judged = directory.clone();
         // The checkers are CPU-bound and would stall the clients of other runs.
-        let mut record =
-            tokio::task::spawn_blocking(move || examine(&plan, target_record, &judged, traces))
-                .await
-                .with_context(|| format!("the judgement of {path} crashed"))?;
+        let mut record = tokio::task::spawn_blocking(move || evaluate(&setup, &judged, executed))
+            .await
+            .with_context(|| format!("the judgement of {path} crashed"))?;
         if record.result == RunResult::Pass && !keep_data {
             directory.remove_data().context("cannot remove the nodes' data")?;
-            if let Some(stop) = record.watch.as_mut().and_then(|watch| watch.stopped.as_mut()) {
+            if let Some(stop) = &mut record.live_check.stopped {
                 // The frozen copies were removed with the data.
                 stop.frozen.clear();
             }

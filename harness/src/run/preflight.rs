@@ -1,8 +1,9 @@
-//! What is tried before the clients begin: a value is written, read and swapped, and the status is
-//! looked at. A mistake in the description of a target makes any store look broken; here, while all
-//! nodes are well, it shows as what it is.
+//! Checks the description of the target before the load, by writing, reading and swapping a value
+//! and by parsing the status.
+//!
+//! A mistake in the description makes any store look broken. While all nodes are healthy, it can
+//! still be told from a bug of the store.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::bail;
@@ -14,28 +15,22 @@ use tokio::time::Instant;
 use super::Run;
 use crate::store::request::Request;
 
-/// How long it is tried, at one node after the other: a cluster that tells no leader may still elect.
+/// The time limit for all attempts. A cluster that reports no leader may still be electing one.
 const BOUND: Duration = Duration::from_secs(10);
-
-/// How long an answer may take at least: a suite may be about a shorter timeout, this is not.
-const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A key that is never written.
 const ABSENT: &str = "preflight-absent";
 
-/// Time between two tries.
-const AGAIN: Duration = Duration::from_millis(100);
+/// The pause between two attempts.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Run<'_> {
-    /// Tries the requests of the workload, if it uses registers or lists.
-    ///
-    /// # Errors
-    ///
-    /// When no node answers as it must, with the last answer.
+    /// Tries the operations of the workload, if it uses registers or lists. Fails with the last
+    /// wrong answer if no node answers correctly.
     pub(super) async fn preflight(&self) -> anyhow::Result<()> {
         let topology = self.cluster.topology();
-        if let Some(misread) = self.target.diagnose_status(&topology, false, BOUND).await {
-            bail!("{misread}\n  = help: docs/targets.md explains the keys of a description");
+        if let Some(diagnosis) = self.target.diagnose_status(&topology, false, BOUND).await {
+            bail!("{diagnosis}\n  = help: docs/targets.md explains the keys of a description");
         }
         self.try_list().await?;
         let kinds = self.plan.workload.kinds();
@@ -47,14 +42,12 @@ impl Run<'_> {
         loop {
             let mut problem = String::new();
             for node in NodeId::first(self.target.nodes()) {
-                let (address, others) = (topology.nodes[&node].client, BTreeMap::new());
-                let timeout = self.plan.timeout.duration().max(TIMEOUT);
-                let mut client = self.target.client(&topology, address, &others, timeout);
+                let mut client = self.clients.direct(node);
                 let mut wrong = None;
                 for (op, expected) in steps(value, &kinds) {
                     let outcome = client.call(&op).await;
-                    // A store may answer a read of an absent key with an error, but not with what
-                    // the run would take for a phantom.
+                    // A store may answer a read of an absent key with an error, but not with
+                    // something that the checkers would take for a phantom.
                     let is_harmless = op.key().as_str() == ABSENT && outcome.as_invalid().is_none();
                     if !expected.contains(&outcome) && !is_harmless {
                         wrong = Some((op, expected, outcome));
@@ -62,7 +55,7 @@ impl Run<'_> {
                     }
                 }
                 let Some((op, expected, got)) = wrong else { return Ok(()) };
-                let (expected, got) = (said(&expected[0]), said(&got));
+                let (expected, got) = (describe(&expected[0]), describe(&got));
                 let answer = client.last_answer();
                 problem = match topology.driver {
                     Some(_) => format!(
@@ -90,7 +83,7 @@ impl Run<'_> {
                     "the store or its description is wrong, before any fault: {problem}\n  = help: {help}"
                 );
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -117,15 +110,13 @@ impl Run<'_> {
             names.iter().any(|name| name.starts_with("key") || name.starts_with("prefix"))
         };
         let topology = self.cluster.topology();
-        // The descriptions that come with splitbrain are tested, and a driver has no pointers.
+        // The shipped descriptions are tested, and a driver has no JSON pointers.
         let is_own = self.plan.target.own.is_some() && topology.driver.is_none();
         if !is_own || !has_key(&write) || !has_key(&read) {
             return Ok(());
         }
-        let timeout = self.plan.timeout.duration().max(TIMEOUT);
         for node in NodeId::first(self.target.nodes()) {
-            let address = topology.nodes[&node].client;
-            let mut client = self.target.client(&topology, address, &BTreeMap::new(), timeout);
+            let mut client = self.clients.direct(node);
             if !matches!(client.call(&write).await, Outcome::Ok(_)) {
                 continue;
             }
@@ -139,7 +130,7 @@ impl Run<'_> {
                         client.last_answer()
                     );
                 }
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
             break;
         }
@@ -147,7 +138,7 @@ impl Run<'_> {
     }
 }
 
-/// Operations that only one client sends, and what each must come to.
+/// Returns a sequence of operations for a single client, each with its acceptable outcomes.
 fn steps(value: i64, kinds: &[OpKind]) -> Vec<(Op, Vec<Outcome>)> {
     let key = Key::new("preflight");
     let swap = |expect, value| Op::CompareAndSet {
@@ -162,7 +153,7 @@ fn steps(value: i64, kinds: &[OpKind]) -> Vec<(Op, Vec<Outcome>)> {
     let held = |value| vec![Outcome::Ok(Reply::Read(Some(Value(value))))];
     let mut steps = vec![
         (Op::Write { key: key.clone(), value: Value(value) }, vec![Outcome::Ok(Reply::Written)]),
-        // Whoever forgets the key in a request has but one.
+        // A second key exposes a request that lacks `{key}`.
         (
             Op::Write { key: Key::new("preflight-2"), value: Value(value + 2) },
             vec![Outcome::Ok(Reply::Written)],
@@ -174,7 +165,7 @@ fn steps(value: i64, kinds: &[OpKind]) -> Vec<(Op, Vec<Outcome>)> {
         ),
     ];
     if kinds.contains(&OpKind::CompareAndSet) {
-        // Some stores do not tell what they hold instead.
+        // Some stores do not return the current value on a mismatch.
         let mismatch = Outcome::Fail(Reason::new(Reason::MISMATCH));
         steps.extend([
             (swap(value + 1, value + 2), vec![compared(false, value), mismatch]),
@@ -191,7 +182,7 @@ fn steps(value: i64, kinds: &[OpKind]) -> Vec<(Op, Vec<Outcome>)> {
     steps
 }
 
-fn said(outcome: &Outcome) -> String {
+fn describe(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Ok(Reply::Written | Reply::Deleted) => "a success".to_string(),
         outcome => serde_json::to_string(outcome).unwrap_or_default(),

@@ -1,8 +1,8 @@
-//! The one order of a run: every invocation and completion gets its number here, under one lock.
+//! Writes the history. Every invocation and completion gets its sequence number here, under one
+//! lock.
 //!
-//! It writes the history while the run goes on, so that a killed run leaves what it saw; no client
-//! waits for the disk. It knows no checker; whoever wants the history reads the file back, so what is
-//! judged is what is on disk. Clients and final reads call it; conditions of faults read its counters.
+//! The file is written during the run, so that a killed run leaves its history, but no client waits
+//! for the disk. The checkers read the file back, so they judge exactly what is on disk.
 
 use std::io;
 use std::path::Path;
@@ -16,8 +16,8 @@ use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome};
 use crate::results::write_behind::WriteBehind;
 use crate::testbed::clock::Clock;
 
-/// Records operations.
-pub struct Recorder {
+/// The writer of a history, with counters for the progress display and the conditions of faults.
+pub(super) struct Recorder {
     clock: Clock,
     order: Mutex<Order>,
     /// Acknowledged writes by node, `n1` first.
@@ -32,29 +32,32 @@ struct Order {
 }
 
 impl Recorder {
-    /// Opens a history file for writing.
-    ///
-    /// # Errors
-    ///
-    /// When the file cannot be created or its header cannot be written.
-    pub fn create(path: &Path, header: &Header, clock: Clock) -> io::Result<Recorder> {
+    /// Creates a history file.
+    pub(super) fn create(path: &Path, header: &Header, clock: Clock) -> io::Result<Recorder> {
         let writer = Writer::new(WriteBehind::create(path)?, header.clone())?;
         let acknowledged = (0..header.nodes).map(|_| AtomicU64::new(0)).collect();
         let order = Mutex::new(Order { next: 0, writer: Some(writer) });
         Ok(Recorder { clock, order, acknowledged, succeeded: AtomicU64::new(0) })
     }
 
-    /// Records that a client is about to send the first byte of an operation, for which somebody has
-    /// `waited`.
-    pub fn invoke(&self, client: ClientId, node: NodeId, is_final: bool, waited: Micros, op: &Op) {
+    /// Records that a client is about to send the first byte of an operation. `waited` is the time
+    /// for which its arrival was queued.
+    pub(super) fn invoke(
+        &self,
+        client: ClientId,
+        node: NodeId,
+        is_final: bool,
+        waited: Micros,
+        op: &Op,
+    ) {
         self.write(None, |writer, stamp| {
             writer.invoke(stamp, client, Some(node), is_final, waited, op)
         });
     }
 
-    /// Records that a client has read the last byte of the answer, or has given up.
-    pub fn complete(&self, client: ClientId, node: NodeId, op: &Op, outcome: &Outcome) {
-        // The answer is there, however long others keep the lock.
+    /// Records that a client has read the last byte of the response, or has given up.
+    pub(super) fn complete(&self, client: ClientId, node: NodeId, op: &Op, outcome: &Outcome) {
+        // Take the time before waiting for the lock.
         let answered = self.clock.now();
         self.write(Some(answered), |writer, stamp| writer.complete(stamp, client, outcome));
         let wrote =
@@ -67,10 +70,10 @@ impl Recorder {
         }
     }
 
-    /// How many writes have been acknowledged through one node, or through all.
-    pub fn acknowledged(&self, node: Option<NodeId>) -> u64 {
+    /// Returns the number of writes that one node, or any node, has acknowledged.
+    pub(super) fn acknowledged(&self, node: Option<NodeId>) -> u64 {
         match node {
-            // What runs beside the nodes serves no client.
+            // A sidecar has no counter, because it serves no client.
             Some(node) => self
                 .acknowledged
                 .get(usize::from(node.0 - 1))
@@ -79,23 +82,19 @@ impl Recorder {
         }
     }
 
-    /// How many operations have ended ok.
-    pub fn succeeded(&self) -> u64 {
+    /// Returns the number of successful operations.
+    pub(super) fn succeeded(&self) -> u64 {
         self.succeeded.load(Ordering::Relaxed)
     }
 
-    /// Writes the trailer and waits for the disk. Whatever is recorded afterwards is not part of the
-    /// history.
-    ///
-    /// # Errors
-    ///
-    /// The first error of any write of this history; a full disk, most likely.
-    pub fn finish(&self) -> io::Result<()> {
+    /// Writes the trailer, waits for the disk, and returns the first error of any write. Operations
+    /// that are recorded afterwards are dropped.
+    pub(super) fn finish(&self) -> io::Result<()> {
         let writer = self.order.lock().expect("no holder of this lock panics").writer.take();
         writer.map_or(Ok(()), |writer| writer.finish().map(drop))
     }
 
-    /// Gives an event its place. Its time is that of its place where it has none of its own.
+    /// Writes a line with the next sequence number. Its time is `at`, or else the current time.
     fn write(
         &self,
         at: Option<Micros>,
@@ -105,7 +104,7 @@ impl Recorder {
         let stamp = Stamp { seq: order.next, at: at.unwrap_or_else(|| self.clock.now()) };
         order.next += 1;
         if let Some(writer) = &mut order.writer {
-            // `finish` tells the first error of the file.
+            // `finish` reports the first error.
             line(writer, stamp).ok();
         }
     }
@@ -139,10 +138,10 @@ mod tests {
     }
 
     #[test]
-    fn nobody_who_records_waits_for_the_disk_and_nothing_is_lost() {
-        let folder = tempfile::tempdir().unwrap();
-        // A pipe that nobody reads is a disk that stalls: it takes 64 KiB.
-        let path = folder.path().join("history.jsonl");
+    fn recording_does_not_wait_for_a_stalled_disk_and_loses_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        // An unread pipe acts as a stalled disk once it holds 64 KiB.
+        let path = directory.path().join("history.jsonl");
         mkfifo(&path, Mode::S_IRWXU).unwrap();
         let held = OpenOptions::new().read(true).write(true).open(&path).unwrap();
         let recorder = Recorder::create(&path, &header(), Clock::start()).unwrap();
@@ -153,7 +152,7 @@ mod tests {
             record(&stalled, 10_000);
             done.send(()).unwrap();
         });
-        recorded.recv_timeout(Duration::from_secs(60)).expect("nobody waits for the disk");
+        recorded.recv_timeout(Duration::from_secs(60)).expect("recording does not block");
 
         let reader = File::open(&path).unwrap();
         drop(held);
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_an_error_of_the_history() {
+    fn finish_reports_a_full_disk() {
         let recorder = Recorder::create(Path::new("/dev/full"), &header(), Clock::start()).unwrap();
         record(&recorder, 10);
         let error = recorder.finish().unwrap_err();

@@ -1,4 +1,4 @@
-//! The two files that a run writes while it goes on, and the subscriber that feeds the progress display.
+//! The two files that a run writes, and the subscriber that feeds the progress display.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,13 +59,12 @@ impl Recording {
     }
 
     /// Emits the last event, and waits until the listener has seen it and both files are written.
-    pub(super) async fn finish(self) -> anyhow::Result<Vec<EventRecord>> {
+    pub(super) async fn finish(self) -> anyhow::Result<()> {
         let Recording { recorder, events, progress } = self;
         events.emit(Event::Phase(Phase::Stopped));
         let written = tokio::task::spawn_blocking(move || {
-            let records = events.flush().context("cannot write the events")?;
-            recorder.finish().context("cannot write the history")?;
-            Ok(records)
+            events.flush().context("cannot write the events")?;
+            recorder.finish().context("cannot write the history")
         });
         progress.await.context("the progress display crashed")?;
         written.await.context("writing the files of the run crashed")?

@@ -1,4 +1,5 @@
-//! Waits until the healed cluster is quiet: all nodes are ready and have applied what is committed.
+//! Waits until the healed cluster has settled: all nodes are ready and have applied all committed
+//! entries.
 
 use std::time::Instant;
 
@@ -10,8 +11,9 @@ use super::{Run, SETTLE_BOUND};
 use crate::testbed::status::ClusterStatus;
 
 impl Run<'_> {
-    /// Waits until the nodes agree on a leader and have applied what is committed at that time, for
-    /// [`SETTLE_BOUND`] at most. The goal is fixed, because stores also commit entries of their own.
+    /// Waits at most [`SETTLE_BOUND`] until the nodes agree on a leader and have applied everything
+    /// that is committed at that time. The goal is fixed, because stores keep committing entries of
+    /// their own.
     pub(super) async fn settle(&self) -> Settling {
         let ended = NodeId::first(self.target.nodes()).filter(|node| self.cluster.has_ended(*node));
         let ended: Vec<(NodeId, String)> = ended.map(|node| (node, "is down".into())).collect();
@@ -22,7 +24,7 @@ impl Run<'_> {
         let after = |at: Micros| Settling::After(Micros(at.0.saturating_sub(began.0)));
         let is_ready = |status: &ClusterStatus| status.since(now).is_ready();
         let mut status = self.cluster.status();
-        let ready = self.hold(SETTLE_BOUND, is_ready).await;
+        let ready = self.await_stable(SETTLE_BOUND, is_ready).await;
         let first = status.borrow().clone();
         let goals = first.commit_indices();
         match ready {

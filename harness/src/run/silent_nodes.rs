@@ -3,28 +3,23 @@
 //! The final reads and the final write need only one node. These reads go to every node. They are not
 //! part of the history, because the data of a replaced primary must not count as the final state.
 
-use std::collections::BTreeMap;
-
 use futures_util::future::join_all;
 use splitbrain_workloads::operation::{NodeId, Outcome, Reason};
 use tokio::time::Instant;
 
-use super::final_write::{PAUSE, TIMEOUT_MIN};
+use super::final_write::PAUSE;
 use super::{Run, SETTLE_BOUND};
 
 impl Run<'_> {
-    /// The running nodes that neither serve nor refuse a read within [`SETTLE_BOUND`], each with its
+    /// Returns the running nodes that neither serve nor refuse a read within [`SETTLE_BOUND`], each with its
     /// last error. A refusal is enough, because in some stores only the leader serves.
     pub(super) async fn silent_nodes(&self) -> Vec<(NodeId, Reason)> {
         let reads = self.plan.workload.final_operations();
         let read = reads.first().expect("every workload has final reads");
-        let topology = &self.cluster.topology();
-        let timeout = self.plan.timeout.duration().max(TIMEOUT_MIN);
         let deadline = Instant::now() + SETTLE_BOUND;
         let ask = |node: NodeId| async move {
             loop {
-                let address = topology.nodes[&node].client;
-                let mut client = self.target.client(topology, address, &BTreeMap::new(), timeout);
+                let mut client = self.clients.direct(node);
                 match client.call(read).await {
                     Outcome::Ok(_) => return None,
                     outcome if outcome.is_refusal() => return None,

@@ -77,7 +77,7 @@ impl Regions {
     pub fn record(&self, delay: &dyn Fn(&[Link]) -> Option<Micros>) -> RegionsRecord {
         let distance = |((one, other), asked): ((&String, &String), Time)| DistanceRecord {
             between: (one.clone(), other.clone()),
-            asked: micros(asked.duration()),
+            planned: micros(asked.duration()),
             measured: delay(&self.links(one, other))
                 .zip(delay(&self.links(other, one)))
                 .map(|(out, back)| Micros(out.0 + back.0)),

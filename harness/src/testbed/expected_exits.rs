@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use nix::sys::signal::Signal;
+use splitbrain_reports::record::ExitCause;
 use splitbrain_workloads::operation::NodeId;
 
 use crate::testbed::host::local::ExitStatus;
-use crate::testbed::host::local::process::{Cause, Exit};
+use crate::testbed::host::local::process::Exit;
 use crate::testbed::host::local::stopping::PANIC;
 
 /// What the C library says of the errors that a failing disk has (strerror(3)).
@@ -64,8 +65,8 @@ impl Tolerance {
             ExitStatus::Code(code) => code != 0 && code != PANIC,
             ExitStatus::Signal(signal) => signal == Signal::SIGXFSZ as i32,
         };
-        match exit.cause == Cause::Crash && loud && self.tolerated().pids.contains(&exit.pid) {
-            true => Exit { cause: Cause::Fault, ..exit },
+        match exit.cause == ExitCause::Crash && loud && self.tolerated().pids.contains(&exit.pid) {
+            true => Exit { cause: ExitCause::Fault, ..exit },
             false => exit,
         }
     }
@@ -80,8 +81,8 @@ mod tests {
     use super::*;
     use crate::testbed::host::local::process::Owner;
 
-    fn judged(tolerance: &Tolerance, pid: u32, status: ExitStatus) -> Cause {
-        let exit = Exit { owner: Owner::Node(NodeId(1)), pid, status, cause: Cause::Crash };
+    fn judged(tolerance: &Tolerance, pid: u32, status: ExitStatus) -> ExitCause {
+        let exit = Exit { owner: Owner::Node(NodeId(1)), pid, status, cause: ExitCause::Crash };
         tolerance.judge(exit).cause
     }
 
@@ -93,11 +94,11 @@ mod tests {
         tolerance.begin(NodeId(1), Some(7));
         tolerance.started(NodeId(1), 8);
         tolerance.started(NodeId(2), 9);
-        assert_eq!(judged(&tolerance, 6, refused), Cause::Crash, "it ended before");
-        assert_eq!(judged(&tolerance, 9, refused), Cause::Crash, "another node");
+        assert_eq!(judged(&tolerance, 6, refused), ExitCause::Crash, "it ended before");
+        assert_eq!(judged(&tolerance, 9, refused), ExitCause::Crash, "another node");
         tolerance.end(NodeId(1), 8);
-        assert_eq!(judged(&tolerance, 7, refused), Cause::Fault, "reported late");
-        assert_eq!(judged(&tolerance, 8, refused), Cause::Crash, "it had borne the fault");
+        assert_eq!(judged(&tolerance, 7, refused), ExitCause::Fault, "reported late");
+        assert_eq!(judged(&tolerance, 8, refused), ExitCause::Crash, "it had borne the fault");
     }
 
     #[test]
@@ -117,9 +118,9 @@ mod tests {
         tolerance.begin(NodeId(1), Some(7));
         let abort = ExitStatus::Signal(Signal::SIGABRT as i32);
         for status in [ExitStatus::Code(0), ExitStatus::Code(PANIC), abort] {
-            assert_eq!(judged(&tolerance, 7, status), Cause::Crash);
+            assert_eq!(judged(&tolerance, 7, status), ExitCause::Crash);
         }
         let too_large = ExitStatus::Signal(Signal::SIGXFSZ as i32);
-        assert_eq!(judged(&tolerance, 7, too_large), Cause::Fault);
+        assert_eq!(judged(&tolerance, 7, too_large), ExitCause::Fault);
     }
 }

@@ -10,9 +10,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use splitbrain_reports::record::Link;
+use splitbrain_reports::record::{Link, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
-use thiserror::Error;
 
 use crate::store::MemberChange;
 use crate::store::clock::ClockReading;
@@ -23,12 +22,6 @@ use crate::testbed::host::local::process_table::Entry;
 use crate::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile};
 use crate::testbed::status::ClusterStatus;
 
-/// What the target failed to do, such as to answer after a restart, in words. It is a finding about
-/// the target; every other error of [`Testbed`] is trouble of the machine or of a user's command.
-#[derive(Debug, Error)]
-#[error("{0}")]
-pub struct TargetFailed(pub String);
-
 /// Does the same to several nodes at once, and waits until it is done to all of them, whatever one
 /// of them fails to do.
 pub(crate) async fn at_all<'n, F: Future<Output = anyhow::Result<()>>>(
@@ -38,12 +31,14 @@ pub(crate) async fn at_all<'n, F: Future<Output = anyhow::Result<()>>>(
     let done = join_all(nodes.into_iter().map(|node| act(*node))).await;
     let mut failed = Vec::new();
     for error in done.into_iter().filter_map(Result::err) {
-        failed.push(error.downcast::<TargetFailed>()?.0);
+        failed.push(error.downcast::<TargetFailure>()?);
     }
-    match failed.is_empty() {
-        true => Ok(()),
-        false => Err(TargetFailed(failed.join("; ")).into()),
-    }
+    let merged = failed.into_iter().reduce(|first, next| TargetFailure {
+        summary: format!("{}; {}", first.summary, next.summary),
+        log_line: first.log_line.or(next.log_line),
+        details: first.details + &next.details,
+    });
+    merged.map_or(Ok(()), |failure| Err(failure.into()))
 }
 
 /// Instrumentation that a node must be started with, so that a fault can reach it.
@@ -58,7 +53,7 @@ pub enum Instrument {
 /// What is to be done to a data directory.
 pub type DataChange = Box<dyn FnOnce(&Path) -> anyhow::Result<()> + Send>;
 
-/// A cluster, as actions see it. What the target itself fails to do is a [`TargetFailed`].
+/// A cluster, as actions see it. What the target itself fails to do is a [`TargetFailure`].
 #[async_trait]
 pub trait Testbed: Send + Sync {
     /// Kills all processes of a node; returns when the kernel has reported their end.

@@ -4,6 +4,8 @@
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
+use splitbrain_reports::record::TargetFailure;
+
 use crate::results::nofollow::{self, Access};
 
 /// Lines that are shown. Most programs say what is wrong in one, and a panic in three.
@@ -29,7 +31,7 @@ const COMPLAINTS: [&str; 11] = [
 ];
 
 /// Whether a line says what is wrong.
-pub fn complains(line: &str) -> bool {
+fn complains(line: &str) -> bool {
     let line = line.to_lowercase();
     COMPLAINTS.iter().any(|complaint| line.contains(complaint))
 }
@@ -37,6 +39,17 @@ pub fn complains(line: &str) -> bool {
 /// The last lines of a file, each indented as those of an error's help are, with the last line before them
 /// that complains if none of them does; says so when there are no lines.
 pub fn log_tail(log: &Path) -> String {
+    quote(&last_lines(log))
+}
+
+fn quote(lines: &[String]) -> String {
+    match lines {
+        [] => "\n  it printed nothing".to_string(),
+        _ => lines.iter().map(|line| format!("\n  | {line}")).collect(),
+    }
+}
+
+fn last_lines(log: &Path) -> Vec<String> {
     let said = crate::results::secret::masked(&tail(log).unwrap_or_default());
     let is_shown = |line: &&str| {
         let line = line.trim_start();
@@ -50,10 +63,7 @@ pub fn log_tail(log: &Path) -> String {
         false => before.iter().rfind(|line| complains(line)),
     };
     let shown = complaint.into_iter().flat_map(|line| [*line, "..."]).chain(last.iter().copied());
-    match last {
-        [] => "\n  it printed nothing".to_string(),
-        _ => shown.map(|line| format!("\n  | {line}")).collect(),
-    }
+    shown.map(str::to_string).collect()
 }
 
 /// The last lines of a node's standard output and standard error, and a help line that names the files.
@@ -71,6 +81,13 @@ pub fn tail_of_node(folder: &Path) -> String {
         ),
     };
     format!("{lines}\n  = help: see {help}")
+}
+
+/// Describes a failure of a node with the tails of its logs. `note` goes between `summary` and them.
+pub fn node_failure(summary: String, note: &str, directory: &Path) -> TargetFailure {
+    let lines = ["stdout.log", "stderr.log"].map(|log| last_lines(&directory.join(log))).concat();
+    let log_line = lines.iter().rfind(|line| complains(line)).or(lines.last()).cloned();
+    TargetFailure { summary, log_line, details: format!("{note}{}", tail_of_node(directory)) }
 }
 
 fn tail(log: &Path) -> std::io::Result<String> {

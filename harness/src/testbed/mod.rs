@@ -11,6 +11,4 @@ pub mod log_tail;
 pub mod network;
 pub mod status;
 
-pub use interface::{
-    DataChange, DataDirectory, Instrument, Program, Replacement, TargetFailed, Testbed,
-};
+pub use interface::{DataChange, DataDirectory, Instrument, Program, Replacement, Testbed};

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use splitbrain::faults::Injector;
-use splitbrain::run::recorder::Recorder;
 use splitbrain::store::clock::ClockReading;
 use splitbrain::store::description::{Description, Setting};
 use splitbrain::store::disk::{DiskOrders, DiskReport};
@@ -27,7 +26,6 @@ use splitbrain::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfi
 use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
 use splitbrain_reports::record::{Effect, FaultRecord, Link, Role};
-use splitbrain_workloads::history::Header;
 use splitbrain_workloads::operation::{Capability, NodeId};
 use splitbrain_workloads::seed::Seed;
 use tokio::io::AsyncWriteExt;
@@ -414,16 +412,13 @@ pub(crate) async fn injected<F: Future<Output = ()> + Send + 'static>(
 ) -> (Vec<FaultRecord>, String) {
     let clock = Clock::start();
     let folder = sleepers.folder.path();
-    let header = Header::new("set", 3);
-    let recorder = Recorder::create(&folder.join("history.jsonl"), &header, clock).unwrap();
-    let recorder = Arc::new(recorder);
 
     let path = folder.join("events.jsonl");
     let events = EventLog::create(&path, clock).unwrap();
     let events = Arc::new(events);
     let text = || std::fs::read_to_string(&path).unwrap();
     let (roles, status) = watch::channel(status_led_by(NodeId(1), 1));
-    let acknowledged = Box::new(move |node| recorder.acknowledged(node));
+    let acknowledged = Box::new(|_| 0);
     let injector =
         Injector { testbed: sleepers.clone(), status, acknowledged, events: events.clone(), clock };
     let last = plan.faults.iter().map(|fault| fault.start.earliest().duration()).max().unwrap();

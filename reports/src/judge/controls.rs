@@ -1,65 +1,54 @@
 //! Compares each canary with its control and its fault-free run.
+//!
+//! The anomaly of a canary is attributed to its faults and its disabled protection only if both of
+//! these runs pass.
 
+use super::result::Decision;
 use crate::record::{Purpose, RunRecord, RunResult};
 
-/// Returns the runs with the result of each canary corrected by its control and fault-free run.
-pub fn with_controls(runs: Vec<RunRecord>) -> Vec<RunRecord> {
-    let decide = |run: &RunRecord| {
-        if run.purpose != Purpose::Canary {
-            return (run.result, run.why.clone());
+/// Returns the runs of a suite, with each passing canary made undecided if a control did not pass.
+pub fn with_controls(mut runs: Vec<RunRecord>) -> Vec<RunRecord> {
+    for index in 0..runs.len() {
+        if runs[index].purpose == Purpose::Canary && runs[index].result == RunResult::Pass {
+            (runs[index].result, runs[index].why) = decide(&runs[index], &runs);
         }
-        let twins: Vec<&RunRecord> = runs
-            .iter()
-            .filter(|twin| match &twin.purpose {
-                Purpose::Control { of } => *of == run.name,
-                // Canaries of one weakened target share a fault-free run.
-                Purpose::FaultFree { of } => {
-                    let same = |canary: &&RunRecord| canary.name == *of;
-                    runs.iter().find(same).is_some_and(|canary| {
-                        canary.target == run.target && canary.workload == run.workload
-                    })
-                }
-                Purpose::Test | Purpose::Canary => false,
-            })
-            .collect();
-        with_twins(run, &twins)
-    };
-    let decisions: Vec<_> = runs.iter().map(decide).collect();
-    let held = runs.into_iter().zip(decisions);
-    held.map(|(run, (result, why))| RunRecord { result, why, ..run }).collect()
+    }
+    runs
 }
 
-/// Holds a canary against its control and its fault-free run: what it found is the work of the faults
-/// and of the switch that was off only if neither twin shows it.
-fn with_twins(canary: &RunRecord, twins: &[&RunRecord]) -> (RunResult, String) {
-    let own = (canary.result, canary.why.clone());
-    if canary.result != RunResult::Pass {
-        return own;
-    }
-    if let Some(twin) = twins.iter().find(|twin| twin.result != RunResult::Pass) {
-        let part = match twin.purpose {
-            Purpose::Control { .. } => "control",
-            _ => "fault-free run",
-        };
-        let why = format!("{}, but its {part} {} did not pass", own.1, twin.name);
-        return (RunResult::Undecided, why);
-    }
-    // Of a canary that is repeated only the first has a fault-free run, which speaks for all.
-    let fault_free = twins.iter().find_map(|twin| match &twin.purpose {
-        Purpose::FaultFree { of } => Some((*of == canary.name, &twin.name)),
-        _ => None,
-    });
-    let control = twins.iter().any(|twin| matches!(twin.purpose, Purpose::Control { .. }));
-    let passed = match (control, fault_free) {
-        (true, Some((true, _))) => "control and fault-free run passed".to_string(),
-        (true, Some((false, fault_free))) => {
-            format!("control passed, and so did the fault-free run {fault_free}")
-        }
-        (false, Some((_, fault_free))) => format!("fault-free run {fault_free} passed"),
-        (_, None) => "control passed".to_string(),
+fn decide(canary: &RunRecord, runs: &[RunRecord]) -> Decision {
+    // Canaries with the same target and workload share one fault-free run.
+    let is_alike = |name: &String| {
+        let other = runs.iter().find(|run| run.name == *name);
+        other
+            .is_some_and(|other| other.target == canary.target && other.workload == canary.workload)
     };
-    match twins {
-        [] => own,
-        _ => (RunResult::Pass, format!("{}; {passed}", own.1)),
+    let (mut has_control, mut fault_free) = (false, None);
+    for run in runs {
+        let kind = match &run.purpose {
+            Purpose::Control { of } if *of == canary.name => {
+                has_control = true;
+                "control"
+            }
+            Purpose::FaultFree { of } if is_alike(of) => {
+                fault_free.get_or_insert((*of == canary.name, &run.name));
+                "fault-free run"
+            }
+            _ => continue,
+        };
+        if run.result != RunResult::Pass {
+            let why = format!("{}, but its {kind} {} did not pass", canary.why, run.name);
+            return (RunResult::Undecided, why);
+        }
     }
+    let passed = match (has_control, fault_free) {
+        (true, Some((true, _))) => "; control and fault-free run passed".to_string(),
+        (true, Some((false, name))) => {
+            format!("; control passed, and so did the fault-free run {name}")
+        }
+        (true, None) => "; control passed".to_string(),
+        (false, Some((_, name))) => format!("; fault-free run {name} passed"),
+        (false, None) => String::new(),
+    };
+    (RunResult::Pass, format!("{}{passed}", canary.why))
 }

@@ -5,26 +5,26 @@ use splitbrain_workloads::verdict::Verdict;
 use crate::record::{RunRecord, RunResult};
 use crate::units;
 
-/// Why the command ended as it did. The numbers are an interface; scripts and CI read them.
+/// The exit code of a command. Scripts and CI depend on the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ExitCode {
     /// Every run met its expectation and every gate.
     Pass = 0,
-    /// A violation was proven, a gate was broken, or a canary stayed green with its faults
-    /// proven.
+    /// A violation was proven, a gate was broken, or a canary passed although its faults took
+    /// effect.
     Fail = 1,
-    /// Usage or suite error; nothing was run.
+    /// An error in the arguments or the suite; nothing was run.
     Usage = 2,
-    /// Nothing proven wrong, not enough evidence.
+    /// No failure is proven, but there is not enough evidence.
     Undecided = 3,
-    /// A port, a binary, a privilege, a full disk, a node killed by somebody else.
+    /// A problem of the machine: a port, a program, a privilege, a full disk, or an external kill.
     Environment = 4,
     /// A bug in the harness.
     HarnessBug = 70,
-    /// Interrupted by SIGINT, after cleaning up, nothing proven.
+    /// SIGINT ended the command before any failure was proven.
     Interrupted = 130,
-    /// Ended by SIGTERM, after cleaning up, nothing proven.
+    /// SIGTERM ended the command before any failure was proven.
     Terminated = 143,
 }
 
@@ -41,7 +41,7 @@ impl ExitCode {
         ExitCode::Terminated,
     ];
 
-    /// The code of a suite's result.
+    /// Returns the exit code for the result of a suite.
     pub fn of(result: RunResult) -> ExitCode {
         match result {
             RunResult::Pass => ExitCode::Pass,
@@ -52,7 +52,7 @@ impl ExitCode {
         }
     }
 
-    /// The sentence behind the number.
+    /// Returns a one-line explanation.
     pub fn meaning(self) -> &'static str {
         match self {
             ExitCode::Pass => "every run ended as expected and every gate held",
@@ -71,8 +71,8 @@ impl ExitCode {
     }
 }
 
-/// The reason of a suite's exit code: of the three things that code 1 may mean those that happened,
-/// and of runs that were not carried out how many. `planned` is how many runs the suite has.
+/// Explains the exit code of a suite: which kinds of failure occurred, and how many of the
+/// `planned` runs did not take place.
 pub fn exit_reason(code: ExitCode, runs: &[RunRecord], planned: usize) -> String {
     let mut reasons = Vec::new();
     if code == ExitCode::Fail {
@@ -99,7 +99,7 @@ pub fn exit_reason(code: ExitCode, runs: &[RunRecord], planned: usize) -> String
     reasons.join("; ")
 }
 
-/// The result over several runs: nothing masks a proven violation, and no runs prove nothing.
+/// Returns the most severe result. Without any run the result is undecided.
 pub fn worst(results: impl Iterator<Item = RunResult>) -> RunResult {
     results.max().unwrap_or(RunResult::Undecided)
 }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn over_a_suite_the_worst_wins_and_nothing_proves_nothing() {
+    fn the_most_severe_result_wins_and_no_runs_are_undecided() {
         use RunResult::{Environment, Fail, HarnessBug, Pass, Undecided};
         let order = [Pass, Undecided, Environment, HarnessBug, Fail];
         for (index, worse) in order.iter().enumerate() {
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn exit_codes_are_an_interface() {
+    fn the_numbers_of_exit_codes_do_not_change() {
         let codes = ExitCode::ALL.map(|code| code as u8);
         assert_eq!(codes, [0, 1, 2, 3, 4, 70, 130, 143]);
     }

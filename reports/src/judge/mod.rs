@@ -1,9 +1,121 @@
-//! Decides the result of a run from its records.
+//! The judge: turns the events and the history of a run into its result.
+//!
+//! ```text
+//! history.jsonl --> checkers --> verdict --+
+//!       |                                  +--> result --> exit code
+//! events.jsonl ---> gates and evidence ----+
+//! ```
+//!
+//! It does no I/O and reads no clock, so `splitbrain check` gets the same result from the files of a
+//! run, on any machine and any day. [`evaluate`] judges one run; [`with_controls`] and [`worst`]
+//! combine the runs of a suite.
 
+mod bypass;
 mod controls;
+mod evidence;
 mod exit_code;
+mod facts;
+mod gates;
+mod liveness;
+mod recheck;
+mod result;
+#[cfg(test)]
+mod tests;
 pub mod violation;
 pub mod wording;
 
+use splitbrain_workloads::checker::consistency;
+use splitbrain_workloads::history::History;
+use splitbrain_workloads::judge::{Assessment, Options, judge};
+use splitbrain_workloads::verdict::Verdict;
+use thiserror::Error;
+
+use crate::measure::shown::shown;
+use crate::measure::{Measured, RunMeasures, fault_coverage};
+use crate::record::{EventRecord, Opinion, Recheck, RunRecord, RunResult, Settling};
 pub use controls::with_controls;
 pub use exit_code::{ExitCode, exit_reason, worst};
+use facts::Facts;
+pub use recheck::recheck;
+use result::Findings;
+
+/// The output of the judge for one run.
+#[derive(Debug)]
+pub struct Evaluation {
+    /// The run's entry in `summary.json`. A canary is not yet compared with its controls.
+    pub record: RunRecord,
+    /// After a violation, the content of `minimal.jsonl`: only the operations that prove it.
+    pub minimal: Option<String>,
+}
+
+/// The events have no [`Event::Setup`](crate::record::Event::Setup), so the criteria are unknown.
+#[derive(Debug, Error)]
+#[error("the events do not begin with the setup of a run")]
+pub struct MissingSetup;
+
+/// Judges a run.
+pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
+    let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
+    let setup = run.setup;
+    let Assessment { verdict, judgements, .. } = judge(history, Options::default());
+    let measures = RunMeasures::of(Measured {
+        history,
+        load: run.load(),
+        shed: run.shed,
+        events,
+        faults: &run.faults,
+        judgements: &judgements,
+    });
+    measures.fill(&mut run.faults);
+    let hits = fault_coverage::hits(setup.target.nodes, events, &run.faults);
+
+    let suite_gates = gates::of_suite(&run, &judgements, &measures);
+    let gates = [gates::built_in(&run), suite_gates.clone(), liveness::gates(&run)].concat();
+    let evidence = evidence::check(&run, &hits);
+    let (mut result, mut why) = result::decide(&Findings {
+        run: &run,
+        verdict,
+        judgements: &judgements,
+        gates: &gates,
+        suite_gates: &suite_gates,
+        evidence: &evidence,
+    });
+    let shown = shown(&judgements, setup.expectation.anomaly());
+    let (recheck, minimal) = shown.map(|shown| recheck(history, shown)).unzip();
+    if let Some(Recheck { opinion: Opinion::Contradicted, how, .. }) = &recheck {
+        why = format!("the brute force disagrees with the checker: {how}; before: {why}");
+        result = RunResult::HarnessBug;
+    }
+
+    // The levels are decided without the invalid answers, and would be reported as kept.
+    let is_valid = history.operations.iter().all(|op| op.outcome.as_invalid().is_none());
+    let levels = (result == RunResult::Fail && verdict == Verdict::Fail && is_valid)
+        .then(|| consistency::summarize_levels(history, &judgements))
+        .flatten();
+    let record = RunRecord {
+        load: run.load().length(),
+        load_began: run.load().from,
+        verdict,
+        judgements,
+        levels: levels.map(|levels| levels.to_string()),
+        gates,
+        evidence: evidence.into_iter().map(|check| check.record).collect(),
+        recovery: measures.recovery().exact(),
+        unavailability: measures.unavailability().exact(),
+        operations: measures.operations,
+        latency: measures.latency,
+        shed: run.shed,
+        background_cpu: run.background_cpu,
+        coverage: fault_coverage::matrix(&run.faults, &hits),
+        faults: run.faults,
+        settled_after: match run.settling {
+            Some(Settling::After(time)) => Some(*time),
+            _ => None,
+        },
+        recheck,
+        regions: run.regions.cloned(),
+        live_check: run.live_check,
+        ..RunRecord::new(setup, result, why)
+    };
+    Ok(Evaluation { record, minimal: minimal.flatten() })
+}

@@ -1,6 +1,5 @@
-//! A violation in few words: how much is wrong, when that was sent, under which fault, and who led then.
-//! [`violated`] is the reason of a result, so it stands in `summary.json` and in JUnit; [`answers`] is the
-//! same in lines, for the head of a report. The proof is drawn by `lanes`.
+//! Summarizes a violation: how many anomalies there are, when their operations were sent, during
+//! which fault, and which node was the leader.
 
 use splitbrain_workloads::history::{History, Micros, OperationId};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
@@ -12,15 +11,13 @@ use crate::measure::shown::shown;
 use crate::record::{EventRecord, FaultRecord, RunRecord};
 use crate::units;
 
-/// So many faults are named one by one.
+/// The number of faults that a summary lists.
 const FAULTS_MAX: usize = 2;
 
-/// Says what checkers found wrong, such as "255 of 1 930 acknowledged writes lost and 1 stale read, sent at
-/// 2.786 – 4.102 s, during fault 2 (partition of the leader n3)". When and under which fault is said of the
-/// kind that the counterexample has.
-///
-/// Empty when nothing was found.
-pub fn violated(
+/// Describes the anomalies in one sentence, such as "255 of 1 930 acknowledged writes lost and 1
+/// stale read, sent at 2.786 – 4.102 s, during fault 2 (partition of the leader n3)". Empty if
+/// there are none.
+pub fn describe(
     history: &History,
     judgements: &[Judgement],
     expected: Option<AnomalyKind>,
@@ -28,34 +25,35 @@ pub fn violated(
     faults: &[FaultRecord],
 ) -> String {
     let text = found(judgements);
-    let Some(moments) = Moments::of(history, judgements, expected) else { return text };
+    let Some(times) = AnomalyTimes::of(history, judgements, expected) else { return text };
     let cluster = Cluster::of(history.header.nodes, events, faults);
-    let lost = judgements.iter().filter_map(|it| it.culprits.get(&AnomalyKind::LostWrite));
+    let lost =
+        judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
     let lost: Vec<OperationId> = lost.flatten().copied().collect();
     let held = wording::still_held(&loss::still_held(history, &lost));
-    format!("{text}, sent at {}, {}{held}", moments.when(), moments.under(faults, &cluster))
+    format!("{text}, sent at {}, {}{held}", times.when(), times.attribution(faults, &cluster))
 }
 
-/// The same for somebody who has never seen a report: what, when, under which fault, who led.
+/// Describes the violation in labeled lines for the head of a report: what, when, fault and leader.
 pub(crate) fn answers(
     run: &RunRecord,
     history: &History,
     events: &[EventRecord],
 ) -> Option<Vec<(&'static str, String)>> {
-    let moments = Moments::of(history, &run.judgements, run.expectation.anomaly())?;
+    let times = AnomalyTimes::of(history, &run.judgements, run.expectation.anomaly())?;
     let cluster = Cluster::of(history.header.nodes, events, &run.faults);
-    let others = moments.are_lost.then(|| first_of_others(history, &run.judgements)).flatten();
+    let others = times.are_lost.then(|| first_of_others(history, &run.judgements)).flatten();
     let subject = if others.is_some() { "lost writes: " } else { "" };
-    let mut when = format!("{subject}sent at {} of the run", moments.when());
-    let clock = |at| units::time_of_day(run.began.as_deref()?, at);
-    if let (Some(first), Some(last)) = (clock(moments.first()), clock(moments.last())) {
+    let mut when = format!("{subject}sent at {} of the run", times.when());
+    let clock = |at| units::time_of_day(&run.began, at);
+    if let (Some(first), Some(last)) = (clock(times.first()), clock(times.last())) {
         let span = if first == last { first } else { format!("{first} – {last}") };
         when.push_str(&format!(", which was {span} by the clock"));
     }
     when.extend(others.map(|first| format!("\nother anomalies: from {}", units::moment(first))));
-    let blamed = moments.blamed(&run.faults, &cluster);
+    let blamed = times.blamed(&run.faults, &cluster);
     let only = match &blamed[..] {
-        [blame] if moments.unexplained(&run.faults, &cluster) == 0 => {
+        [blame] if times.unexplained(&run.faults, &cluster) == 0 => {
             run.faults.iter().find(|fault| fault.id == blame.fault).zip(blamed.first())
         }
         _ => None,
@@ -68,52 +66,59 @@ pub(crate) fn answers(
                 (None, _) => String::new(),
             };
             let fault = wording::fault(fault);
-            format!("{}{active}; sent {}", fault.replacen("fault ", "", 1), beside(blame, None))
+            format!(
+                "{}{active}; sent {}",
+                fault.replacen("fault ", "", 1),
+                relative_time(blame, None)
+            )
         }
-        None => moments.under(&run.faults, &cluster),
+        None => times.attribution(&run.faults, &cluster),
     };
     let mut answers = vec![("what", found(&run.judgements)), ("when", when), ("fault", fault)];
     let end = history.operations.iter().map(|operation| operation.invoked.at).max();
-    let leaders = moments.leaders(&run.faults, &cluster, end.unwrap_or_default());
+    let leaders = times.leaders(&run.faults, &cluster, end.unwrap_or_default());
     answers.extend(leaders.map(|leaders| ("leader", leaders)));
     Some(answers)
 }
 
-/// When the first wrong operation was sent that is no lost write.
+/// Returns the time of the first anomalous operation that is not a lost write.
 fn first_of_others(history: &History, judgements: &[Judgement]) -> Option<Micros> {
-    let culprits = judgements.iter().flat_map(|it| &it.culprits);
+    let culprits = judgements.iter().flat_map(|judgement| &judgement.culprits);
     let others = culprits.filter(|(kind, _)| **kind != AnomalyKind::LostWrite);
     let operations = others.flat_map(|(_, ids)| ids);
     operations.filter_map(|id| Some(history.operations.get(id.0 as usize)?.invoked.at)).min()
 }
 
-/// The fault under which most of what stands for all was sent.
+/// Returns the fault to which most of the anomalous operations are attributed.
 pub(crate) fn fault<'r>(
     run: &'r RunRecord,
     history: &History,
     events: &[EventRecord],
 ) -> Option<&'r FaultRecord> {
-    let moments = Moments::of(history, &run.judgements, run.expectation.anomaly())?;
+    let times = AnomalyTimes::of(history, &run.judgements, run.expectation.anomaly())?;
     let cluster = Cluster::of(history.header.nodes, events, &run.faults);
-    let most = moments.blamed(&run.faults, &cluster).into_iter().max_by_key(|blame| blame.count)?;
+    let most = times.blamed(&run.faults, &cluster).into_iter().max_by_key(|blame| blame.count)?;
     run.faults.iter().find(|fault| fault.id == most.fault)
 }
 
-/// All that was found, most of it first: `57 of 1 204 acknowledged writes lost and 3 stale reads`.
+/// Lists the counts, lost writes first and then by size: `57 of 1 204 acknowledged writes lost and
+/// 3 stale reads`.
 fn found(judgements: &[Judgement]) -> String {
     let mut found: Vec<_> = wording::found(judgements).into_iter().collect();
     found.retain(|(_, number)| *number > 0);
     found.sort_by_key(|(kind, number)| {
         (*kind != AnomalyKind::LostWrite, std::cmp::Reverse(*number))
     });
-    // This checker counts the acknowledged ones. Others also find those that were only read. Where it could not
-    // decide, nobody knows which they are.
-    let own = judgements
-        .iter()
-        .find(|it| it.checker == AnomalyKind::LostWrite.name() && it.verdict != Verdict::Unknown);
-    let acknowledged = own.and_then(|it| it.counts.get("acknowledged")).copied();
-    let told = found.into_iter().map(|(kind, number)| match (kind, acknowledged) {
-        (AnomalyKind::LostWrite, Some(_)) if own.is_some_and(|it| it.found.is_empty()) => {
+    // Only the checker `lost-write` knows which lost writes were acknowledged, and only if it could
+    // decide. Other checkers also find lost writes that were merely read.
+    let counter = judgements.iter().find(|judgement| {
+        judgement.checker == AnomalyKind::LostWrite.name() && judgement.verdict != Verdict::Unknown
+    });
+    let acknowledged = counter.and_then(|judgement| judgement.counts.get("acknowledged")).copied();
+    let counts = found.into_iter().map(|(kind, number)| match (kind, acknowledged) {
+        (AnomalyKind::LostWrite, Some(_))
+            if counter.is_some_and(|judgement| judgement.found.is_empty()) =>
+        {
             let writes = units::counted(number, "unacknowledged write");
             format!("{writes} read and then lost")
         }
@@ -123,33 +128,37 @@ fn found(judgements: &[Judgement]) -> String {
         }
         _ => wording::anomalies(number, kind),
     });
-    wording::row(&told.collect::<Vec<_>>())
+    wording::row(&counts.collect::<Vec<_>>())
 }
 
-/// When the operations began that a checker found wrong: the lost writes, if they stand for all.
-struct Moments {
+/// The invocation times of the anomalous operations; only of the lost writes, if the counterexample
+/// is a lost write.
+struct AnomalyTimes {
     are_lost: bool,
-    /// In order, and at least one.
+    /// Ascending, and never empty.
     sorted: Vec<Micros>,
 }
 
-impl Moments {
+impl AnomalyTimes {
     fn of(
         history: &History,
         judgements: &[Judgement],
         expected: Option<AnomalyKind>,
-    ) -> Option<Moments> {
+    ) -> Option<AnomalyTimes> {
         let are_lost = shown(judgements, expected)?.anomaly.kind == AnomalyKind::LostWrite;
         // Only this checker knows which lost writes were acknowledged.
-        let own = |it: &&Judgement| it.checker == AnomalyKind::LostWrite.name();
-        let own = judgements.iter().filter(own).find(|it| are_lost && !it.culprits.is_empty());
-        let of = own.map_or(judgements, std::slice::from_ref);
-        let culprits = of.iter().flat_map(|it| &it.culprits);
+        let counter = |judgement: &&Judgement| judgement.checker == AnomalyKind::LostWrite.name();
+        let counter = judgements
+            .iter()
+            .filter(counter)
+            .find(|judgement| are_lost && !judgement.culprits.is_empty());
+        let of = counter.map_or(judgements, std::slice::from_ref);
+        let culprits = of.iter().flat_map(|judgement| &judgement.culprits);
         let culprits = culprits.filter(|(kind, _)| !are_lost || **kind == AnomalyKind::LostWrite);
         let began = |id: &OperationId| Some(history.operations.get(id.0 as usize)?.invoked.at);
         let mut sorted: Vec<Micros> = culprits.flat_map(|(_, ids)| ids).filter_map(began).collect();
         sorted.sort_unstable();
-        (!sorted.is_empty()).then_some(Moments { are_lost, sorted })
+        (!sorted.is_empty()).then_some(AnomalyTimes { are_lost, sorted })
     }
 
     fn first(&self) -> Micros {
@@ -171,18 +180,18 @@ impl Moments {
         loss::blamed(&self.sorted, faults, cluster, self.are_lost)
     }
 
-    /// How many began before any fault that could explain them.
+    /// Counts the operations that began before any fault that could explain them.
     fn unexplained(&self, faults: &[FaultRecord], cluster: &Cluster) -> usize {
         loss::unexplained(&self.sorted, faults, cluster, self.are_lost)
     }
 
-    /// Under which faults, those first under which most was sent.
-    fn under(&self, faults: &[FaultRecord], cluster: &Cluster) -> String {
+    /// Names the faults, ordered by the number of operations that are attributed to each.
+    fn attribution(&self, faults: &[FaultRecord], cluster: &Cluster) -> String {
         let mut blamed = self.blamed(faults, cluster);
         blamed.sort_by_key(|blame| std::cmp::Reverse(blame.count));
         let named = blamed.iter().take(FAULTS_MAX).filter_map(|blame| {
             let fault = faults.iter().find(|fault| fault.id == blame.fault)?;
-            Some(beside(blame, Some(&wording::fault(fault))))
+            Some(relative_time(blame, Some(&wording::fault(fault))))
         });
         let mut named: Vec<String> = named.collect();
         if blamed.len() > FAULTS_MAX {
@@ -199,16 +208,17 @@ impl Moments {
         }
     }
 
-    /// Who led from the first of them until the faults behind them were over. At the end of a run everybody stops
-    /// leading, which is nothing to tell.
+    /// Lists the leaders from the first anomaly until its faults were healed. The end of a term at
+    /// `end`, the end of the run, is omitted.
     fn leaders(&self, faults: &[FaultRecord], cluster: &Cluster, end: Micros) -> Option<String> {
         let blamed = self.blamed(faults, cluster);
-        let healed = faults.iter().filter(|it| blamed.iter().any(|blame| blame.fault == it.id));
+        let healed =
+            faults.iter().filter(|fault| blamed.iter().any(|blame| blame.fault == fault.id));
         let to = healed.filter_map(|fault| fault.healed).max().max(Some(self.last()))?;
         let terms = cluster.terms();
         let terms = terms.into_iter().filter(|(_, led)| led.touches(self.first(), to));
         let terms: Vec<_> = cluster.last_leader(self.first()).into_iter().chain(terms).collect();
-        let told = terms.iter().map(|(node, led)| {
+        let phrases = terms.iter().map(|(node, led)| {
             let mut text = node.to_string();
             if led.from > self.first() || (led.to >= end && terms.len() > 1) {
                 text.push_str(&format!(" from {}", units::moment(led.from)));
@@ -218,16 +228,16 @@ impl Moments {
             }
             text
         });
-        let told: Vec<String> = told.collect();
+        let phrases: Vec<String> = phrases.collect();
         let two = terms.windows(2).any(|pair| pair[1].1.from < pair[0].1.to);
         let two = if two { "; two nodes led at once" } else { "" };
-        (!told.is_empty()).then(|| format!("{}{two}", told.join(", ")))
+        (!phrases.is_empty()).then(|| format!("{}{two}", phrases.join(", ")))
     }
 }
 
-/// Where operations lie from a fault: `during fault 1 (kill of n1) and up to 1.49 s after its heal`. Without
-/// its name the fault is the one that was just named.
-fn beside(blame: &Blame, name: Option<&str>) -> String {
+/// Places operations relative to a fault: `during fault 1 (kill of n1) and up to 1.49 s after its
+/// heal`. Without `name` the fault is called "it".
+fn relative_time(blame: &Blame, name: Option<&str>) -> String {
     let up_to = if blame.count > 1 { "up to " } else { "" };
     let before = blame.before.map(|time| format!("{up_to}{} before", units::duration(time)));
     let after = blame.after.map(|time| format!("{up_to}{} after", units::duration(time)));
@@ -255,40 +265,40 @@ mod tests {
     use crate::samples::{Tape, fault, judgement, lost_write};
     use splitbrain_workloads::verdict::Anomaly;
 
-    fn told(faults: &[FaultRecord], culprits: &[u32]) -> String {
+    fn described(faults: &[FaultRecord], culprits: &[u32]) -> String {
         let mut tape = Tape::new("set", 3);
         tape.write(2, 3, "s/1", 1, 2_786_000, 2_789_000);
         tape.write(2, 3, "s/2", 2, 2_795_000, 2_799_000);
         let lost: Vec<_> = culprits.iter().map(|culprit| lost_write(*culprit, "s/")).collect();
         let judgements = [judgement("lost-write", Verdict::Fail, "", &lost)];
-        violated(&tape.history(), &judgements, None, &[], faults)
+        describe(&tape.history(), &judgements, None, &[], faults)
     }
 
     #[test]
-    fn a_violation_is_told_with_its_moment_and_the_fault_nearest_to_it() {
+    fn a_violation_is_described_with_its_time_and_the_nearest_fault() {
         let before = fault(1, "kill", &[1], 1_000_000, 1_786_000);
         let during = fault(2, "partition", &[3], 2_766_000, 3_000_000);
         let after = fault(3, "pause", &[2], 2_793_800, 4_000_000);
         insta::assert_snapshot!(
-            told(&[before.clone(), during], &[0, 1]),
+            described(&[before.clone(), during], &[0, 1]),
             @"2 lost writes, sent at 2.786 – 2.795 s, during fault 2 (partition of the leader n3)"
         );
         insta::assert_snapshot!(
-            told(&[before.clone(), after], &[0]),
+            described(&[before.clone(), after], &[0]),
             @"1 lost write, sent at 2.786 s, 7.8 ms before fault 3 (pause of the leader n2)"
         );
         insta::assert_snapshot!(
-            told(&[before], &[0]),
+            described(&[before], &[0]),
             @"1 lost write, sent at 2.786 s, 1.00 s after the heal of fault 1 (kill of the leader n1)"
         );
         insta::assert_snapshot!(
-            told(&[], &[0]),
+            described(&[], &[0]),
             @"1 lost write, sent at 2.786 s, without any fault"
         );
     }
 
     #[test]
-    fn what_was_wrong_before_any_fault_is_not_laid_at_its_door() {
+    fn anomalies_before_any_fault_are_not_attributed_to_one() {
         let mut tape = Tape::new("register", 3);
         tape.read(1, 2, "r0", Some(1), 1_000_000, 1_001_000);
         tape.read(1, 2, "r0", Some(1), 1_500_000, 1_501_000);
@@ -298,7 +308,7 @@ mod tests {
         let judgements = [judgement("linearizable", Verdict::Fail, "", &reads)];
         let during = fault(1, "partition", &[3], 2_766_000, 3_000_000);
         insta::assert_snapshot!(
-            violated(&tape.history(), &judgements, None, &[], &[during]),
+            describe(&tape.history(), &judgements, None, &[], &[during]),
             @"3 stale reads, sent at 1.000 – 2.800 s, 2 of 3 before any fault; during fault 1 (partition of the leader n3)"
         );
     }
@@ -318,8 +328,8 @@ mod tests {
     }
 
     #[test]
-    fn where_nothing_is_listed_there_is_no_example() {
-        assert_eq!(told(&[], &[]), "");
-        assert_eq!(told(&[], &[7]), "1 lost write", "no such operation");
+    fn the_time_is_omitted_if_no_operation_is_known() {
+        assert_eq!(described(&[], &[]), "");
+        assert_eq!(described(&[], &[7]), "1 lost write", "no such operation");
     }
 }

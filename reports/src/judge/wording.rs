@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 
-use crate::record::{FaultRecord, called};
+use crate::record::{FaultRecord, process_name};
 use crate::units;
 
 /// Formats a number of anomalies: `57 lost writes`.
@@ -78,10 +78,9 @@ pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
     if number == 1 { format!("1 {one}") } else { format!("{} {many}", units::count(number)) }
 }
 
-/// How many anomalies of each kind were found. Two checkers may find the same ones, so of each
-/// kind it is the most that one checker found; but what the checker of that very name counts is
-/// the number, for others count more by it. A set knows as lost also what nobody acknowledged and
-/// somebody listed.
+/// Counts the anomalies of each kind. Two checkers may find the same ones, so the count is the
+/// maximum over the checkers. If a checker is named after the kind, its count wins: other checkers
+/// also count as lost the writes that were read but never acknowledged.
 pub(crate) fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
     let mut found = BTreeMap::new();
     for (kind, number) in judgements.iter().flat_map(|judgement| &judgement.found) {
@@ -97,11 +96,11 @@ pub(crate) fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
     found
 }
 
-/// A fault in a sentence: `fault 2 (partition of the leader n3)`.
+/// Formats a fault for a sentence: `fault 2 (partition of the leader n3)`.
 pub fn fault(fault: &FaultRecord) -> String {
     let victims = fault.victims.iter().map(|node| match fault.leaders.contains(node) {
         true => format!("the leader {node}"),
-        false => called(&fault.beside, *node),
+        false => process_name(&fault.sidecars, *node),
     });
     let victims: Vec<String> = victims.collect();
     match &victims[..] {
@@ -110,7 +109,7 @@ pub fn fault(fault: &FaultRecord) -> String {
     }
 }
 
-/// Which nodes still had lost writes at the end: `; at the end n1 still had 212 of them`.
+/// Formats the nodes that still had lost writes: `; at the end n1 still had 212 of them`.
 pub(crate) fn still_held(held: &BTreeMap<NodeId, u64>) -> String {
     let held =
         held.iter().map(|(node, number)| format!("{node} still had {}", units::count(*number)));
@@ -120,9 +119,9 @@ pub(crate) fn still_held(held: &BTreeMap<NodeId, u64>) -> String {
     }
 }
 
-/// Things in a row: `a`, `a and b`, `a, b and c`.
-pub(crate) fn row(things: &[String]) -> String {
-    match things {
+/// Joins items as `a`, `a and b`, or `a, b and c`.
+pub(crate) fn row(items: &[String]) -> String {
+    match items {
         [] => String::new(),
         [one] => one.clone(),
         [most @ .., last] => format!("{} and {last}", most.join(", ")),

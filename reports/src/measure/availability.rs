@@ -27,7 +27,7 @@ impl Availability {
 }
 
 /// Measures the availability during the load.
-pub fn over_load(history: &History, load: Window, shed: &[Window]) -> Availability {
+pub fn over_load(history: &History, load: Window, shed: u64) -> Availability {
     let mut availability = Availability::default();
     for operation in &history.operations {
         if !operation.is_final && load.contains(operation.invoked.at) {
@@ -35,7 +35,7 @@ pub fn over_load(history: &History, load: Window, shed: &[Window]) -> Availabili
             availability.ok += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
         }
     }
-    availability.asked += shed.iter().filter(|wait| load.contains(wait.from)).count() as u64;
+    availability.asked += shed;
     availability
 }
 
@@ -48,10 +48,6 @@ mod tests {
 
     const LOAD: Window = Window { from: Micros(0), to: Micros(10_000_000) };
 
-    fn waited(from: u64) -> Window {
-        Window { from: Micros(from), to: Micros(from + 1_000_000) }
-    }
-
     #[test]
     fn a_cas_mismatch_is_a_success_and_a_shed_arrival_is_not() {
         let mut tape = Tape::new("register", 3);
@@ -59,8 +55,7 @@ mod tests {
         tape.mismatch(1, 2, "r0", 7, 8, 1, 2_000_000, 2_001_000);
         tape.read_failed(2, 3, "r0", 3_000_000, 3_001_000, "no-leader");
         tape.final_read(0, 1, "r0", Some(1), 9_000_000, 9_001_000);
-        let shed = [waited(4_000_000), waited(11_000_000)];
-        let availability = over_load(&tape.history(), LOAD, &shed);
+        let availability = over_load(&tape.history(), LOAD, 1);
         assert_eq!(availability, Availability { ok: 2, asked: 4 });
         assert_eq!(availability.share(), Some(0.5));
     }
@@ -68,6 +63,6 @@ mod tests {
     #[test]
     fn availability_is_unknown_without_operations() {
         let empty = Tape::new("register", 3).history();
-        assert_eq!(over_load(&empty, LOAD, &[]).share(), None);
+        assert_eq!(over_load(&empty, LOAD, 0).share(), None);
     }
 }

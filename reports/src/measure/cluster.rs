@@ -294,7 +294,7 @@ mod tests {
         events.role(1_800, 3, Role::Leader).role(3_500, 1, Role::Follower);
         let mut cut = fault(1, "partition", &[1], 900, 3_000);
         cut.in_force = Some(Micros(1_000));
-        cut.links = vec!["n1->n2".into(), "n2->n1".into()];
+        cut.links = vec!["n1->n2".parse().unwrap(), "n2->n1".parse().unwrap()];
         let cluster = Cluster::of(3, &events.records(), &[cut]);
         assert_eq!(cluster.leaders(Micros(500)), [NodeId(1)]);
         assert_eq!(cluster.at(NodeId(1), Micros(1_500)), NodeState::CutOffLeader);

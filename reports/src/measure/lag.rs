@@ -22,14 +22,14 @@ pub struct Lag {
     /// The largest distance in log positions, in the unit of the store.
     pub positions: u64,
     /// The longest lag that the node itself reported, if it reports one.
-    pub says: Option<Micros>,
+    pub reported: Option<Micros>,
 }
 
 /// Returns the lag of every node that reported its position.
 pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
     let mut lags: BTreeMap<NodeId, Lag> = BTreeMap::new();
     for record in events {
-        let Event::Lag { node, behind, positions, says } = record.event else { continue };
+        let Event::Lag { node, behind, positions, reported } = record.event else { continue };
         let lag = lags.entry(node).or_default();
         if !load.contains(record.us) {
             continue;
@@ -38,7 +38,7 @@ pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
             (lag.behind, lag.at) = (behind, record.us);
         }
         lag.positions = lag.positions.max(positions);
-        lag.says = lag.says.max(says);
+        lag.reported = lag.reported.max(reported);
     }
     lags
 }
@@ -75,14 +75,14 @@ mod tests {
                 node: NodeId(node),
                 behind: Micros(behind),
                 positions,
-                says: Some(Micros(0)),
+                reported: Some(Micros(0)),
             },
         };
         let load = Window { from: Micros(1_000), to: Micros(9_000) };
         let events = [lag(10, 2, 900, 9), lag(20, 3, 0, 0), lag(2_000, 2, 300, 5)];
         let lags = by_node(&events, load);
         let expected =
-            Lag { behind: Micros(300), at: Micros(2_000), positions: 5, says: Some(Micros(0)) };
+            Lag { behind: Micros(300), at: Micros(2_000), positions: 5, reported: Some(Micros(0)) };
         assert_eq!(lags[&NodeId(2)], expected);
         assert_eq!(lags[&NodeId(3)], Lag::default());
     }

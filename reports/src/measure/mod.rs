@@ -26,15 +26,15 @@ pub mod timeline;
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::verdict::Judgement;
 
-use crate::record::{CountedOperations, EventRecord, FaultId, FaultRecord, LatencyRecord};
+use crate::record::{EventRecord, FaultId, FaultRecord, LatencyRecord, OperationStats};
 use availability::Availability;
 use cluster::Cluster;
 use loss::Loss;
-use recovery::{Recovery, Service};
+use recovery::{Longest, Recovery, Service};
 use restored::Served;
 
 /// A half-open time interval.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Window {
     /// The start, inclusive.
     pub from: Micros,
@@ -73,8 +73,8 @@ pub struct Measured<'a> {
     pub history: &'a History,
     /// The load phase.
     pub load: Window,
-    /// The waits of the arrivals that were dropped because no client became free.
-    pub shed: &'a [Window],
+    /// The number of arrivals that were dropped because no client became free.
+    pub shed: u64,
     /// The event log.
     pub events: &'a [EventRecord],
     /// The faults, with their observed times filled in.
@@ -87,7 +87,7 @@ pub struct Measured<'a> {
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunMeasures {
     /// Counts by kind of operation, without final reads.
-    pub operations: Vec<CountedOperations>,
+    pub operations: Vec<OperationStats>,
     /// The latency of all kinds together.
     pub latency: LatencyRecord,
     /// Availability during the load.
@@ -147,6 +147,16 @@ impl RunMeasures {
         }
     }
 
+    /// Returns the recovery of the run: the longest over all faults.
+    pub fn recovery(&self) -> Longest {
+        Longest::of(self.faults.iter().map(|fault| fault.recovery.duration()))
+    }
+
+    /// Returns the unavailability of the run: the longest over all faults.
+    pub fn unavailability(&self) -> Longest {
+        Longest::of(self.faults.iter().map(|fault| fault.service.outage()))
+    }
+
     /// Copies the measures of each fault into its record.
     pub fn fill(&self, faults: &mut [FaultRecord]) {
         for measured in &self.faults {
@@ -168,7 +178,7 @@ mod tests {
         let history = tape.history();
         let load = Window { from: Micros(0), to: Micros(10_000_000) };
         let run =
-            Measured { history: &history, load, shed: &[], events: &[], faults, judgements: &[] };
+            Measured { history: &history, load, shed: 0, events: &[], faults, judgements: &[] };
         RunMeasures::of(run)
     }
 

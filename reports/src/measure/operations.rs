@@ -9,10 +9,10 @@ use splitbrain_workloads::history::{History, Operation};
 use splitbrain_workloads::operation::{ClientId, OpKind, Outcome, Reason};
 
 use super::latency::{Latencies, latency};
-use crate::record::{CountedOperations, LatencyRecord};
+use crate::record::{LatencyRecord, OperationStats};
 
 /// Counts the operations of a history, one entry per kind that occurred.
-pub fn count(history: &History) -> Vec<CountedOperations> {
+pub fn count(history: &History) -> Vec<OperationStats> {
     let mut kinds: BTreeMap<OpKind, Tally> = BTreeMap::new();
     let of_clients = |op: &&Operation| !op.is_final && op.client != ClientId::INITIAL;
     for operation in history.operations.iter().filter(of_clients) {
@@ -45,9 +45,9 @@ struct Tally {
 }
 
 impl Tally {
-    fn record(self, kind: OpKind) -> CountedOperations {
+    fn record(self, kind: OpKind) -> OperationStats {
         let LatencyRecord { p50, p99, max } = self.latencies.record();
-        CountedOperations {
+        OperationStats {
             kind,
             ok: self.ok,
             fail: self.fail,

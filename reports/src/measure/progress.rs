@@ -18,7 +18,7 @@ use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{NodeId, Outcome};
 
 use super::Window;
-use crate::record::{Event, EventRecord, FaultRecord, OnLinks, ProcessChange};
+use crate::record::{Event, EventRecord, FaultRecord, Link, OnLinks, ProcessChange};
 
 /// A wait ends when no write is pending for this long. The slowest load that a suite can set sends
 /// about one write per second.
@@ -171,7 +171,7 @@ fn servers(
     faults: &[FaultRecord],
 ) -> Option<(Vec<NodeId>, Vec<NodeId>)> {
     let up = running(nodes, at, events);
-    let mut cut: BTreeSet<&str> = BTreeSet::new();
+    let mut cut: BTreeSet<Link> = BTreeSet::new();
     let active = faults.iter().filter(|fault| {
         fault.requested.is_some_and(|from| from <= at) && fault.healed.is_none_or(|to| at < to)
     });
@@ -179,11 +179,11 @@ fn servers(
         match (fault.links.is_empty(), fault.on_links) {
             (true, _) if fault.victims.iter().any(|node| up.contains(node)) => return None,
             (true, _) => {}
-            (false, OnLinks::Cut) => cut.extend(fault.links.iter().map(String::as_str)),
+            (false, OnLinks::Cut) => cut.extend(&fault.links),
             (false, _) => return None,
         }
     }
-    let is_open = |from: NodeId, to: NodeId| !cut.contains(format!("{from}->{to}").as_str());
+    let is_open = |from: NodeId, to: NodeId| !cut.contains(&Link::peers(from, to));
     // Require symmetric links here, and below that the majority is fully connected.
     for (index, one) in up.iter().enumerate() {
         for other in &up[index + 1..] {
@@ -201,8 +201,7 @@ fn servers(
         return None;
     }
     let is_reachable = |node: &NodeId| {
-        !cut.contains(format!("client->{node}").as_str())
-            && !cut.contains(format!("{node}->client").as_str())
+        !cut.contains(&Link::to_node(*node)) && !cut.contains(&Link::to_clients(*node))
     };
     let reachable: Vec<NodeId> = majority.iter().copied().filter(is_reachable).collect();
     (!reachable.is_empty()).then_some((majority, reachable))
@@ -238,7 +237,7 @@ mod tests {
 
     fn cut(links: &[&str]) -> FaultRecord {
         let mut cut = fault(1, "partition", &[1], 2 * SECOND, 8 * SECOND);
-        cut.links = links.iter().map(ToString::to_string).collect();
+        cut.links = links.iter().map(|link| link.parse().unwrap()).collect();
         cut
     }
 

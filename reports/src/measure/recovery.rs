@@ -20,6 +20,7 @@ use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{NodeId, Outcome};
 
 use crate::record::{Event, EventRecord, FaultRecord};
+use crate::units;
 
 /// Shorter gaps between successful writes are normal, such as one fsync on a busy machine.
 pub const STRETCH_MIN: Micros = Micros(100_000);
@@ -59,6 +60,20 @@ pub enum Service {
 }
 
 impl Service {
+    pub(super) fn outage(self) -> Longest {
+        match self {
+            Service::Lost { from, until } => Longest::Exactly(Micros(until.0 - from.0)),
+            Service::Kept => Longest::Exactly(Micros(0)),
+            Service::NotRestored { at_least, .. } => {
+                Longest::AtLeast(at_least, "no write succeeded until the load ended".to_string())
+            }
+            Service::NotWatched { last_asked: Some(last), at_least: Some(time) } => {
+                Longest::AtLeast(time, format!("no write was sent after {}", units::moment(last)))
+            }
+            Service::NoFault | Service::NotWatched { .. } => Longest::Unknown,
+        }
+    }
+
     /// Returns the length of an outage that ended.
     pub fn lost_for(self) -> Option<Micros> {
         match self {
@@ -90,7 +105,56 @@ pub enum Recovery {
     },
 }
 
+/// The reason why it is unknown whether the nodes of a target have caught up.
+pub(crate) const NO_POSITIONS: &str =
+    "the target reports no `applied` and `committed`, and no `lag`";
+
+/// The longest recovery or outage among some faults, as far as it is known.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Longest {
+    /// No fault was measured.
+    Unknown,
+    /// The exact duration.
+    Exactly(Micros),
+    /// A lower bound, and the reason why no more is known.
+    AtLeast(Micros, String),
+}
+
+impl Longest {
+    /// Returns the maximum. If one duration is only a lower bound, so is the result.
+    pub(super) fn of(durations: impl Iterator<Item = Longest> + Clone) -> Longest {
+        let exact = durations.clone().filter_map(|duration| duration.exact()).max();
+        match durations.max().unwrap_or(Longest::Unknown) {
+            Longest::AtLeast(time, why) => Longest::AtLeast(time.max(exact.unwrap_or(time)), why),
+            longest => longest,
+        }
+    }
+
+    /// Returns the duration if it is known exactly.
+    pub fn exact(&self) -> Option<Micros> {
+        match self {
+            Longest::Exactly(time) => Some(*time),
+            Longest::Unknown | Longest::AtLeast(..) => None,
+        }
+    }
+}
+
 impl Recovery {
+    pub(super) fn duration(&self) -> Longest {
+        match self {
+            Recovery::After(time) => Longest::Exactly(*time),
+            Recovery::Served(time) => Longest::AtLeast(*time, NO_POSITIONS.to_string()),
+            Recovery::Never { missing, at_least } => {
+                let missing: Vec<String> = missing.iter().map(ToString::to_string).collect();
+                Longest::AtLeast(
+                    *at_least,
+                    format!("{} had not come back by then", missing.join(", ")),
+                )
+            }
+            Recovery::NotWatched => Longest::Unknown,
+        }
+    }
+
     /// Returns the time if all nodes served and caught up.
     pub fn after(&self) -> Option<Micros> {
         match self {

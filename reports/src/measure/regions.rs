@@ -53,7 +53,7 @@ fn round_trip(regions: &RegionsRecord, from: &str, to: &str) -> Micros {
         (one == from && other == to) || (one == to && other == from)
     };
     let distance = regions.distances.iter().find(|distance| is_between(&distance.between));
-    distance.map_or(Micros(0), |distance| distance.asked)
+    distance.map_or(Micros(0), |distance| distance.planned)
 }
 
 /// Returns the lower bound of a write's latency: the round trips from the client to the receiving
@@ -79,7 +79,7 @@ mod tests {
     fn regions() -> RegionsRecord {
         let distance = |one: &str, other: &str, asked| DistanceRecord {
             between: (one.into(), other.into()),
-            asked: Micros(asked),
+            planned: Micros(asked),
             measured: None,
         };
         RegionsRecord {

@@ -172,7 +172,8 @@ pub fn compare(now: &SuiteRecord, baseline: &[SuiteRecord], least: f64) -> Compa
             None => pairs.push((name, before, now)),
         }
     }
-    let taken = |runs: &[&RunRecord]| runs.iter().filter_map(|run| run.taken).reduce(f64::max);
+    let taken =
+        |runs: &[&RunRecord]| runs.iter().filter_map(|run| run.background_cpu).reduce(f64::max);
     let busier = pairs.iter().filter_map(|(_, before, now)| Some((taken(now)?, taken(before)?)));
     comparison.busier = busier
         .filter(|(now, before)| *now > before + BACKGROUND_TOLERANCE)
@@ -344,11 +345,11 @@ fn p99(run: &RunRecord) -> Option<f64> {
 }
 
 fn recovery(run: &RunRecord) -> Option<f64> {
-    run.faults.iter().filter_map(|fault| fault.recovered_after).max().map(|time| time.0 as f64)
+    run.recovery.map(|time| time.0 as f64)
 }
 
 fn unavailability(run: &RunRecord) -> Option<f64> {
-    run.faults.iter().filter_map(|fault| fault.unavailable).max().map(|time| time.0 as f64)
+    run.unavailability.map(|time| time.0 as f64)
 }
 
 #[cfg(test)]
@@ -373,10 +374,8 @@ mod tests {
                 *time = Some(Micros((typical * random.random_range(0.67..1.5)) as u64));
             };
             vary(&mut run.latency.p99, 40_000.0);
-            for fault in &mut run.faults {
-                vary(&mut fault.recovered_after, 900_000.0 * slower);
-                vary(&mut fault.unavailable, 700_000.0);
-            }
+            vary(&mut run.recovery, 900_000.0 * slower);
+            vary(&mut run.unavailability, 700_000.0);
         }
         suite
     }
@@ -459,7 +458,7 @@ mod tests {
             run.latency.p99 = Some(Micros(4_000_000));
         }
         assert!(worse(&compare(&now, &baseline, LEAST)).contains(&"all p99".to_string()));
-        now.runs[3].taken = Some(0.9);
+        now.runs[3].background_cpu = Some(0.9);
         let comparison = compare(&now, &baseline, LEAST);
         assert_eq!(comparison.busier, Some((0.9, 0.02)));
         assert!(comparison.compared.iter().all(|change| change.measure != "p99"));

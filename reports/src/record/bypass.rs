@@ -1,4 +1,4 @@
-//! Traffic that does not pass the proxies, so that no fault of links acts on it.
+//! Traffic that the proxies did not carry, so that network faults could not affect it.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -8,34 +8,34 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::link::{Link, Party};
 
-/// One way past the proxies.
+/// Traffic that reached a node without passing a proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Bypass {
-    /// A process of one node held a connection to another node.
+    /// A direct connection between two nodes.
     Connection {
-        /// Who connected.
+        /// The node that connected.
         from: NodeId,
-        /// Who accepted.
+        /// The node that accepted.
         to: NodeId,
-        /// Over what and where, such as `TCP, 127.0.0.9:2380`.
+        /// The protocol and address, such as `TCP, 127.0.0.9:2380`.
         way: String,
     },
-    /// Connections to a node's peer address that no proxy made, too short to find their process.
+    /// Direct connections to a node's peer address that closed before their process was identified.
     Unidentified {
-        /// Who accepted.
+        /// The node that accepted.
         to: NodeId,
         /// Its peer address.
         address: SocketAddr,
     },
-    /// A node listens for UDP, and datagrams were delivered. The kernel does not record senders.
+    /// Datagrams that were delivered to a node. The kernel does not record their senders.
     Datagrams {
-        /// Who listens.
+        /// The receiving node.
         to: NodeId,
-        /// Where.
+        /// Its UDP address.
         address: SocketAddr,
     },
-    /// Operations at a node succeeded although their proxy carried no byte of them.
+    /// Operations of a driver that succeeded although their proxy carried no byte.
     Driver {
         /// The node of these operations.
         to: NodeId,
@@ -43,7 +43,7 @@ pub enum Bypass {
 }
 
 impl Bypass {
-    /// Who sent, if that is known, and who received.
+    /// Returns the sender, if it is known, and the receiver.
     pub fn parties(&self) -> (Option<Party>, NodeId) {
         match *self {
             Bypass::Connection { from, to, .. } => (Some(Party::Node(from)), to),
@@ -52,14 +52,15 @@ impl Bypass {
         }
     }
 
-    /// Whether this traffic may belong to a link, in either direction.
-    pub fn evades(&self, link: Link) -> bool {
+    /// Returns whether this traffic may belong to one of the links, in either direction.
+    pub fn evades(&self, links: &[Link]) -> bool {
         let (from, to) = self.parties();
         let is_sender = |party| from.map_or(party != Party::Clients, |from| from == party);
-        [link, link.reverse()].iter().any(|link| link.to == Party::Node(to) && is_sender(link.from))
+        let mut links = links.iter().flat_map(|link| [*link, link.reverse()]);
+        links.any(|link| link.to == Party::Node(to) && is_sender(link.from))
     }
 
-    /// What the user can change.
+    /// Returns advice on how to avoid this bypass.
     pub fn help(&self) -> &'static str {
         match self {
             Bypass::Connection { .. } | Bypass::Unidentified { .. } => {

@@ -1,11 +1,11 @@
-//! Coverage: which faults took effect, on whom, and what the cluster was doing then. How it is
-//! counted stands in `measure/fault_coverage.rs`; suites require it with the words given here.
+//! Fault coverage: which faults took effect, on which roles, and in which states of the cluster.
+//! `measure/fault_coverage.rs` defines how it is counted.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The faults of one kind and form.
+/// The coverage of the faults of one kind and form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CoverageRecord {
@@ -13,40 +13,40 @@ pub struct CoverageRecord {
     pub fault: String,
     /// The form, such as `isolate`; empty for a kind of one form.
     pub form: String,
-    /// How many were planned.
+    /// The number of planned faults.
     pub planned: u64,
-    /// How many took effect.
+    /// The number of faults that took effect.
     pub seen: u64,
-    /// Those that took effect, by role and state; what never happened is there with zero. A fault
-    /// counts in every cell that was true of it, so the cells add up to more than `seen`.
+    /// The faults that took effect, by role and state, including the empty cells. A fault counts in
+    /// every cell that applies to it, so the sum can exceed `seen`.
     pub cells: Vec<CoverageCell>,
 }
 
-/// One cell of the matrix.
+/// One cell of the coverage matrix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CoverageCell {
-    /// What a victim was when the fault was requested.
+    /// The role of a victim when the fault was requested.
     pub victim: VictimRole,
-    /// What the cluster was doing then.
+    /// The state of the cluster at that time.
     pub cluster: ClusterState,
-    /// How many faults.
+    /// The number of faults.
     pub count: u64,
 }
 
-/// What the victim of a fault was at the moment of its injection.
+/// The role of a fault's victim at the time of the injection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VictimRole {
-    /// It said that it leads.
+    /// It reported itself as the leader.
     Leader,
-    /// It followed.
+    /// It was a follower.
     Follower,
-    /// It stood for election.
+    /// It was a candidate in an election.
     Candidate,
-    /// It did not answer the sampler.
+    /// It did not answer the status poll.
     Silent,
-    /// It answered, and nobody can tell whether it led.
+    /// It answered, but its status has no role.
     Node,
 }
 
@@ -73,15 +73,15 @@ impl fmt::Display for VictimRole {
     }
 }
 
-/// What the cluster was doing at the moment of a fault's injection.
+/// The state of the cluster at the time of a fault's injection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClusterState {
-    /// None of the others.
+    /// None of the other states.
     Steady,
-    /// Nobody said that it leads, or somebody stood for election.
+    /// No node was the leader, or some node was a candidate.
     Electing,
-    /// Another fault was in force.
+    /// Another fault was active.
     OtherFault,
     /// An earlier fault was healed, and some node had not served its clients since.
     Recovering,

@@ -1,143 +1,185 @@
-//! What happened around the clients, one line of `events.jsonl` each: phases, processes, roles,
-//! and every step of every fault.
+//! The lines of `events.jsonl`: everything that happens in a run except the operations of clients.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::{ClientId, Key, NodeId};
-use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_workloads::operation::{NodeId, Reason};
+
+use super::{
+    Bypass, DroppedUdp, EarlyViolation, FaultId, FaultRecord, Link, RegionsRecord, RunSetup,
+    StopRecord,
+};
 
 /// One line of `events.jsonl`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EventRecord {
-    /// When, on the clock of the history.
+    /// The time since the start of the run, on the same clock as the history.
     pub us: Micros,
-    /// What.
+    /// The event.
     pub event: Event,
 }
 
-/// What happened.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// An event of a run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Event {
+    /// The first event: what is run, and the criteria by which it is judged.
+    Setup(Box<RunSetup>),
     /// The run entered a phase.
     Phase(Phase),
-    /// A process of the target changed.
+    /// A process of the target changed its state.
     Process {
-        /// Whose process.
+        /// The node or sidecar.
         node: NodeId,
-        /// Its process id.
+        /// The process id.
         pid: u32,
-        /// What became of it.
+        /// The change.
         change: ProcessChange,
     },
-    /// A sampled node reported a role, epoch or leader other than in the sample before.
+    /// A node reported a different role, epoch or leader than at the previous poll.
     Role {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// What it says it is; `Silent` when it did not answer the sampler.
+        /// Its role; `Silent` if it did not answer.
         role: Role,
-        /// The epoch it is in, where it says so.
+        /// Its epoch (Raft's term), if it reports one.
         epoch: Option<u64>,
-        /// Whom it takes for the leader.
+        /// The node that it considers the leader.
         leader: Option<NodeId>,
     },
-    /// A step in the life of a fault.
+    /// A fault reached its next step.
     Fault {
-        /// Which one.
+        /// The fault.
         fault: FaultId,
-        /// Which step.
+        /// The step.
         step: FaultStep,
     },
-    /// A node holds everything that was committed when a fault was healed.
+    /// The final record of a planned fault, without the measures that the judge adds.
+    FaultEnded(Box<FaultRecord>),
+    /// A node has applied everything that was committed when a fault was healed.
     CaughtUp {
-        /// Which fault.
+        /// The fault.
         fault: FaultId,
-        /// Who.
+        /// The node.
         node: NodeId,
     },
-    /// How far a node is behind the leader by its own status, when that has changed.
+    /// The replication lag of a node changed.
     Lag {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// For how long the leader has had something committed that this node has not applied.
+        /// The age of the oldest committed entry that the node has not applied.
         behind: Micros,
-        /// How many positions it is behind, in the unit of the store.
+        /// The lag in log positions, in the unit of the store.
         positions: u64,
-        /// How long it is by the node's own word, if it has one for that.
-        says: Option<Micros>,
+        /// The lag that the node itself reports, if it does.
+        reported: Option<Micros>,
     },
-    /// A connection from a process that is none of ours was dropped at a proxy.
-    Stranger {
-        /// The link whose listener it reached.
+    /// A proxy dropped a connection from a process that does not belong to the run.
+    UnknownPeer {
+        /// The name of the listener that it reached.
         link: String,
-        /// What is known of the caller.
+        /// A description of the process.
         caller: String,
     },
-    /// The nodes were seen, for the first time in this run, in this state, with names and numbers
-    /// forgotten.
+    /// The cluster reached a state for the first time in this run. The string abstracts from node names
+    /// and numbers.
     State(String),
-    /// The checkers have found a violation in the history so far, the first of the run.
-    ViolationFound {
-        /// Its name as far as it is known by now.
-        kind: AnomalyKind,
-        /// What it happened to.
-        key: Key,
-        /// Whose operation showed it.
-        client: ClientId,
-        /// In a few words.
-        what: String,
-    },
-    /// The run is stopped early: all nodes stood still, and their data was copied as it was.
+    /// The live check found its first violation.
+    ViolationFound(EarlyViolation),
+    /// The live check ended prematurely, for this reason.
+    LiveCheckFailed(String),
+    /// All nodes were paused and their data was copied.
     Frozen {
-        /// Whose data was copied.
+        /// The nodes whose data was copied.
         nodes: Vec<NodeId>,
     },
+    /// The load was stopped because of a violation.
+    StoppedEarly(StopRecord),
+    /// The planned backup and its restore ended.
+    Backup(Backup),
+    /// All operations of the load have ended.
+    LoadEnded {
+        /// The number of arrivals that timed out waiting for a free client.
+        shed: u64,
+        /// The share of CPU time that other programs used during the load, from 0 to 1.
+        background_cpu: Option<f64>,
+    },
     /// The result of waiting for the healed cluster. If the final reads differ between nodes, the run
-    /// waits again, and reports only a failure.
+    /// waits again and emits this event again only for a failure.
     Settling(Settling),
     /// The result of the write after the final reads.
     FinalWrite(FinalWrite),
-    /// Splitbrain itself did not get to run for this long, up to now. Its clients, timers and proxies
-    /// stood still.
+    /// The nodes that neither served nor refused a read after the heal, each with its last error.
+    SilentNodes(Vec<(NodeId, Reason)>),
+    /// Traffic bypassed the proxies at some time during the load.
+    Bypass(Bypass),
+    /// A proxy dropped datagrams at some time during the run.
+    DroppedUdp(DroppedUdp),
+    /// The planned and the measured delays between regions.
+    Regions(RegionsRecord),
+    /// The log of a node has a line that the description lists under `crash`.
+    CrashLogged {
+        /// The node.
+        node: NodeId,
+        /// The first such line.
+        line: String,
+    },
+    /// The harness got no CPU for this long, up to now. Its clients, timers and proxies stood still.
     Starved(Micros),
-    /// Anything else worth a line, in words.
+    /// A signal ended the run early.
+    Interrupted,
+    /// This error of the environment ended the run early.
+    Aborted(String),
+    /// A remark for people. No logic reads it.
     Note(String),
 }
 
-/// Whether every node of the healed cluster applied all committed entries.
+/// The outcome of a backup and its restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Backup {
+    /// The copy was restored and read.
+    Restored {
+        /// The number of keys in the copy.
+        keys: u64,
+    },
+    /// It failed with this error.
+    Failed(String),
+}
+
+/// The outcome of waiting until every node of the healed cluster has applied all committed entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Settling {
-    /// Yes, this long after the last heal.
+    /// The cluster settled this long after the last heal.
     After(Micros),
     /// All nodes were ready, but none reports a log position or a lag.
     NoPositions,
-    /// No.
+    /// The cluster did not settle in time.
     Never {
         /// The nodes that were down, behind, or did not follow the leader.
         behind: Vec<NodeId>,
-        /// What was wrong with them.
+        /// A description of their states.
         why: String,
     },
 }
 
-/// Whether the healed cluster accepted a write. That write is not part of the history.
+/// The outcome of a write to the healed cluster. That write is not part of the history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FinalWrite {
-    /// Yes.
+    /// A node acknowledged it.
     Accepted {
-        /// The node that acknowledged it.
+        /// That node.
         node: NodeId,
         /// The time since the first attempt.
         after: Micros,
     },
-    /// No node did.
+    /// No node acknowledged it.
     Refused {
-        /// For how long writes were tried.
+        /// The total time of all attempts.
         tried_for: Micros,
-        /// The last attempt and its outcome, in words.
+        /// A description of the last attempt and its outcome.
         last: String,
     },
     /// A node reported success with this invalid answer.
@@ -152,82 +194,91 @@ pub enum FinalWrite {
 pub enum Phase {
     /// Processes are being started.
     Start,
-    /// Every node answered and one leads.
+    /// Every node answers, and all agree on the leader.
     Ready,
-    /// Clients and faults are at work.
+    /// Clients send operations, and faults are injected.
     Load,
     /// Client connections are being closed.
     CloseClients,
     /// Faults are being healed.
     Heal,
-    /// Waiting until every node has applied all that is committed.
+    /// The run waits until every node has applied all committed entries.
     Quiesce,
-    /// Reading what is left.
+    /// The final state is being read.
     FinalReads,
-    /// Everything is stopped.
+    /// All processes are gone. This is the last event.
     Stopped,
 }
 
-/// What became of a process.
+/// A change in the state of a process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcessChange {
     /// It was started.
     Started,
-    /// It is gone.
+    /// It exited.
     Exited {
-        /// The wait status in words, such as "exit code 1" or "signal SIGKILL".
+        /// The wait status, such as "exit code 1" or "signal SIGKILL".
         status: String,
-        /// Whether the harness ended it.
-        by_us: bool,
+        /// The cause of the exit.
+        cause: ExitCause,
     },
-    /// The kernel reported it stopped.
+    /// The kernel reported it as stopped.
     Stopped,
     /// It was continued.
     Continued,
 }
 
-/// What a node says it is.
+/// The cause of the exit of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ExitCause {
+    /// A signal from the harness.
+    Requested,
+    /// The process itself, whatever its exit code.
+    Crash,
+    /// A fault after which exiting with an error is correct, such as a failing disk.
+    Fault,
+    /// A SIGKILL that the harness did not send, most likely from the OOM killer.
+    Environment,
+}
+
+/// The role that a node reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// It leads.
+    /// The leader.
     Leader,
-    /// It follows.
+    /// A follower.
     Follower,
-    /// It stands for election.
+    /// A candidate in an election.
     Candidate,
-    /// It answers, and nobody can tell whether it leads.
+    /// The node answers, but its status has no role.
     Up,
-    /// It did not answer.
+    /// The node did not answer.
     Silent,
 }
 
-/// The number of a fault in its plan, from one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct FaultId(pub u32);
-
-/// A step in the life of a fault. A fault that took hold goes through all but `Skipped`.
+/// A step of a fault. An injected fault goes through all steps but `Skipped`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultStep {
-    /// The nemesis began to inject it.
+    /// The injection began.
     Requested {
-        /// The nodes it is aimed at, after roles were resolved.
+        /// The nodes that it targets, after roles were resolved.
         victims: Vec<NodeId>,
-        /// The directed links it cuts, such as `n1->n2` or `client->n3`.
-        links: Vec<String>,
+        /// The links that it affects.
+        links: Vec<Link>,
     },
-    /// The kernel or the links confirmed that it is in force.
+    /// The kernel or the proxies confirmed that it is active.
     InForce,
-    /// The nemesis began to heal it.
+    /// The heal began.
     HealRequested,
-    /// The kernel or the links confirmed that it is over.
+    /// The kernel or the proxies confirmed that it is over.
     Healed,
     /// It was not injected.
     Skipped {
-        /// Why.
+        /// The reason.
         reason: String,
     },
 }

@@ -1,8 +1,6 @@
-//! What programs read: `summary.json` and `events.jsonl`, to and from plain readers and writers.
+//! Reads and writes `summary.json` and `events.jsonl`.
 //!
-//! Both carry [`SCHEMA_VERSION`], and a file of another version is refused by name instead of
-//! being half understood. `events.jsonl` is written while the run goes on, so a killed run leaves
-//! half a last line: that is no error but a fact about the file, and it is handed on.
+//! Both carry [`SCHEMA_VERSION`], and a file of another version is rejected rather than misread.
 //!
 //! ```text
 //! {"events":1}
@@ -18,45 +16,44 @@ use thiserror::Error;
 
 use crate::record::{EventRecord, SCHEMA_VERSION, SuiteRecord};
 
-/// The longest line of `events.jsonl` that is read. The longest honest one names every link of a
-/// large cluster; a longer one is a file of something else.
+/// The longest accepted line of `events.jsonl`. Real lines are far shorter.
 const EVENT_LINE_MAX: u64 = 1 << 20;
 
-/// Why a file of records could not be read. Whoever opened the file knows its name.
+/// An error in a file of records. The caller adds the name of the file.
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// The reader failed.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// The file is of another version.
+    /// The file has another schema version.
     #[error(
         "expected schema version {SCHEMA_VERSION}, got {found}\n  \
          = help: use the release of splitbrain that wrote the file"
     )]
     Version {
-        /// The version that it names.
+        /// The version in the file.
         found: u64,
     },
-    /// The file does not say its version, so it is something else.
+    /// The file has no version, so it is another kind of file.
     #[error(
         "this is not {what}: expected {expected}\n  = help: give the directory of a suite, such as runs/latest"
     )]
     NoVersion {
-        /// What the file should be.
+        /// The expected kind of file.
         what: &'static str,
-        /// What should have stood there.
+        /// The missing field or line.
         expected: &'static str,
     },
-    /// A line, or the whole, is no record.
+    /// A line, or the whole file, is not a valid record.
     #[error("line {line}, column {column}: {problem}\n  = help: {help}")]
     Malformed {
         /// The line, from one.
         line: usize,
-        /// In bytes, from one.
+        /// The column in bytes, from one.
         column: usize,
-        /// What is wrong.
+        /// The error message.
         problem: String,
-        /// What to do.
+        /// Advice for the user.
         help: &'static str,
     },
 }
@@ -76,18 +73,12 @@ impl ReadError {
 }
 
 /// Writes `summary.json`, indented, with a final newline.
-///
-/// # Errors
-/// Those of the writer.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     serde_json::to_writer_pretty(&mut to, suite)?;
     to.write_all(b"\n")
 }
 
 /// Reads `summary.json`.
-///
-/// # Errors
-/// When the reader fails, when the file is of another version, and when it is no summary.
 pub fn read_suite(mut from: impl Read) -> Result<SuiteRecord, ReadError> {
     let mut text = String::new();
     from.read_to_string(&mut text)?;
@@ -95,8 +86,7 @@ pub fn read_suite(mut from: impl Read) -> Result<SuiteRecord, ReadError> {
         let help = "the histories beside the file can still be checked";
         ReadError::malformed(error.line(), &error, help)
     };
-    // The version is looked at before anything else, so that a newer file says so instead of
-    // complaining about a field.
+    // Check the version first, so that a newer file is not rejected for an unknown field.
     let json: serde_json::Value = serde_json::from_str(&text).map_err(malformed)?;
     match json.get("schema_version").and_then(serde_json::Value::as_u64) {
         Some(version) if version == u64::from(SCHEMA_VERSION) => {}
@@ -118,41 +108,21 @@ struct EventsHeader {
     events: u64,
 }
 
-/// The events of a run, as far as the file goes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Events {
-    /// In the order of the file, which is that of time.
-    pub records: Vec<EventRecord>,
-    /// The number of the last line when it is only half there: the run was killed while writing.
-    pub cut_off_at: Option<usize>,
-}
-
-/// Writes the first line of `events.jsonl`, which says its version.
-///
-/// # Errors
-/// Those of the writer.
+/// Writes the first line of `events.jsonl`, which holds its version.
 pub fn write_events_header(mut to: impl Write) -> io::Result<()> {
     serde_json::to_writer(&mut to, &EventsHeader { events: u64::from(SCHEMA_VERSION) })?;
     to.write_all(b"\n")
 }
 
 /// Writes one line of `events.jsonl`.
-///
-/// # Errors
-/// Those of the writer.
 pub fn write_event(record: &EventRecord, mut to: impl Write) -> io::Result<()> {
     serde_json::to_writer(&mut to, record)?;
     to.write_all(b"\n")
 }
 
-/// Reads `events.jsonl`. A last line without its newline that is no whole record is left out and
-/// reported as [`Events::cut_off_at`].
-///
-/// # Errors
-/// When the reader fails, when the file is of another version or says none, and when a line is no
-/// event or longer than a mebibyte.
-pub fn read_events(mut from: impl BufRead) -> Result<Events, ReadError> {
-    let mut events = Events::default();
+/// Reads `events.jsonl`. An incomplete last line, which a killed run leaves, is ignored.
+pub fn read_events(mut from: impl BufRead) -> Result<Vec<EventRecord>, ReadError> {
+    let mut events = Vec::new();
     for line in 1.. {
         let mut bytes = Vec::new();
         let mut limited = (&mut from).take(EVENT_LINE_MAX);
@@ -164,12 +134,8 @@ pub fn read_events(mut from: impl BufRead) -> Result<Events, ReadError> {
         let too_long = !whole && read as u64 == EVENT_LINE_MAX;
         let parsed = if line == 1 { read_header(&bytes) } else { read_event(&bytes, line) };
         match parsed {
-            Ok(Some(record)) => events.records.push(record),
-            Ok(None) => {}
-            Err(_) if !whole && !too_long => {
-                events.cut_off_at = Some(line);
-                break;
-            }
+            Ok(record) => events.extend(record),
+            Err(_) if !whole && !too_long => break,
             Err(error) => return Err(error),
         }
     }
@@ -212,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_reads_what_it_writes() {
+    fn a_summary_round_trips() {
         let suite = samples::release_gate().0;
         let mut file = Vec::new();
         write_suite(&suite, &mut file).unwrap();
@@ -221,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_of_another_version_is_refused_by_name() {
+    fn a_summary_of_another_version_is_rejected_with_its_version() {
         let newer = br#"{"schema_version": 9, "surprise": true}"#;
         let error = read_suite(&newer[..]).unwrap_err();
         insta::assert_snapshot!(error, @"
@@ -231,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn something_else_than_a_summary_says_what_it_is_not() {
+    fn a_file_that_is_not_a_summary_is_rejected() {
         let error = read_suite(&b"{\"package\": \"x\"}"[..]).unwrap_err();
         insta::assert_snapshot!(error, @r#"
         this is not the summary of a suite: expected the field "schema_version"
@@ -245,19 +211,18 @@ mod tests {
     }
 
     #[test]
-    fn events_read_what_they_write() {
+    fn events_round_trip() {
         let events = read_events(&events_file()[..]).unwrap();
-        assert_eq!(events.records.len(), 2);
-        assert_eq!(events.records[1].event, Event::Phase(Phase::Load));
-        assert_eq!(events.cut_off_at, None);
+        assert_eq!(events.len(), 2);
+        assert_eq!(events[1].event, Event::Phase(Phase::Load));
     }
 
     #[test]
-    fn half_a_last_line_is_reported_as_cut_off_and_half_a_line_before_it_is_an_error() {
+    fn an_incomplete_line_is_ignored_only_at_the_end() {
         let mut file = events_file();
         file.truncate(file.len() - 5);
         let events = read_events(&file[..]).unwrap();
-        assert_eq!((events.records.len(), events.cut_off_at), (1, Some(3)));
+        assert_eq!(events.len(), 1);
 
         file.extend_from_slice(b"\n{}\n");
         let error = read_events(&file[..]).unwrap_err();
@@ -271,6 +236,6 @@ mod tests {
         assert!(matches!(error, ReadError::NoVersion { .. }), "{error}");
         let error = read_events(&b"{\"events\":2}\n"[..]).unwrap_err();
         assert!(matches!(error, ReadError::Version { found: 2, .. }), "{error}");
-        assert_eq!(read_events(&b""[..]).unwrap(), Events::default());
+        assert_eq!(read_events(&b""[..]).unwrap(), []);
     }
 }

@@ -1,19 +1,19 @@
-//! The names of links: bytes that flow one way between two parties.
+//! Directed links between nodes, and between nodes and clients.
 //!
-//! Faults name links, never listeners and never connections: a connection dialled by `n2` at `n1`
-//! carries both `n2->n1` and `n1->n2`.
+//! Faults act on links rather than connections: a connection from `n2` to `n1` carries both
+//! `n2->n1` and `n1->n2`.
 
 use std::fmt;
 use std::str::FromStr;
 
 use splitbrain_workloads::operation::NodeId;
 
-/// An end of a link.
+/// An endpoint of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Party {
     /// A node of the target.
     Node(NodeId),
-    /// The clients, all of them: those of one node share its client links.
+    /// All clients. The clients of one node share its two client links.
     Clients,
 }
 
@@ -26,37 +26,37 @@ impl fmt::Display for Party {
     }
 }
 
-/// Bytes flowing one way, written `n1->n2` or `client->n3`.
+/// One direction of the traffic between two endpoints, written `n1->n2` or `client->n3`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Link {
-    /// Who sends.
+    /// The sender.
     pub from: Party,
-    /// Who receives.
+    /// The receiver.
     pub to: Party,
 }
 
 impl Link {
-    /// The link between two nodes.
+    /// Returns the link from one node to another.
     pub fn peers(from: NodeId, to: NodeId) -> Link {
         Link { from: Party::Node(from), to: Party::Node(to) }
     }
 
-    /// The link from the clients to a node.
+    /// Returns the link from the clients to a node.
     pub fn to_node(node: NodeId) -> Link {
         Link { from: Party::Clients, to: Party::Node(node) }
     }
 
-    /// The link from a node to its clients.
+    /// Returns the link from a node to its clients.
     pub fn to_clients(node: NodeId) -> Link {
         Link { from: Party::Node(node), to: Party::Clients }
     }
 
-    /// Whether both ends are nodes.
+    /// Returns whether both endpoints are nodes.
     pub fn is_between_nodes(&self) -> bool {
         self.from != Party::Clients && self.to != Party::Clients
     }
 
-    /// The link the other way.
+    /// Returns the link in the opposite direction.
     pub fn reverse(self) -> Link {
         Link { from: self.to, to: self.from }
     }

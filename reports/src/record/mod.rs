@@ -1,7 +1,6 @@
-//! The neutral records that join the halves of the project: what was planned, what happened, and
-//! what came of it. They are the format of the run directory; whoever has them needs no process.
+//! The formats of a run directory: the events of a run, and the results in `summary.json`.
 //!
-//! Who fills them in: `harness`. Who reads them: the measures, the renderings, and CI.
+//! The harness writes the events. The judge turns them into results, which the reports and CI read.
 
 /// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`. Unlike serde's
 /// `try_from`, this reports an error at the position of the string itself.
@@ -39,23 +38,22 @@ mod bypass;
 mod coverage;
 mod criteria;
 mod event;
+mod fault;
 pub mod json;
 mod link;
 mod run;
+mod setup;
+mod suite;
 
-pub use bypass::{Bypass, DroppedUdp};
-pub use coverage::{ClusterState, CoverageCell, CoverageRecord, VictimRole};
-pub use criteria::{Bound, Comparison, Day, Gate, KnownBug, Metric, Requirement};
-pub use event::{
-    Event, EventRecord, FaultId, FaultStep, FinalWrite, Phase, ProcessChange, Role, Settling,
-};
-pub use link::{Link, Party};
-pub use run::{
-    CountedOperations, DistanceRecord, EarlyViolation, Effect, EvidenceRecord, Expectation,
-    FaultRecord, GateOutcome, GateRecord, HostRecord, LatencyRecord, OnLinks, Opinion, PartRecord,
-    Purpose, Recheck, RegionsRecord, RunRecord, RunResult, StopRecord, Sufficiency, SuiteRecord,
-    Symptom, TargetRecord, WatchRecord, called,
-};
+pub use bypass::*;
+pub use coverage::*;
+pub use criteria::*;
+pub use event::*;
+pub use fault::*;
+pub use link::*;
+pub use run::*;
+pub use setup::*;
+pub use suite::*;
 
 /// The version of `summary.json` and `events.jsonl` that this build writes.
 pub const SCHEMA_VERSION: u32 = 1;

@@ -166,17 +166,17 @@ fn a_fault_without_effect_is_undecided_and_says_why() {
 fn the_report_of_a_regression_matches_its_sample() {
     let earlier = |percent: u64| {
         let (mut suite, _) = suites::release_gate();
-        let fault = &mut suite.runs[0].faults[0];
+        let run = &mut suite.runs[0];
         let vary = |time: Option<Micros>| time.map(|time| Micros(time.0 * percent / 100));
-        fault.recovered_after = vary(fault.recovered_after);
-        fault.unavailable = vary(fault.unavailable);
+        run.recovery = vary(run.recovery);
+        run.unavailability = vary(run.unavailability);
         suite
     };
     let baseline = [80, 90, 100, 105, 125].map(earlier);
     let mut now = baseline[2].clone();
     now.directory = "runs/20261122-091500-release-gate".into();
     now.host.processors = 2;
-    now.runs[0].faults[0].recovered_after = Some(Micros(9_100_000));
+    now.runs[0].recovery = Some(Micros(9_100_000));
     now.runs[1].name = "leader-cut".into();
     let gated = text::gated(
         &text::Gated {
@@ -277,10 +277,10 @@ fn the_guide_quotes_only_lines_of_the_sample_reports() {
 fn a_control_with_a_skipped_fault_says_so() {
     let (mut suite, details) = suites::release_gate();
     let control = suite.runs.iter_mut().find(|run| matches!(run.purpose, Purpose::Control { .. }));
-    let of = FaultRecord::to_come(FaultId(4), "partition");
+    let of = FaultRecord::pending(FaultId(4), "partition");
     let skipped =
         Effect::Skipped("the condition \"n3 leads\" did not become true within 2s".into());
-    let skipped = FaultRecord { shape: "n3 alone".into(), effect: skipped, ..of };
+    let skipped = FaultRecord { description: "n3 alone".into(), effect: skipped, ..of };
     control.unwrap().faults.push(skipped);
     let text = render(&(suite, details), &PLAIN);
     let told = "\
@@ -325,8 +325,8 @@ fn a_canary_that_was_repeated_is_one_entry() {
         control.purpose = Purpose::Control { of: canary.name.clone() };
         control.name = format!("{}-control", canary.name);
         if number == 2 {
-            let of = FaultRecord::to_come(FaultId(2), "partition");
-            control.faults.push(FaultRecord { shape: "n3 alone".into(), ..of });
+            let of = FaultRecord::pending(FaultId(2), "partition");
+            control.faults.push(FaultRecord { description: "n3 alone".into(), ..of });
         }
         suite.runs.extend([canary, control]);
     }

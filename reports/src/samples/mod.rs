@@ -193,7 +193,11 @@ impl Events {
 
     pub(crate) fn exited(&mut self, us: u64, node: u16) -> &mut Events {
         let status = "signal SIGKILL".to_string();
-        self.process(us, node, ProcessChange::Exited { status, by_us: true })
+        self.process(
+            us,
+            node,
+            ProcessChange::Exited { status, cause: crate::record::ExitCause::Requested },
+        )
     }
 
     pub(crate) fn paused(&mut self, us: u64, node: u16) -> &mut Events {
@@ -209,8 +213,11 @@ impl Events {
     }
 
     pub(crate) fn lag(&mut self, us: u64, node: u16, behind: u64, positions: u64) -> &mut Events {
-        let says = Some(Micros(0));
-        self.push(us, Event::Lag { node: NodeId(node), behind: Micros(behind), positions, says })
+        let reported = Some(Micros(0));
+        self.push(
+            us,
+            Event::Lag { node: NodeId(node), behind: Micros(behind), positions, reported },
+        )
     }
 
     pub(crate) fn records(&self) -> Vec<EventRecord> {
@@ -223,7 +230,7 @@ impl Events {
 /// A fault that took effect at `from` and was healed at `to`, in microseconds.
 pub(crate) fn fault(id: u32, kind: &str, victims: &[u16], from: u64, to: u64) -> FaultRecord {
     FaultRecord {
-        shape: "leader".into(),
+        description: "leader".into(),
         victims: victims.iter().copied().map(NodeId).collect(),
         leaders: victims.iter().copied().map(NodeId).collect(),
         planned: Some(Micros(from)),
@@ -232,7 +239,7 @@ pub(crate) fn fault(id: u32, kind: &str, victims: &[u16], from: u64, to: u64) ->
         heal_requested: Some(Micros(to)),
         healed: Some(Micros(to)),
         effect: Effect::Seen("seen".into()),
-        ..FaultRecord::to_come(FaultId(id), kind)
+        ..FaultRecord::pending(FaultId(id), kind)
     }
 }
 

@@ -19,8 +19,8 @@ use crate::measure::shown::{Shown, shown};
 use crate::measure::{Measured, RunMeasures, Window, fault_coverage, operations};
 use crate::record::{
     DistanceRecord, Effect, Event, EventRecord, EvidenceRecord, Expectation, FaultRecord,
-    GateOutcome, GateRecord, HostRecord, Opinion, Purpose, Recheck, RegionsRecord, Role, RunRecord,
-    RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
+    GateOutcome, GateRecord, HostRecord, Opinion, Purpose, Quantity, Recheck, RegionsRecord, Role,
+    RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
 };
 use crate::text::{self, Checked, RunDetail, Style};
 
@@ -109,7 +109,7 @@ fn killed() -> (Tape, Events, FaultRecord) {
     events.exited(3_004_000, 1).started(4_012_000, 1).role(4_160_000, 1, Role::Follower);
     events.role(3_480_000, 2, Role::Candidate).role(3_600_000, 2, Role::Leader);
     let mut kill = fault(1, "kill", &[1], 3_001_000, 4_090_000);
-    kill.shape = "leader, for 1s".into();
+    kill.description = "leader, for 1s".into();
     kill.planned = Some(Micros(3_000_000 - BEGAN));
     kill.in_force = Some(Micros(3_004_000));
     kill.effect = Effect::Seen("process 4701 of n1 ended, process 4731 replaced it".into());
@@ -131,11 +131,11 @@ fn cut_off() -> (Tape, Events, FaultRecord) {
 
 fn partition() -> FaultRecord {
     let mut cut = fault(1, "partition", &[1], 3_001_000, 6_004_000);
-    cut.shape = "leader alone, for 3s".into();
+    cut.description = "leader alone, for 3s".into();
     cut.form = "isolate".into();
     cut.planned = Some(Micros(3_000_000 - BEGAN));
     cut.in_force = Some(Micros(3_003_000));
-    cut.links = ["n1->n2", "n2->n1", "n1->n3", "n3->n1"].map(String::from).to_vec();
+    cut.links = ["n1->n2", "n2->n1", "n1->n3", "n3->n1"].map(|link| link.parse().unwrap()).to_vec();
     cut.effect = Effect::Seen("held 18 204 bytes and 6 new connections, nothing passed".into());
     cut
 }
@@ -178,7 +178,8 @@ fn two_leaders() -> (Tape, Events, FaultRecord) {
     events.lag(3_000_000, 1, 0, 0).lag(3_000_000, 2, 0, 0).lag(3_000_000, 3, 0, 0);
     events.lag(5_950_000, 1, 2_150_000, 61).lag(6_050_000, 1, 0, 0);
     let mut cut = partition();
-    cut.shape = "leader alone, until 50 writes acknowledged by the victim, at most 10s".into();
+    cut.description =
+        "leader alone, until 50 writes acknowledged by the victim, at most 10s".into();
     cut.planned = None;
     (tape, events, cut)
 }
@@ -204,9 +205,7 @@ fn run(
     let history = tape.history();
     let load = Window { from: Micros(BEGAN), to: Micros(ENDED) };
     let judgements = judge(&history, Options::default()).judgements;
-    let waited = |from| Window { from: Micros(from), to: Micros(from + 200_000) };
-    let shed = [waited(3_200_000), waited(3_300_000)];
-    let shed = if faults.is_empty() { &shed[..0] } else { &shed[..] };
+    let shed = if faults.is_empty() { 0 } else { 2 };
     let mut events = events.records();
     for (fault, us) in faults.iter().filter_map(|fault| Some((fault.id, fault.healed?))) {
         let caught_up = |node| EventRecord { us, event: Event::CaughtUp { fault, node } };
@@ -229,7 +228,7 @@ fn run(
     let coverage = fault_coverage::matrix(&faults, &hits);
     let why = match (spec.result, verdict) {
         (RunResult::Fail, Verdict::Fail) => {
-            crate::judge::violation::violated(&history, &judgements, None, &events, &faults)
+            crate::judge::violation::describe(&history, &judgements, None, &events, &faults)
         }
         _ => spec.why.to_string(),
     };
@@ -240,13 +239,13 @@ fn run(
     let record = RunRecord {
         name: spec.name.into(),
         purpose: spec.purpose,
-        began: Some("2026-11-21T09:51:49.104+00:00".into()),
+        began: "2026-11-21T09:51:49.104+00:00".into(),
         target: TargetRecord {
             name: "store".into(),
             nodes: 3,
             settings: BTreeMap::from([("profile".into(), spec.profile.into())]),
             defaults: [].into(),
-            beside: BTreeMap::new(),
+            sidecars: BTreeMap::new(),
             version: "0.1.0".into(),
             binary: "9f2c".repeat(16),
         },
@@ -264,23 +263,27 @@ fn run(
         levels: levels.map(|levels| levels.to_string()),
         gates,
         evidence: evidence(&faults, &history),
+        recovery: measures.recovery().exact(),
+        unavailability: measures.unavailability().exact(),
         operations: measures.operations,
         latency: measures.latency,
-        shed: shed.len() as u64,
-        taken: Some(0.02),
+        shed,
+        background_cpu: Some(0.02),
         faults,
         coverage,
         settled_after: Some(Micros(310_000)),
         recheck,
         regions: None,
-        watch: None,
+        live_check: Default::default(),
         directory: spec.name.into(),
     };
     (record, RunDetail { history, events })
 }
 
 fn gates(ok: u64, asked: u64) -> Vec<GateRecord> {
-    let gate = |name: &str, rule: &str, observed: String, held| GateRecord {
+    let gate = |name: &str, rule: &str, observed: String, held, limit, measured| GateRecord {
+        limit,
+        measured: Some(measured),
         name: name.into(),
         rule: rule.into(),
         observed,
@@ -290,14 +293,30 @@ fn gates(ok: u64, asked: u64) -> Vec<GateRecord> {
     };
     let share = crate::units::percent(ok, asked).unwrap_or("no operations".into());
     vec![
-        gate("no-crash", "no node ends by itself", "0".into(), true),
+        gate(
+            "no-crash",
+            "no node ends by itself",
+            "0".into(),
+            true,
+            Quantity::Count(0),
+            Quantity::Count(0),
+        ),
         gate(
             "settled",
             "every node applies all committed entries <= 20.0 s after the heal",
             "310 ms".into(),
             true,
+            Quantity::Micros(Micros(20_000_000)),
+            Quantity::Micros(Micros(310_000)),
         ),
-        gate("availability", ">= 70 %", share, ok * 10 >= asked * 7),
+        gate(
+            "availability",
+            ">= 70 %",
+            share,
+            ok * 10 >= asked * 7,
+            Quantity::Percent(70.0),
+            Quantity::Percent((ok * 100 / asked.max(1)) as f64),
+        ),
     ]
 }
 
@@ -355,7 +374,7 @@ fn second_opinion(history: &History, judgements: &[Judgement]) -> Option<Recheck
     assert!(!judged.possible, "the second judge agrees");
     let (operations, tried) = (judged.operations, judged.orders_tried);
     Some(Recheck {
-        file: "minimal.jsonl".into(),
+        file: Some("minimal.jsonl".into()),
         opinion: Opinion::Confirmed,
         how: match tried {
             0 => {
@@ -457,7 +476,7 @@ fn regions() -> RegionsRecord {
     let names = ["asia", "eu", "us"].map(String::from);
     let distance = |one: usize, other: usize, measured| DistanceRecord {
         between: (names[one].clone(), names[other].clone()),
-        asked: Micros(1000),
+        planned: Micros(1000),
         measured: Some(Micros(measured)),
     };
     RegionsRecord {

@@ -144,14 +144,20 @@ fn effect(fault: &FaultRecord) -> Vec<String> {
         Effect::None(reason) => format!("NO EFFECT: {reason}"),
         Effect::Skipped(reason) => format!("skipped: {reason}"),
     };
-    let mut lines = table::wrapped("     ", &format!("planned: {}", fault.shape));
+    let mut lines = table::wrapped("     ", &format!("planned: {}", fault.description));
     lines.extend(table::wrapped("     ", &effect));
     let failure = fault.failure.as_ref().map(|failure| format!("FAILED: {failure}"));
     for line in failure.iter().flat_map(|failure| failure.lines()) {
         lines.extend(table::wrapped("     ", line));
     }
     if !fault.links.is_empty() {
-        let mut links = fault.links.iter().take(LINKS_MAX).cloned().collect::<Vec<_>>().join(" ");
+        let mut links = fault
+            .links
+            .iter()
+            .take(LINKS_MAX)
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(" ");
         if fault.links.len() > LINKS_MAX {
             links.push_str(&format!(" and {} more", fault.links.len() - LINKS_MAX));
         }
@@ -258,7 +264,7 @@ mod tests {
     fn links_are_labelled_with_their_state() {
         let line = |on_links| {
             let mut fault = fault(1, "some", &[1], 0, 1);
-            (fault.links, fault.on_links) = (vec!["n1->n2".into()], on_links);
+            (fault.links, fault.on_links) = (vec!["n1->n2".parse().unwrap()], on_links);
             effect(&fault).pop().unwrap()
         };
         assert_eq!(line(OnLinks::Cut).trim(), "cut: n1->n2");
@@ -270,7 +276,11 @@ mod tests {
     #[test]
     fn a_failure_of_the_target_is_shown_below_its_fault() {
         let mut fault = fault(1, "kill", &[1], 0, 1);
-        fault.failure = Some("n1 did not answer for 15 s\n  = help: see its log".to_string());
+        fault.failure = Some(crate::record::TargetFailure {
+            summary: "n1 did not answer for 15 s".to_string(),
+            log_line: None,
+            details: "\n  = help: see its log".to_string(),
+        });
         let lines = effect(&fault);
         let shown: Vec<&str> = lines.iter().skip(2).map(|line| line.trim()).collect();
         assert_eq!(shown, ["FAILED: n1 did not answer for 15 s", "= help: see its log"]);

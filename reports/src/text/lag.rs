@@ -20,14 +20,14 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     }
     let read = lag::read(&detail.history);
     let or_none = |text: Option<String>| text.unwrap_or("-".to_string());
-    let rows = lags.iter().map(|(node, Lag { behind, at, positions, says })| {
+    let rows = lags.iter().map(|(node, Lag { behind, at, positions, reported })| {
         let was_behind = *behind >= LAG_MIN;
         vec![
             node.to_string(),
             or_none(was_behind.then(|| units::duration(*behind))),
             or_none(was_behind.then(|| units::moment(*at))),
             units::count(*positions),
-            or_none(says.map(units::duration)),
+            or_none(reported.map(units::duration)),
             or_none(read.get(node).map(|age| units::duration(*age))),
         ]
     });

@@ -159,6 +159,17 @@ pub fn counterexample(run: &RunRecord, detail: &RunDetail, style: &Style) -> Opt
     (!lines.is_empty()).then(|| theme::finish(&lines, style))
 }
 
+/// Renders the report of `splitbrain check` on the directory of one run.
+pub fn checked_run(
+    run: &RunRecord,
+    detail: &RunDetail,
+    code: u8,
+    reason: &str,
+    style: &Style,
+) -> String {
+    theme::finish(&[run::decision(run, detail), next::exit(code, reason)].concat(), style)
+}
+
 /// Puts failed runs last, where the reader looks after a long report has scrolled by.
 fn in_reading_order(suite: &SuiteRecord) -> Vec<&RunRecord> {
     let mut runs: Vec<&RunRecord> = suite.runs.iter().collect();

@@ -15,10 +15,10 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     lines.extend(page::command("  check again   ", &format!("splitbrain check {folder}")));
     lines.extend(page::command("  run again     ", &format!("splitbrain replay {folder}")));
     // Not every anomaly has a minimal history.
-    if let Some(recheck) = run.recheck.as_ref().filter(|recheck| !recheck.file.is_empty()) {
+    if let Some(file) = run.recheck.as_ref().and_then(|recheck| recheck.file.as_ref()) {
         lines.extend(page::command(
             "  check proof   ",
-            &format!("splitbrain check {folder}/{}", recheck.file),
+            &format!("splitbrain check {folder}/{file}"),
         ));
     }
     if let Some(shown) = shown(&run.judgements, run.expectation.anomaly()) {

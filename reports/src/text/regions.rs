@@ -33,7 +33,7 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     }
     let distances = regions.distances.iter().map(|distance| {
         let (one, other) = &distance.between;
-        let (asked, measured) = (units::duration(distance.asked), or_none(distance.measured));
+        let (asked, measured) = (units::duration(distance.planned), or_none(distance.measured));
         format!("{one}-{other} {measured} of {asked}")
     });
     let distances: Vec<String> = distances.collect();

@@ -65,6 +65,17 @@ pub(super) fn block(
     lines
 }
 
+/// Renders everything that decided the result of a run.
+pub(super) fn decision(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
+    let mut lines = vec![rule(run)];
+    lines.extend(about(run, Depth::Whole));
+    lines.extend(gates::checkers(&run.judgements, true));
+    lines.extend(gates::gates(run));
+    lines.extend(gates::evidence(run));
+    lines.extend(shown_counterexample(run, Some(detail)));
+    lines
+}
+
 fn depth(suite: &SuiteRecord, run: &RunRecord) -> Depth {
     if run.result != RunResult::Pass || suite.runs.len() == 1 {
         return Depth::Whole;
@@ -102,7 +113,7 @@ fn about(run: &RunRecord, depth: Depth) -> Vec<String> {
     ));
     let levels = run.levels.iter().flat_map(|levels| table::wrapped("  levels    ", levels));
     lines.extend(levels);
-    lines.extend(run.began.iter().map(|began| format!("  second 0  {began}")));
+    lines.push(format!("  second 0  {}", run.began));
     lines.extend(table::wrapped("  evidence  ", &evidence(run)));
     lines.extend(watch::about(run));
     lines

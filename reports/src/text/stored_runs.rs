@@ -83,8 +83,7 @@ fn found(suite: &SuiteRecord) -> String {
 
 /// Returns the longest recovery after a fault in any test.
 fn recovery(suite: &SuiteRecord) -> Option<Micros> {
-    let faults = tests(suite).flat_map(|run| &run.faults);
-    faults.filter_map(|fault| fault.recovered_after).max()
+    tests(suite).filter_map(|run| run.recovery).max()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::units;
 
 /// Renders the lines about the live check. Empty if there is nothing to report.
 pub(super) fn about(run: &RunRecord) -> Vec<String> {
-    let Some(watch) = &run.watch else { return Vec::new() };
+    let watch = &run.live_check;
     let mut sentences = Vec::new();
     if let Some(stopped) = &watch.stopped {
         let (at, kind) = (units::moment(stopped.at), stopped.kind);
@@ -36,7 +36,7 @@ pub(super) fn about(run: &RunRecord) -> Vec<String> {
         let (kind, what) = (violation.kind, &violation.what);
         sentences.push(format!("found during the run, at {at}: {kind}: {what}"));
     }
-    if let Some(why) = &watch.unwatched {
+    if let Some(why) = &watch.failure {
         sentences.push(format!("the check during the run was incomplete: {why}"));
     }
     match sentences.is_empty() {
@@ -68,15 +68,15 @@ mod tests {
     use splitbrain_workloads::verdict::AnomalyKind;
 
     use super::*;
-    use crate::record::{EarlyViolation, StopRecord, WatchRecord};
+    use crate::record::{EarlyViolation, LiveCheckRecord, StopRecord};
     use crate::samples;
 
-    fn run(watch: WatchRecord) -> RunRecord {
+    fn run(watch: LiveCheckRecord) -> RunRecord {
         let (mut suite, _) = samples::lost_write_on_raft();
         let mut run = suite.runs.remove(0);
         run.faults[0].effect = Effect::Skipped("the load was over".to_string());
         run.gates[2].outcome = GateOutcome::NotMeasured;
-        run.watch = Some(watch);
+        run.live_check = watch;
         run
     }
 
@@ -95,7 +95,7 @@ mod tests {
         let frozen = NodeId::first(3).collect();
         let cluster = "splitbrain-77-1795900000000000".to_string();
         let stopped = Some(StopRecord { at, kind, frozen, cluster, not_frozen: None });
-        let run = run(WatchRecord { violation: violation(), unwatched: None, stopped });
+        let run = run(LiveCheckRecord { violation: violation(), failure: None, stopped });
         insta::assert_snapshot!(about(&run).join("\n"), @"
         watch     stopped early at 3.467 s: stale-read was proven by then; 1 of 1 planned fault did not
                   happen; not measured: availability; data of n1, n2 and n3 from that moment, cluster
@@ -105,14 +105,15 @@ mod tests {
 
     #[test]
     fn a_run_that_continued_shows_the_early_violation_and_gaps_of_the_check() {
-        let unwatched = Some("it keeps at most 2 values, and there are more".to_string());
-        let known = run(WatchRecord { violation: violation(), unwatched, stopped: None });
+        let failure = Some("it keeps at most 2 values, and there are more".to_string());
+        let known = run(LiveCheckRecord { violation: violation(), failure, stopped: None });
         insta::assert_snapshot!(about(&known).join("\n"), @"
           watch     found during the run, at 3.215 s: stale-read: read r1 saw 5, and another value was there
                     in between; the check during the run was incomplete: it keeps at most 2 values, and
                     there are more
           ");
-        let mut caught = run(WatchRecord { violation: violation(), ..WatchRecord::default() });
+        let mut caught =
+            run(LiveCheckRecord { violation: violation(), ..LiveCheckRecord::default() });
         caught.result = RunResult::Pass;
         assert!(about(&caught).is_empty(), "a canary that was caught needs no second word");
     }

@@ -7,7 +7,7 @@ use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 pub(crate) use crate::judge::wording::{anomalies, fault, found, row, still_held};
 use crate::record::{
-    Effect, FaultRecord, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord, called,
+    Effect, FaultRecord, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord, process_name,
 };
 use crate::units;
 
@@ -202,7 +202,7 @@ pub(super) fn missed(run: &RunRecord) -> Option<String> {
             Effect::Seen(_) => None,
             // A skipped fault has no victims, so name it by its parameters.
             Effect::Skipped(why) => {
-                Some(format!("fault {} ({}: {}) skipped: {why}", of.id.0, of.kind, of.shape))
+                Some(format!("fault {} ({}: {}) skipped: {why}", of.id.0, of.kind, of.description))
             }
             Effect::None(why) => Some(format!("{} without effect: {why}", fault(of))),
         })
@@ -225,7 +225,7 @@ const MISSED_MAX: usize = 3;
 pub(super) fn victims(fault: &FaultRecord) -> String {
     let named = fault.victims.iter().map(|node| match fault.leaders.contains(node) {
         true => format!("{node} (leader)"),
-        false => called(&fault.beside, *node),
+        false => process_name(&fault.sidecars, *node),
     });
     let named: Vec<String> = named.collect();
     if named.is_empty() { "-".to_string() } else { named.join(", ") }
@@ -242,7 +242,7 @@ pub(super) fn fault_in_short(fault: &FaultRecord) -> String {
     if fault.victims.len() == 1 && fault.victims == fault.leaders {
         return format!("{} of leader", fault.kind);
     }
-    let victims = fault.victims.iter().map(|node| called(&fault.beside, *node));
+    let victims = fault.victims.iter().map(|node| process_name(&fault.sidecars, *node));
     match &victims.collect::<Vec<_>>()[..] {
         [] => fault.kind.clone(),
         victims => format!("{} of {}", fault.kind, row(victims)),

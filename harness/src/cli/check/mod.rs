@@ -1,11 +1,11 @@
 //! `splitbrain check`: judges recorded histories again, with no process and no clock.
 //!
 //! A history file gets a report of its own, ours or another tool's; several get one line each. The
-//! folder of a run, or of a suite, has each of its histories judged, and the new verdict is held
-//! against the recorded one.
+//! directory of a run or of a suite gets its whole result recomputed, by [`runs`].
 
 mod beside;
 mod meanings;
+mod runs;
 mod source;
 mod waiting;
 
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::builder::PossibleValuesParser;
-use splitbrain_reports::judge::{ExitCode, wording};
+use splitbrain_reports::judge::{ExitCode, recheck, wording};
 use splitbrain_reports::measure::shown::{Shown, shown};
 use splitbrain_reports::record::Opinion;
 use splitbrain_reports::text::{self, Checked, Modelled};
@@ -24,7 +24,7 @@ use splitbrain_workloads::history::History;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::import::{Format, ParsedFile, ReadOptions, Remark};
 use splitbrain_workloads::import::{ModelName, ParsedHistory};
-use splitbrain_workloads::judge::{self, Assessment, Conclusion, JudgedFile, Options, judge};
+use splitbrain_workloads::judge::{self, Assessment, Conclusion, JudgedFile};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use beside::Written;
@@ -35,7 +35,6 @@ use super::style::StyleArgs;
 use super::{CommandResult, Failure, eprint, print, style};
 use crate::config::units::Time;
 use crate::results::directory::SuiteDirectory;
-use crate::run::evaluate::second_opinion;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -105,7 +104,10 @@ pub(super) fn main(args: &Args) -> CommandResult {
                 path.display()
             )));
         }
-        return suite_folder(&suite, args);
+        return runs::check_suite(&suite);
+    }
+    if let Some((run, detail)) = runs::rejudge_run(path, args)? {
+        return Ok(runs::print_run(&run, &detail, args));
     }
     one(&Source::open(path)?, args)
 }
@@ -209,7 +211,7 @@ fn told(
 ) -> CommandResult {
     let code = code(overall(judgements));
     let shown = shown(judgements, None);
-    let recheck = shown.filter(is_small).map(|shown| second_opinion(history, shown, None));
+    let recheck = shown.filter(is_small).map(|shown| recheck(history, shown).0);
     let disagrees = written.is_refused
         || recheck.as_ref().is_some_and(|recheck| recheck.opinion == Opinion::Contradicted);
     let code = if disagrees { ExitCode::HarnessBug } else { code };
@@ -257,12 +259,22 @@ fn several(args: &Args) -> CommandResult {
     let mut took = Took::new(args);
     let (mut text, mut operations, mut codes) = (String::new(), 0, Vec::new());
     for path in &args.paths {
-        match Source::open(path).and_then(|source| judged(&source, args, &mut took)) {
-            Ok(judged) => {
-                let verdict = judged.assessment.verdict;
-                text.push_str(&format!("{verdict:8} {}  {}\n", path.display(), note(&judged)));
-                operations += judged.file.history.operations();
-                codes.push(code(verdict));
+        let mut check = || {
+            if let Some((run, detail)) = runs::rejudge_run(path, args)? {
+                operations += detail.history.operations.len();
+                let line = runs::line(&run, &path.display().to_string(), &run.why);
+                return Ok((line, ExitCode::of(run.result)));
+            }
+            let judged = judged(&Source::open(path)?, args, &mut took)?;
+            let verdict = judged.assessment.verdict;
+            operations += judged.file.history.operations();
+            let line = format!("{verdict:8} {}  {}\n", path.display(), note(&judged));
+            Ok::<_, Failure>((line, code(verdict)))
+        };
+        match check() {
+            Ok((line, code)) => {
+                text.push_str(&line);
+                codes.push(code);
             }
             Err(failure) => {
                 text.push_str(&format!("{:8} {}\n", "-", failure.text));
@@ -311,51 +323,6 @@ fn decisive(judgements: &[Judgement]) -> Option<String> {
     Some(format!("{}: {what}", first.checker))
 }
 
-/// Judges every history of a suite again and compares with what was recorded. The code is the worst
-/// that the folder of a run alone would end with.
-fn suite_folder(suite: &SuiteDirectory, args: &Args) -> CommandResult {
-    let summary = suite.read_summary()?;
-    let mut text = String::new();
-    let mut codes = Vec::new();
-    for run in &summary.runs {
-        let path = suite.run(&run.directory).history();
-        if !path.is_file() {
-            text.push_str(&format!("{:8} {}  has no history\n", "-", run.name));
-            codes.push(ExitCode::Undecided);
-            continue;
-        }
-        // Without a clock, as in the run: the verdicts are compared.
-        let mut took = Took { budget: None, ..Took::new(args) };
-        let source = Source::open(&path)?;
-        let ParsedFile { history: recording, .. } = took.reading(|| source.read(&reading(args)))?;
-        let ParsedHistory::Operations(history) = &recording else {
-            return Err(Failure::usage(format!("{} is not the history of a run", path.display())));
-        };
-        let judgements = took.judging(|| judge(history, Options::default()).judgements);
-        took.tell(args, recording.operations());
-        let verdict = overall(&judgements);
-        codes.push(code(verdict));
-        let note = match (verdict, run.verdict) {
-            (Verdict::Fail, Verdict::Fail) if run.expectation.anomaly().is_some() => {
-                "same verdict as in the run, as predicted for a canary".to_string()
-            }
-            (now, then) if now == then => "same verdict as in the run".to_string(),
-            // A file that was cut off since contradicts nothing.
-            (Verdict::Unknown, then) => {
-                let why = judgements.iter().find(|it| it.verdict == Verdict::Unknown);
-                let why = why.map(|judgement| judgement.summary.as_str()).unwrap_or_default();
-                format!("was {then} in the run, but cannot be decided now: {why}")
-            }
-            (_, then) => {
-                codes.push(ExitCode::HarnessBug);
-                format!("WAS {then} IN THE RUN")
-            }
-        };
-        text.push_str(&format!("{verdict:8} {}  {note}\n", run.name));
-    }
-    Ok(end_with_worst(&text, &codes))
-}
-
 /// Prints the lines of several histories, and ends with the worst code of all: a proven violation is
 /// never masked, and what could not be read is not judged.
 fn end_with_worst(text: &str, codes: &[ExitCode]) -> ExitCode {
@@ -373,8 +340,8 @@ fn end_with_worst(text: &str, codes: &[ExitCode]) -> ExitCode {
 
 /// How long the parts of the work took.
 struct Took {
-    /// How long each search may take; `None` if only its steps are counted.
-    budget: Option<Time>,
+    /// How long each search may take.
+    budget: Time,
     read: Duration,
     judged: Duration,
 }
@@ -382,15 +349,12 @@ struct Took {
 impl Took {
     fn new(args: &Args) -> Took {
         let (read, judged) = (Duration::ZERO, Duration::ZERO);
-        Took { budget: Some(args.budget), read, judged }
+        Took { budget: args.budget, read, judged }
     }
 
     fn judging<T>(&mut self, judge: impl FnOnce() -> T) -> T {
         let began = Instant::now();
-        let judged = match self.budget {
-            Some(budget) => waiting::judging(budget, judge),
-            None => judge(),
-        };
+        let judged = waiting::judging(self.budget, judge);
         self.judged += began.elapsed();
         judged
     }

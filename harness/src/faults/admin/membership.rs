@@ -8,6 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::TargetFailure;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
@@ -17,7 +18,6 @@ use crate::faults::{
     ResolvedFault, Selector, Skip,
 };
 use crate::store::{GroupId, MemberChange};
-use crate::testbed::TargetFailed;
 
 /// Time between two looks at who the members are: a fraction of the time that a change takes.
 const LOOK_INTERVAL: Duration = Duration::from_millis(25);
@@ -260,7 +260,7 @@ impl Action for Changing {
         }
         back.map_err(|_| {
             let before: Vec<String> = before.iter().map(NodeId::to_string).collect();
-            TargetFailed(format!(
+            TargetFailure::new(format!(
                 "the original members {} were not restored within {} s",
                 before.join(" "),
                 BACK_BOUND.as_secs()

@@ -236,7 +236,7 @@ mod tests {
     use super::*;
     use crate::run::batch::selection::Part;
     use crate::run::batch::selection::tests::{builtin, plans};
-    use crate::run::evaluate::blank;
+    use crate::run::setup;
     use crate::suite::plan::PlannedRun;
 
     fn passed(plan: &PlannedRun) -> RunRecord {
@@ -245,11 +245,12 @@ mod tests {
             nodes: 3,
             settings: plan.target.settings.clone(),
             defaults: [].into(),
-            beside: BTreeMap::new(),
+            sidecars: BTreeMap::new(),
             version: "1".to_string(),
             binary: "abc".to_string(),
         };
-        RunRecord { result: RunResult::Pass, ..blank(plan, target) }
+        let setup = setup(plan, &crate::store::open(&plan.target).unwrap(), target);
+        RunRecord::new(&setup, RunResult::Pass, String::new())
     }
 
     /// Returns the built-in suite in `of` parts, with all runs passed.

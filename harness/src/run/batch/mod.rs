@@ -17,10 +17,10 @@ use splitbrain_workloads::seed::Seed;
 
 pub use targets::Targets;
 
-use super::evaluate;
 use super::job::Job;
 use super::pool::{FinishedJob, Pool};
 use super::recording::Listener;
+use super::setup;
 use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::suite::plan::PlannedRun;
 use crate::testbed::clock::micros;
@@ -114,8 +114,9 @@ impl Batch<'_> {
             let record = match record {
                 // An error of the environment must not hide a violation in an earlier run.
                 Err(error) if records.values().any(|run| run.result == RunResult::Fail) => {
-                    let blank = evaluate::blank(&plan, self.targets.of(&plan).1.clone());
-                    RunRecord { result: RunResult::Environment, why: format!("{error:#}"), ..blank }
+                    let (target, record) = self.targets.of(&plan);
+                    let setup = setup(&plan, target, record.clone());
+                    RunRecord::new(&setup, RunResult::Environment, format!("{error:#}"))
                 }
                 record => record?,
             };

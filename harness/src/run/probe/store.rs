@@ -11,7 +11,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::config::usage::usage;
 use crate::results::directory::SuiteDirectory;
-use crate::run::Surroundings;
+use crate::run::RunContext;
 use crate::run::batch::{Targets, listener};
 use crate::run::interactive::{Endpoint, serve};
 use crate::run::pool::Pool;
@@ -51,7 +51,7 @@ pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
     let directory = tempfile::TempDir::with_prefix("splitbrain-init-");
     let mut directory = directory.context("cannot create a temporary directory")?;
     let (stop, interrupt) = watch::channel(false);
-    let surroundings = Surroundings {
+    let context = RunContext {
         target: targets.of(&plan).0.clone(),
         processes: pool.worker().clone(),
         directory: SuiteDirectory::at(directory.path()).run("init"),
@@ -59,7 +59,7 @@ pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
         interrupt,
     };
     let (ready, endpoints) = oneshot::channel();
-    let cluster = serve(&plan, surroundings, Box::new(|nodes| drop(ready.send(nodes.to_vec()))));
+    let cluster = serve(&plan, context, Box::new(|nodes| drop(ready.send(nodes.to_vec()))));
     let inspection = async {
         let pointers = async { inspect(target, &endpoints.await?).await }.await;
         stop.send_replace(true);

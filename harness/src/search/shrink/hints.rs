@@ -63,7 +63,7 @@ mod tests {
             heal_requested: Some(Micros(to)),
             healed: Some(Micros(to)),
             effect: Effect::Seen(String::new()),
-            ..FaultRecord::to_come(FaultId(id), "kill")
+            ..FaultRecord::pending(FaultId(id), "kill")
         }
     }
 

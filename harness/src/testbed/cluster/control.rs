@@ -8,7 +8,7 @@ use anyhow::{Context as _, bail};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use nix::sys::signal::Signal;
-use splitbrain_reports::record::{Link, ProcessChange};
+use splitbrain_reports::record::{Link, ProcessChange, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
 use super::launch::{ASK_INTERVAL, absolute};
@@ -23,10 +23,10 @@ use crate::testbed::host::local::ExitStatus;
 use crate::testbed::host::local::limits;
 use crate::testbed::host::local::process::{ClusterError, Owner};
 use crate::testbed::host::local::process_table::{self, Entry, ProcessTable};
-use crate::testbed::log_tail::tail_of_node;
+use crate::testbed::log_tail::node_failure;
 use crate::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile};
 use crate::testbed::status::ClusterStatus;
-use crate::testbed::{DataChange, Instrument, Program, Replacement, TargetFailed, Testbed};
+use crate::testbed::{DataChange, Instrument, Program, Replacement, Testbed};
 
 /// How long a node whose disk failed may take to end by itself: it was told of the failure before the
 /// heal began, and may be on its way.
@@ -112,9 +112,8 @@ impl Testbed for Cluster {
         if !self.answers(node).await? {
             self.start_node(node).await?;
             if !self.answers(node).await? {
-                let logs = tail_of_node(&self.directory.node(node));
-                let what = format!("{node} ends again every time it is started{logs}");
-                return Err(TargetFailed(what).into());
+                let what = format!("{node} ends again every time it is started");
+                return Err(node_failure(what, "", &self.directory.node(node)).into());
             }
         }
         self.tolerance.end(node, self.running(node)?.pid());
@@ -164,7 +163,7 @@ impl Testbed for Cluster {
         }
         let status = self.running(node)?.wait(END_BOUND).await?;
         let when = "when it was started again";
-        Err(TargetFailed(self.ended_by_itself(Owner::Node(node), status, when)).into())
+        Err(self.ended_by_itself(Owner::Node(node), status, when).into())
     }
 
     async fn pause(&self, node: NodeId) -> anyhow::Result<()> {
@@ -268,7 +267,7 @@ impl Testbed for Cluster {
             );
             // Without that promise they may rightly wait for an operator, or for the wiped leader.
             match self.target.promises_progress() {
-                true => TargetFailed(what).into(),
+                true => TargetFailure::new(what).into(),
                 false => anyhow::anyhow!(what),
             }
         })
@@ -456,7 +455,7 @@ fn refusal(
 /// its own doing.
 fn of_the_target(error: ClusterError) -> anyhow::Error {
     match error {
-        ClusterError::Ended { .. } => TargetFailed(error.to_string()).into(),
+        ClusterError::Ended { .. } => TargetFailure::new(error.to_string()).into(),
         error => error.into(),
     }
 }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use splitbrain_reports::record::{Event, ProcessChange};
+use splitbrain_reports::record::{Event, ExitCause, ProcessChange, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
@@ -12,15 +12,10 @@ use crate::testbed::Testbed as _;
 use crate::testbed::events::EventLog;
 use crate::testbed::expected_exits::Tolerance;
 use crate::testbed::host::local::ExitStatus;
-use crate::testbed::host::local::process::{Cause, Exit, Owner, Process};
-use crate::testbed::log_tail::tail_of_node;
+use crate::testbed::host::local::process::{Exit, Owner, Process};
+use crate::testbed::log_tail::node_failure;
 
 impl Cluster {
-    /// The nodes, and what they share, that ended without our doing, so far.
-    pub fn unasked_ends(&self) -> Vec<Exit> {
-        self.ends.borrow().iter().filter(|exit| is_unasked(exit)).cloned().collect()
-    }
-
     /// Whether a node that we started has ended. After the last heal nothing starts it again.
     pub fn has_ended(&self, node: NodeId) -> bool {
         !self.is_elsewhere() && self.process(node).is_none()
@@ -35,18 +30,28 @@ impl Cluster {
             Err(_) => None,
         };
         match ended {
-            Some(exit) => self.ended_by_itself(exit.owner, exit.status, "before it was ready"),
+            Some(exit) => {
+                self.ended_by_itself(exit.owner, exit.status, "before it was ready").to_string()
+            }
             // The sender is the cluster's own, and lives as long.
             None => std::future::pending().await,
         }
     }
 
     /// The error of a process that ended though nobody asked it to.
-    pub(super) fn ended_by_itself(&self, owner: Owner, status: ExitStatus, when: &str) -> String {
-        let Owner::Node(node) = owner else { return format!("{owner} ended ({status}) {when}") };
+    pub(super) fn ended_by_itself(
+        &self,
+        owner: Owner,
+        status: ExitStatus,
+        when: &str,
+    ) -> TargetFailure {
+        let Owner::Node(node) = owner else {
+            return TargetFailure::new(format!("{owner} ended ({status}) {when}"));
+        };
         let (folder, program) = (self.directory.node(node), self.program_of(node));
-        let logs = tail_of_node(&folder);
-        format!("{owner} ended by itself ({status}) {when}; it was {}{logs}", program.display())
+        let summary =
+            format!("{owner} ended by itself ({status}) {when}; it was {}", program.display());
+        node_failure(summary, "", &folder)
     }
 
     /// Writes down what became of a process.
@@ -59,7 +64,7 @@ impl Cluster {
 
 /// Whether nobody asked for this end, and no fault explains it.
 fn is_unasked(exit: &Exit) -> bool {
-    !matches!(exit.cause, Cause::Asked | Cause::Fault)
+    !matches!(exit.cause, ExitCause::Requested | ExitCause::Fault)
 }
 
 /// Writes down the end of a process, as it is to be judged.
@@ -72,8 +77,7 @@ pub(super) fn write_down(
         // Whoever ran a command waits for its end.
         let Owner::Node(node) = exit.owner else { return };
         let exit = tolerance.judge(exit);
-        let by_us = exit.cause == Cause::Asked;
-        let change = ProcessChange::Exited { status: exit.status.to_string(), by_us };
+        let change = ProcessChange::Exited { status: exit.status.to_string(), cause: exit.cause };
         events.emit(Event::Process { node, pid: exit.pid, change });
         ends.send_modify(|ends| ends.push(exit));
     }

@@ -19,8 +19,8 @@ use crate::store::clock::{self, ClockControl};
 use crate::store::{RequestError, disk};
 use crate::testbed::host::local::process::{Owner, ProcessSpec};
 use crate::testbed::host::local::process_table::Root;
-use crate::testbed::log_tail::{log_tail, tail_of_node};
-use crate::testbed::{Instrument, TargetFailed, Testbed};
+use crate::testbed::log_tail::{log_tail, node_failure, tail_of_node};
+use crate::testbed::{Instrument, Testbed};
 
 /// How long a node that was started may take to answer. A healthy one takes milliseconds; a machine
 /// busy with a compiler has been seen to take seconds.
@@ -118,9 +118,13 @@ impl Cluster {
 
     /// What a node answers instead of being ready, and the last lines of its logs.
     pub async fn why_not_ready(&self, node: NodeId) -> String {
+        self.readiness(node).await + &tail_of_node(&self.directory.node(node))
+    }
+
+    async fn readiness(&self, node: NodeId) -> String {
         let answer = self.target.ready(&self.topology, node, ASK_BOUND).await;
         let answer = answer.map_or_else(|why| format!(" failed {why}"), |()| " is ready".into());
-        format!("{node}{answer}{}", tail_of_node(&self.directory.node(node)))
+        format!("{node}{answer}")
     }
 
     /// Writes the files of a node and runs its commands, before its first start.
@@ -270,9 +274,9 @@ impl Cluster {
                 return Ok(false);
             }
             if Instant::now() >= deadline {
-                let (waited, why) = (bound.as_secs(), self.why_not_ready(node).await);
-                let what = format!("{node} did not answer for {waited} s\n  {why}");
-                return Err(TargetFailed(what).into());
+                let summary = format!("{node} did not answer for {} s", bound.as_secs());
+                let note = format!("\n  {}", self.readiness(node).await);
+                return Err(node_failure(summary, &note, &self.directory.node(node)).into());
             }
             tokio::time::sleep(ASK_INTERVAL).await;
         }

@@ -278,12 +278,12 @@ impl Cluster {
 
     /// What the logs of the nodes say that means a crash or a failed assertion. A node whose disk failed
     /// may say so.
-    pub fn crashes_in_logs(&self) -> Vec<String> {
+    pub fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
         let wanted = &self.target.description().crash;
         let found = self.topology.nodes.iter().flat_map(|(node, endpoints)| {
             let mut lines = endpoints.lines_with(wanted);
             lines.retain(|line| !self.tolerance.excuses(*node, line));
-            lines.into_iter().take(1).map(move |line| format!("{node} logged: {line}"))
+            lines.into_iter().take(1).map(move |line| (*node, line))
         });
         found.collect()
     }
@@ -291,6 +291,6 @@ impl Cluster {
 
 async fn report_strangers(mut strangers: mpsc::Receiver<UnknownPeer>, events: Arc<EventLog>) {
     while let Some(UnknownPeer { link, caller }) = strangers.recv().await {
-        events.emit(Event::Stranger { link, caller });
+        events.emit(Event::UnknownPeer { link, caller });
     }
 }

@@ -68,7 +68,7 @@ impl LagTracker {
             node,
             behind,
             positions: newest.saturating_sub(applied),
-            says: replica.reported_delay,
+            reported: replica.reported_delay,
         };
         (self.emitted.insert(node, rounded) != Some(rounded)).then_some(event)
     }

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use splitbrain_reports::record::ExitCause;
 use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -406,31 +407,16 @@ pub struct Exit {
     /// How it ended.
     pub status: ExitStatus,
     /// Who ended it.
-    pub cause: Cause,
+    pub cause: ExitCause,
 }
 
-/// Who ended a process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Cause {
-    /// The harness: the status is what its signal leads to.
-    Asked,
-    /// The process itself. A crash, whatever it returned.
-    Crash,
-    /// The process itself, because a fault left it no other way: its disk failed, and it said so.
-    Fault,
-    /// SIGKILL that the harness did not send: somebody else, most likely the kernel for want of
-    /// memory. It says nothing about the target.
-    Environment,
-}
-
-impl Cause {
-    pub(super) fn of(status: ExitStatus, asked: bool) -> Cause {
-        if asked {
-            Cause::Asked
-        } else if status == ExitStatus::Signal(Signal::SIGKILL as i32) {
-            Cause::Environment
-        } else {
-            Cause::Crash
-        }
+/// Classifies an exit. `asked` is whether the harness had sent a signal that leads to this status.
+pub(super) fn exit_cause(status: ExitStatus, asked: bool) -> ExitCause {
+    if asked {
+        ExitCause::Requested
+    } else if status == ExitStatus::Signal(Signal::SIGKILL as i32) {
+        ExitCause::Environment
+    } else {
+        ExitCause::Crash
     }
 }

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use splitbrain_reports::record::ExitCause;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -14,7 +15,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use super::message::{ExitStatus, LINE_LIMIT, Report, Request};
-use super::process::{BOUND, Cause, ClusterError, Exit, Owner};
+use super::process::{BOUND, ClusterError, Exit, Owner, exit_cause};
 
 /// Told of every exit.
 pub(super) type OnExit = Box<dyn FnMut(Exit) + Send>;
@@ -165,7 +166,7 @@ fn note(shared: &Shared, report: Report) {
             drop(table);
             if let Some(owner) = owner {
                 tracing::info!("{owner}: process {pid} has ended ({status})");
-                let exit = Exit { owner, pid, status, cause: Cause::of(status, asked) };
+                let exit = Exit { owner, pid, status, cause: exit_cause(status, asked) };
                 lock(&shared.on_exit)(exit);
             }
             lock(&shared.table).update(pid, |state| state.exit = Some(status));
@@ -175,7 +176,7 @@ fn note(shared: &Shared, report: Report) {
             drop(table);
             if let Some(owner) = owner {
                 tracing::info!("{owner}: process {member} has crashed ({status})");
-                lock(&shared.on_exit)(Exit { owner, pid: member, status, cause: Cause::Crash });
+                lock(&shared.on_exit)(Exit { owner, pid: member, status, cause: ExitCause::Crash });
             }
         }
         Report::Gone { pid } => {

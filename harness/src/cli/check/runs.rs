@@ -1,0 +1,94 @@
+//! `splitbrain check` on the directory of a run or of a suite: recomputes whole results with the judge,
+//! and compares them with the recorded ones.
+
+use std::path::Path;
+
+use splitbrain_reports::judge::{self, ExitCode};
+use splitbrain_reports::record::{RunRecord, RunResult};
+use splitbrain_reports::text::{self, RunDetail};
+use splitbrain_workloads::verdict::Verdict;
+
+use super::Args;
+use crate::cli::{CommandResult, Failure, print, style};
+use crate::results::directory::{RunDirectory, SuiteDirectory};
+use crate::run::evaluate::{read_events, read_history};
+
+/// Judges the files of a run. Returns `None` if it has no history, or no events with a setup.
+fn rejudge(path: &Path) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
+    let Some(directory) = RunDirectory::open(path).filter(|run| run.events().is_file()) else {
+        return Ok(None);
+    };
+    let unreadable = |error| Failure::usage(format!("{error:#}"));
+    let history = read_history(&directory.history()).map_err(unreadable)?;
+    let events = read_events(&directory.events()).map_err(unreadable)?;
+    let evaluation = judge::evaluate(&events, &history).ok();
+    Ok(evaluation.map(|evaluation| (evaluation.record, RunDetail { history, events })))
+}
+
+/// Judges `path` as a whole run. Returns `None` if it is no run, or if the arguments concern only its
+/// history. A canary is compared with the recorded results of its controls, if its suite is there.
+pub(super) fn rejudge_run(
+    path: &Path,
+    args: &Args,
+) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
+    if args.consistency.is_some() || args.witness.is_some() || args.export.is_some() {
+        return Ok(None);
+    }
+    let Some((run, detail)) = rejudge(path)? else { return Ok(None) };
+    let suite = SuiteDirectory::open(&path.join(".."));
+    let mut runs =
+        suite.map(|suite| suite.read_summary()).transpose()?.map_or(Vec::new(), |suite| suite.runs);
+    runs.insert(0, run);
+    Ok(Some((judge::with_controls(runs).swap_remove(0), detail)))
+}
+
+/// Prints the report of one run.
+pub(super) fn print_run(run: &RunRecord, detail: &RunDetail, args: &Args) -> ExitCode {
+    let code = ExitCode::of(run.result);
+    let reason = judge::exit_reason(code, std::slice::from_ref(run), 1);
+    print(&text::checked_run(run, detail, code as u8, &reason, &style::stdout(args.style)));
+    code
+}
+
+/// Formats a line of a list of runs.
+pub(super) fn line(run: &RunRecord, name: &str, note: &str) -> String {
+    format!("{:8} {name}  {note}\n", run.result)
+}
+
+/// Judges every run of a suite, and prints one line for each.
+pub(super) fn check_suite(suite: &SuiteDirectory) -> CommandResult {
+    let summary = suite.read_summary()?;
+    let (mut runs, mut has_files) = (Vec::new(), Vec::new());
+    for recorded in &summary.runs {
+        let run = rejudge(suite.run(&recorded.directory).path())?.map(|(run, _)| run);
+        has_files.push(run.is_some());
+        runs.push(run.unwrap_or_else(|| {
+            let never_started = recorded.result == RunResult::Environment;
+            let result = if never_started { RunResult::Environment } else { RunResult::Undecided };
+            RunRecord { result, verdict: Verdict::Unknown, ..recorded.clone() }
+        }));
+    }
+    let runs = judge::with_controls(runs);
+    let planned = summary.planned.map_or(runs.len(), |planned| planned as usize);
+    let mut results: Vec<RunResult> = runs.iter().map(|run| run.result).collect();
+    results.extend((runs.len() < planned).then_some(RunResult::Undecided));
+    let mut lines = String::new();
+    for ((run, recorded), has_files) in runs.iter().zip(&summary.runs).zip(has_files) {
+        let was = format!("{} with verdict {}", recorded.result, recorded.verdict);
+        let note = if !has_files {
+            "has no history or no events".to_string()
+        } else if (run.result, run.verdict) == (recorded.result, recorded.verdict) {
+            "same result as in the run".to_string()
+        } else if run.result == RunResult::Undecided || recorded.result == RunResult::Environment {
+            // Files that were cut off, later or by a full disk, contradict nothing.
+            format!("was {was} in the run; now: {}", run.why)
+        } else {
+            results.push(RunResult::HarnessBug);
+            format!("WAS {was} IN THE RUN; now: {}", run.why)
+        };
+        lines.push_str(&line(run, &recorded.name, &note));
+    }
+    let code = ExitCode::of(judge::worst(results.into_iter()));
+    print(&format!("{lines}\nexit {}: {}\n", code as u8, judge::exit_reason(code, &runs, planned)));
+    Ok(code)
+}

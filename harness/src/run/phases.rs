@@ -1,0 +1,292 @@
+//! The sequence of phases of a run, from a started cluster to a stopped one.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::{FusedFuture as _, FutureExt as _};
+use splitbrain_reports::record::{Backup, Event, FinalWrite, Phase, Purpose, Settling, StopRecord};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::verdict::AnomalyKind;
+use tokio::sync::watch;
+
+use super::clients::Worker;
+use super::live_check::LiveCheck;
+use super::load::Load;
+use super::{Run, starvation};
+use crate::faults::{Injection, Injector};
+use crate::results::{secret, space};
+use crate::testbed::cluster::Frozen;
+use crate::testbed::host::local::cpu_time::ProcessorTime;
+use crate::testbed::status::ClusterStatus;
+
+/// The time that a started cluster has to agree on a leader. The slowest target takes two seconds on
+/// an idle machine.
+const READY_BOUND: Duration = Duration::from_secs(30);
+
+/// The time for which a status must persist to count as stable: several polls of every node.
+const STABLE_FOR: Duration = Duration::from_millis(300);
+
+/// The state that must be wound up if an error cancels the phases.
+#[derive(Default)]
+struct Unfinished {
+    injection: Option<Injection>,
+    load: bool,
+}
+
+impl Run<'_> {
+    /// Runs the phases, records the facts that are known only at the end, and stops the cluster.
+    pub(super) async fn run_and_stop(self) -> anyhow::Result<()> {
+        let mut unfinished = Unfinished::default();
+        let result = tokio::select! {
+            result = self.phases(&mut unfinished) => result,
+            never = starvation::watch(&self.events) => match never {},
+            full = space::runs_out(self.directory.path()) => Err(full),
+        };
+        // After an error, a violation that is already proven still needs its faults in the report.
+        if unfinished.load {
+            self.events.emit(Event::LoadEnded { shed: 0, background_cpu: None });
+        }
+        if let Some(injection) = unfinished.injection {
+            self.heal(injection).await.ok();
+        }
+        let monitored = self.record_unproxied_traffic().await;
+        let fetched = self.cluster.fetch_logs().await;
+        if let Some(regions) = &self.plan.regions {
+            let delay = |links: &[_]| self.cluster.measured_delay(links);
+            self.events.emit(Event::Regions(regions.record(&delay)));
+        }
+        let stopped = self.cluster.stop().await;
+        for (node, line) in self.cluster.crashes_in_logs() {
+            self.events.emit(Event::CrashLogged { node, line: secret::masked(&line) });
+        }
+        // An error of the testbed comes first, because it explains errors of the phases.
+        stopped.and(fetched).and(result).and(monitored)
+    }
+
+    async fn phases(&self, unfinished: &mut Unfinished) -> anyhow::Result<()> {
+        let prepare = async {
+            self.await_ready().await?;
+            self.preflight().await
+        };
+        if self.unless_interrupted(prepare).await?.is_none() {
+            return Ok(());
+        }
+        let wanted = self.plan.stop.wanted(&self.plan.expect);
+        let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
+        self.load(&live_check, unfinished).await?;
+        self.events.emit(Event::Phase(Phase::CloseClients));
+        self.cluster.close_clients().await?;
+        self.events.emit(Event::Phase(Phase::Heal));
+        self.heal(unfinished.injection.take().expect("the load started it")).await?;
+        self.unless_interrupted(self.observe_healed_cluster()).await.map(drop)
+    }
+
+    /// Awaits `work`, or records an interrupt and returns `None`.
+    async fn unless_interrupted(
+        &self,
+        work: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<Option<()>> {
+        tokio::select! {
+            biased;
+            () = self.interrupted() => {
+                self.events.emit(Event::Interrupted);
+                Ok(None)
+            }
+            result = work => result.map(Some),
+        }
+    }
+
+    async fn interrupted(&self) {
+        self.interrupt.clone().wait_for(|stop| *stop).await.ok();
+    }
+
+    /// Waits until all nodes follow one leader. Fails at once if a process exits, because nothing
+    /// would restart it.
+    pub(super) async fn await_ready(&self) -> anyhow::Result<()> {
+        let bound = self.target.description().start_timeout_or(READY_BOUND);
+        let stable = tokio::select! {
+            stable = self.await_stable(bound, ClusterStatus::is_ready) => stable,
+            ended = self.cluster.unasked_end() => anyhow::bail!(ended),
+        };
+        if stable.is_none() {
+            let silent = self.cluster.status().borrow().silent_nodes();
+            let names: Vec<String> = silent.iter().map(NodeId::to_string).collect();
+            let (what, cause) = match silent.first() {
+                Some(node) => (
+                    format!("{} did not answer", names.join(", ")),
+                    self.cluster.why_not_ready(*node).await,
+                ),
+                None => (
+                    "the nodes do not all follow one leader".to_string(),
+                    "= help: see the logs in nodes/ of the run".to_string(),
+                ),
+            };
+            let diagnosis =
+                self.target.diagnose_status(&self.cluster.topology(), true, bound).await;
+            let diagnosis =
+                diagnosis.map_or_else(String::new, |diagnosis| format!("; {diagnosis}"));
+            anyhow::bail!("{what} within {} s of the start{diagnosis}\n  {cause}", bound.as_secs());
+        }
+        self.events.emit(Event::Phase(Phase::Ready));
+        Ok(())
+    }
+
+    /// Runs the clients, the faults and the backup until the duration is over or the run must stop.
+    async fn load(
+        &self,
+        live_check: &LiveCheck,
+        unfinished: &mut Unfinished,
+    ) -> anyhow::Result<()> {
+        let plan = self.plan;
+        let mut workers = Vec::new();
+        for slot in 0..plan.clients {
+            workers.push(self.worker(NodeId(slot % self.target.nodes() + 1)).await?);
+        }
+        let load = Load {
+            workers,
+            generator: self.generator.clone(),
+            queue_timeout: plan.timeout.duration(),
+            rate: plan.rate.per_second(),
+            arrivals: plan.seed.stream("arrivals"),
+        };
+        if plan.regions.is_some()
+            || plan.faults.iter().any(|planned| planned.fault.needs().links.is_some())
+        {
+            self.cluster.watch_traffic()?;
+        }
+        self.events.emit(Event::Phase(Phase::Load));
+        let cpu_before = ProcessorTime::now();
+        *unfinished = Unfinished { injection: Some(self.inject()), load: true };
+        let (stop, is_stopped) = watch::channel(false);
+        let mut clients = pin!(load.drive(plan.duration.duration(), is_stopped));
+        // The run continues after a failed backup, because it may still prove a violation.
+        let backup = async {
+            let Some(at) = plan.backup else { return };
+            tokio::time::sleep(at.duration()).await;
+            self.events.emit(Event::Backup(match self.back_up_and_restore().await {
+                Ok(keys) => Backup::Restored { keys },
+                Err(error) => Backup::Failed(secret::masked(&format!("{error:#}"))),
+            }));
+        };
+        let mut backup = pin!(backup.fuse());
+        let shed = loop {
+            // While a branch below runs, `clients` is not polled and starts no operation.
+            tokio::select! {
+                shed = &mut clients => {
+                    if !backup.is_terminated() {
+                        backup.await;
+                    }
+                    break shed;
+                }
+                () = &mut backup => continue,
+                kind = live_check.proven() => self.stop_early(kind).await?,
+                () = self.interrupted() => {}
+            }
+            stop.send_replace(true);
+            break clients.await;
+        };
+        let background_cpu =
+            cpu_before.and_then(|before| Some(ProcessorTime::now()?.taken_since(before)));
+        self.events.emit(Event::LoadEnded { shed, background_cpu });
+        unfinished.load = false;
+        Ok(())
+    }
+
+    /// Pauses the nodes and copies their data, so that it can be inspected as it was at the violation.
+    async fn stop_early(&self, kind: AnomalyKind) -> anyhow::Result<()> {
+        let at = self.clock.now();
+        let Frozen { nodes: frozen, not: not_frozen, cluster } = self.cluster.freeze().await?;
+        self.events.emit(Event::StoppedEarly(StopRecord { at, kind, frozen, cluster, not_frozen }));
+        Ok(())
+    }
+
+    /// Heals all faults and records each.
+    async fn heal(&self, injection: Injection) -> anyhow::Result<()> {
+        let (faults, healed) = injection.finish().await;
+        faults.into_iter().for_each(|fault| self.events.emit(Event::FaultEnded(Box::new(fault))));
+        healed
+    }
+
+    async fn observe_healed_cluster(&self) -> anyhow::Result<()> {
+        self.events.emit(Event::Phase(Phase::Quiesce));
+        let settling = self.settle().await;
+        self.events.emit(Event::Settling(settling.clone()));
+
+        self.events.emit(Event::Phase(Phase::FinalReads));
+        self.final_reads(&settling).await?;
+        self.cluster.close_clients().await?;
+        let write = match settling {
+            Settling::Never { .. } => FinalWrite::Skipped("the cluster did not settle".to_string()),
+            _ if self.target.description().final_write == Some(false) => {
+                FinalWrite::Skipped("the description says `final-write: false`".to_string())
+            }
+            Settling::After(_) | Settling::NoPositions => self.final_write().await,
+        };
+        let is_serving = matches!(write, FinalWrite::Accepted { .. });
+        self.events.emit(Event::FinalWrite(write));
+        // With local reads, the final reads have already asked every node. A control may stop serving.
+        let has_unasked_nodes = !self.target.reads_locally() && self.target.nodes() > 1;
+        if is_serving && has_unasked_nodes && self.plan.purpose == Purpose::Test {
+            self.events.emit(Event::SilentNodes(self.silent_nodes().await));
+        }
+        Ok(())
+    }
+
+    /// Stops the traffic monitor, and records the traffic that the proxies did not carry.
+    async fn record_unproxied_traffic(&self) -> anyhow::Result<()> {
+        let dropped = self.cluster.dropped_udp().into_iter();
+        dropped.for_each(|dropped| self.events.emit(Event::DroppedUdp(dropped)));
+        if let Some(bypasses) = self.cluster.bypasses().await? {
+            let bypasses = bypasses.into_iter().chain(self.clients.bypasses());
+            bypasses.for_each(|bypass| self.events.emit(Event::Bypass(bypass)));
+        }
+        Ok(())
+    }
+
+    /// Starts to inject the planned faults.
+    pub(super) fn inject(&self) -> Injection {
+        let recorder = self.clients.recorder.clone();
+        let injector = Injector {
+            testbed: self.cluster.clone(),
+            status: self.cluster.status(),
+            acknowledged: Box::new(move |node| recorder.acknowledged(node)),
+            events: self.events.clone(),
+            clock: self.clock,
+        };
+        injector.start(&self.plan.fault_plan())
+    }
+
+    /// Creates a client of one node, with proxies to the other nodes if the target redirects.
+    pub(super) async fn worker(&self, node: NodeId) -> anyhow::Result<Worker> {
+        let mut others = Vec::new();
+        if self.target.description().redirect.is_some() {
+            for other in NodeId::first(self.target.nodes()).filter(|other| *other != node) {
+                others.push(self.cluster.lane(other).await?);
+            }
+        }
+        Ok(self.clients.worker(self.cluster.lane(node).await?, others))
+    }
+
+    /// Waits at most `bound` until `wanted` has held for [`STABLE_FOR`]. Returns when it began to hold.
+    pub(super) async fn await_stable(
+        &self,
+        bound: Duration,
+        wanted: impl Fn(&ClusterStatus) -> bool,
+    ) -> Option<Micros> {
+        let mut status = self.cluster.status();
+        let deadline = tokio::time::Instant::now() + bound;
+        let mut since: Option<Micros> = None;
+        loop {
+            let now = self.clock.now();
+            since = wanted(&status.borrow_and_update()).then(|| since.unwrap_or(now));
+            if since.is_some_and(|since| u128::from(now.0 - since.0) >= STABLE_FOR.as_micros()) {
+                return since;
+            }
+            tokio::select! {
+                () = tokio::time::sleep_until(deadline) => return None,
+                changed = status.changed() => changed.ok()?,
+            }
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Builds the first event of a run from its plan and its target.
+
+use chrono::{SecondsFormat, Utc};
+use splitbrain_reports::record::{Day, Failover, RunSetup, TargetRecord};
+
+use super::SETTLE_BOUND;
+use crate::store::Target;
+use crate::suite::plan::{End, PlannedFault, PlannedRun};
+use crate::testbed::clock::micros;
+
+/// Returns the setup of a run that begins now.
+pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
+    let now = chrono::Local::now();
+    let failover = |fault: &PlannedFault| match &fault.end {
+        End::Until { condition, at_most } if !fault.drawn => Some(Failover {
+            fault: fault.id,
+            needs_leader: condition.other_leader,
+            needs_write: condition.acknowledged.is_some(),
+            timeout: micros(at_most.duration()),
+        }),
+        _ => None,
+    };
+    RunSetup {
+        name: plan.name.clone(),
+        purpose: plan.purpose.clone(),
+        began: now.to_rfc3339_opts(SecondsFormat::Millis, false),
+        day: Day(now.with_timezone(&Utc).date_naive()),
+        target: record,
+        spares: target.spares(),
+        is_external: !target.description().addresses.is_empty(),
+        reads_locally: target.reads_locally(),
+        promises_progress: target.promises_progress(),
+        workload: plan.workload.clone(),
+        clients: plan.clients,
+        rate: plan.rate.per_second(),
+        timeout: micros(plan.timeout.duration()),
+        settle_bound: micros(SETTLE_BOUND),
+        has_backup: plan.backup.is_some(),
+        expectation: plan.expect.clone(),
+        gates: plan.gates.iter().copied().collect(),
+        liveness: plan.liveness.map(|bound| micros(bound.duration())),
+        require: plan.require.clone(),
+        known: plan.known.clone(),
+        failovers: plan.faults.iter().filter_map(failover).collect(),
+    }
+}

@@ -1,0 +1,127 @@
+//! Collects what the events of a run say about each subject that the judge needs.
+
+use splitbrain_workloads::history::History;
+use splitbrain_workloads::operation::{NodeId, Reason};
+
+use super::bypass::Unproxied;
+use crate::measure::Window;
+use crate::measure::starvation::Starvation;
+use crate::record::{
+    Backup, Event, EventRecord, ExitCause, FaultRecord, FinalWrite, LiveCheckRecord, Phase,
+    ProcessChange, RegionsRecord, RunSetup, Settling, StopRecord,
+};
+
+/// The recorded facts of one run. An optional one is `None` if the run did not get that far.
+pub(super) struct Facts<'a> {
+    pub setup: &'a RunSetup,
+    pub events: &'a [EventRecord],
+    pub history: &'a History,
+    pub load: Option<Window>,
+    pub shed: u64,
+    pub background_cpu: Option<f64>,
+    /// Every planned fault. One whose links were bypassed counts as having had no effect.
+    pub faults: Vec<FaultRecord>,
+    /// Descriptions of the crashes: first the exits, then the log lines.
+    pub crashes: Vec<String>,
+    /// The first node that another program killed, with its exit status.
+    pub external_kill: Option<(NodeId, &'a str)>,
+    pub settling: Option<&'a Settling>,
+    pub final_write: Option<&'a FinalWrite>,
+    pub silent_nodes: Option<&'a [(NodeId, Reason)]>,
+    pub backup: Option<&'a Backup>,
+    pub regions: Option<&'a RegionsRecord>,
+    pub unproxied: Unproxied<'a>,
+    pub live_check: LiveCheckRecord,
+    /// The error that aborted the run.
+    pub error: Option<&'a str>,
+    pub is_interrupted: bool,
+    /// Whether the events reach the end of the run. They do not if the harness was killed.
+    pub is_complete: bool,
+}
+
+impl<'a> Facts<'a> {
+    /// Returns `None` if the first event is not the setup.
+    pub(super) fn collect(events: &'a [EventRecord], history: &'a History) -> Option<Facts<'a>> {
+        let Event::Setup(setup) = &events.first()?.event else { return None };
+        let last = events.last()?;
+        let mut run = Facts {
+            setup,
+            events,
+            history,
+            load: None,
+            shed: 0,
+            background_cpu: None,
+            faults: Vec::new(),
+            crashes: Vec::new(),
+            external_kill: None,
+            settling: None,
+            final_write: None,
+            silent_nodes: None,
+            backup: None,
+            regions: None,
+            unproxied: Unproxied::default(),
+            live_check: LiveCheckRecord::default(),
+            error: None,
+            is_interrupted: false,
+            is_complete: false,
+        };
+        for EventRecord { us, event } in events {
+            match event {
+                Event::Phase(Phase::Load) => run.load = Some(Window { from: *us, to: last.us }),
+                Event::Phase(Phase::Stopped) => run.is_complete = true,
+                Event::LoadEnded { shed, background_cpu } => {
+                    run.load = run.load.map(|load| Window { to: *us, ..load });
+                    (run.shed, run.background_cpu) = (*shed, *background_cpu);
+                }
+                Event::FaultEnded(fault) => {
+                    let mut sidecars = setup.target.sidecars.clone();
+                    sidecars.retain(|process, _| fault.victims.contains(process));
+                    run.faults.push(FaultRecord { sidecars, ..(**fault).clone() });
+                }
+                Event::Process {
+                    node, change: ProcessChange::Exited { status, cause }, ..
+                } => match cause {
+                    ExitCause::Crash => run.crashes.push(format!("{node} {status}")),
+                    ExitCause::Environment => _ = run.external_kill.get_or_insert((*node, status)),
+                    ExitCause::Requested | ExitCause::Fault => {}
+                },
+                Event::CrashLogged { node, line } => {
+                    run.crashes.push(format!("{node} logged: {line}"));
+                }
+                Event::Settling(settling) => run.settling = Some(settling),
+                Event::FinalWrite(write) => run.final_write = Some(write),
+                Event::SilentNodes(nodes) => run.silent_nodes = Some(nodes),
+                Event::Backup(backup) => run.backup = Some(backup),
+                Event::Regions(regions) => run.regions = Some(regions),
+                Event::Bypass(bypass) => run.unproxied.bypasses.push(bypass),
+                Event::DroppedUdp(dropped) => run.unproxied.dropped.push(dropped),
+                Event::ViolationFound(violation) => {
+                    run.live_check.violation = Some(violation.clone());
+                }
+                Event::LiveCheckFailed(why) => run.live_check.failure = Some(why.clone()),
+                Event::StoppedEarly(stop) => run.live_check.stopped = Some(stop.clone()),
+                Event::Aborted(error) => _ = run.error.get_or_insert(error),
+                Event::Interrupted => run.is_interrupted = true,
+                _ => {}
+            }
+        }
+        let members = NodeId::first(setup.target.nodes + setup.spares).collect();
+        run.unproxied.apply(&members, run.regions.is_some(), &mut run.faults);
+        Some(run)
+    }
+
+    /// Returns the period of the load, which is empty if the load never began.
+    pub(super) fn load(&self) -> Window {
+        self.load.unwrap_or_default()
+    }
+
+    /// Returns the periods since the start of the load in which the harness got no CPU.
+    pub(super) fn starvation(&self) -> Starvation {
+        Starvation::of(self.events, self.load().from)
+    }
+
+    /// Returns the early stop, if the live check caused one.
+    pub(super) fn stopped(&self) -> Option<&StopRecord> {
+        self.live_check.stopped.as_ref()
+    }
+}

@@ -1,0 +1,109 @@
+//! The liveness gates: a healed cluster must accept a write, and a majority that is up and connected
+//! must serve within a bound.
+//!
+//! [`progress`] defines when a majority must serve. That is required only if the target promises it
+//! or the suite sets `liveness`.
+
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
+
+use super::facts::Facts;
+use super::gates::{self, Reading, implicit, not_measured, unless_starved};
+use crate::measure::progress::{self, Progress, Stall};
+use crate::record::GateOutcome::{Broken, Held};
+use crate::record::{FinalWrite, GateOutcome, GateRecord, Quantity};
+use crate::units;
+
+/// The number of stalls that a message lists.
+const STALLS_MAX: usize = 3;
+
+/// The smallest default bound on a wait: several elections, at the usual timeout of one second.
+const BOUND_MIN: Micros = Micros(5_000_000);
+
+/// Evaluates the gates `progress`, if it applies, and `final-write`.
+pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
+    let final_write = final_write(run);
+    let applies = run.setup.liveness.is_some() || run.setup.promises_progress;
+    let progress = applies.then(|| progress(run, final_write.outcome));
+    progress.into_iter().chain([final_write]).collect()
+}
+
+fn progress(run: &Facts<'_>, final_write: GateOutcome) -> GateRecord {
+    let (setup, load) = (run.setup, run.load());
+    // Half of the load, so that a short run can break the default bound too.
+    let default = Micros(load.length().0 / 2).max(BOUND_MIN).min(setup.settle_bound);
+    let bound = setup.liveness.unwrap_or(default);
+    let demanded = progress::demanded(setup.target.nodes, load, run.events, &run.faults);
+    let progress = progress::progress(run.history, &demanded, bound);
+    let reading = match run.stopped() {
+        Some(stop) => gates::stopped_early(stop),
+        None => read(&progress, setup.liveness.is_some(), final_write),
+    };
+    let rule =
+        format!("no write waits longer than {} while a majority is up", units::duration(bound));
+    let record = GateRecord {
+        is_implicit: setup.liveness.is_none(),
+        ..implicit("progress", &rule, Quantity::Micros(bound), reading)
+    };
+    let starvation = run.starvation();
+    let excuse = |stall: &Stall| {
+        let starved = starvation.within(stall.window);
+        (stall.window.length().0 - starved.0 <= bound.0).then_some(starved)
+    };
+    let excuses: Option<Vec<Micros>> = progress.stalls.iter().map(excuse).collect();
+    unless_starved(record, excuses.and_then(|all| all.into_iter().max()))
+}
+
+/// `is_explicit` is whether the suite sets the bound.
+fn read(progress: &Progress, is_explicit: bool, final_write: GateOutcome) -> Reading {
+    let measured = progress.longest.map(Quantity::Micros);
+    if !progress.stalls.is_empty() {
+        let mut stalls: Vec<String> = progress.stalls.iter().take(STALLS_MAX).map(stall).collect();
+        if progress.stalls.len() > STALLS_MAX {
+            stalls.push(format!("{} more", progress.stalls.len() - STALLS_MAX));
+        }
+        stalls.extend((!is_explicit).then(|| "`liveness` sets another bound".to_string()));
+        return (Broken, format!("no write succeeded: {}", stalls.join("; ")), measured);
+    }
+    if final_write == Broken {
+        return (Broken, "no write succeeded after the load".to_string(), None);
+    }
+    // The final write ends a wait that was still open. An explicit bound must be tested under load.
+    let is_tested = progress.windows > 0 || (!is_explicit && final_write == Held);
+    match progress.longest {
+        Some(longest) if is_tested => {
+            let (longest, total) = (units::duration(longest), units::duration(progress.demanded));
+            (Held, format!("longest wait {longest} in {total}"), measured)
+        }
+        Some(_) => not_measured("no majority was up and connected for that long"),
+        None => not_measured("no write was sent to a connected majority"),
+    }
+}
+
+fn stall(stall: &Stall) -> String {
+    let nodes: Vec<String> = stall.nodes.iter().map(NodeId::to_string).collect();
+    format!("{} in {}", nodes.join(", "), units::stretch(stall.window.from, stall.window.to))
+}
+
+fn final_write(run: &Facts<'_>) -> GateRecord {
+    let bound = run.setup.liveness.unwrap_or(run.setup.settle_bound);
+    let rule = format!("the healed cluster accepts a write within {}", units::duration(bound));
+    let record = |reading| implicit("final-write", &rule, Quantity::Micros(bound), reading);
+    match run.final_write {
+        Some(FinalWrite::Accepted { node, after }) => {
+            let observed = format!("{node} after {}", units::duration(*after));
+            record((Held, observed, Some(Quantity::Micros(*after))))
+        }
+        Some(FinalWrite::Refused { tried_for, last }) => {
+            let observed = format!("none in {}; the last was {last}", units::duration(*tried_for));
+            let starved = gates::starved_half_of(*tried_for, &run.starvation());
+            unless_starved(record((Broken, observed, None)), starved)
+        }
+        // Either the store or its description is wrong, so the run must not pass.
+        Some(FinalWrite::NotUnderstood(answer)) => {
+            GateRecord { is_implicit: false, ..record(not_measured(answer)) }
+        }
+        Some(FinalWrite::Skipped(why)) => record(not_measured(why)),
+        None => record(not_measured(gates::ENDED_BEFORE)),
+    }
+}

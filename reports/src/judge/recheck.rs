@@ -1,0 +1,49 @@
+//! Confirms a violation with the brute-force checker, which shares no code with the other checkers.
+
+use splitbrain_workloads::checker::recheck::brute_force;
+use splitbrain_workloads::history::{History, jsonl};
+use splitbrain_workloads::judge;
+
+use crate::measure::shown::Shown;
+use crate::record::{Opinion, Recheck};
+
+/// Rechecks an anomaly. Also returns its minimal history as JSON lines, if one can be built; that
+/// string is all that the brute-force checker sees.
+pub fn recheck(history: &History, shown: Shown<'_>) -> (Recheck, Option<String>) {
+    let minimal = match minimal_history(history, shown) {
+        Ok(minimal) => minimal,
+        Err(how) => return (Recheck { file: None, opinion: Opinion::NotGiven, how }, None),
+    };
+    let level = judge::level_judged(history, shown.judgement);
+    let search = match level {
+        Some(level) => brute_force::levels::judge_file(&minimal, level.name()),
+        None => brute_force::judge_file(&minimal),
+    };
+    let (opinion, how) = match search {
+        Ok(search) => {
+            let these = match search.operations {
+                // The minimal history omits operations that the checker named only as context.
+                fewer if fewer < shown.anomaly.operations.len() => format!("just {fewer} of them"),
+                1 => "this operation".to_string(),
+                several => format!("these {several} operations"),
+            };
+            let is = level.map_or("is possible".to_string(), |level| format!("keeps {level}"));
+            match (search.possible, search.orders_tried) {
+                (true, _) => (Opinion::Contradicted, format!("an order of {these} {is}")),
+                (false, 0) => (Opinion::Confirmed, format!("no order of {these} {is}")),
+                (false, tried) => {
+                    (Opinion::Confirmed, format!("no order of {these} {is}, {tried} tried"))
+                }
+            }
+        }
+        Err(error) => (Opinion::NotGiven, error),
+    };
+    (Recheck { file: None, opinion, how }, Some(minimal))
+}
+
+fn minimal_history(history: &History, shown: Shown<'_>) -> Result<String, String> {
+    let minimal = judge::minimal(history, shown.judgement, shown.anomaly)?;
+    let bytes = jsonl::write(&minimal, Vec::new())
+        .map_err(|error| format!("cannot write the minimal history: {error}"))?;
+    Ok(String::from_utf8(bytes).expect("JSON is UTF-8"))
+}

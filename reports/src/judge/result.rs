@@ -1,0 +1,268 @@
+//! Decides the result of a run.
+//!
+//! A verdict belongs to a history; a result compares the run with its expectation. A canary whose
+//! verdict is `fail (lost-write)` has the result `pass`. [`decide`] gives the order of precedence.
+
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
+
+use super::evidence::Check;
+use super::facts::Facts;
+use super::{violation, wording};
+use crate::record::RunResult::{Environment, Fail, HarnessBug, Pass, Undecided};
+use crate::record::{
+    Backup, Effect, Expectation, GateOutcome, GateRecord, KnownBug, RunResult, StopRecord,
+};
+use crate::units;
+
+/// A result and its reason.
+pub(super) type Decision = (RunResult, String);
+
+/// The output of the checkers, gates and evidence for one run.
+pub(super) struct Findings<'a> {
+    pub run: &'a Facts<'a>,
+    pub verdict: Verdict,
+    pub judgements: &'a [Judgement],
+    pub gates: &'a [GateRecord],
+    /// The subset of `gates` that the suite lists under `gates`.
+    pub suite_gates: &'a [GateRecord],
+    pub evidence: &'a [Check],
+}
+
+/// Decides one run, without regard to its controls.
+pub(super) fn decide(findings: &Findings<'_>) -> Decision {
+    let run = findings.run;
+    let mut decision = match run.setup.expectation {
+        Expectation::Pass => findings.as_test(),
+        Expectation::Fail(kind) => findings.within_gates(findings.as_canary(kind)),
+        Expectation::FailWithoutFaults(kind) => {
+            findings.within_gates(findings.as_canary_without_faults(kind))
+        }
+    };
+    if let Some(stop) = run.stopped() {
+        decision = findings.after_stop(decision, stop);
+    }
+    if !run.is_complete && decision.0 == Fail && findings.verdict == Verdict::Fail {
+        decision.1.push_str("; the events are cut off, so faults may be missing");
+    }
+    // No problem of the environment hides a violation or a crash. A node that exits before the load
+    // is the exception: it did not start, and nothing was tested.
+    let is_proven = findings.verdict == Verdict::Fail || !run.crashes.is_empty();
+    let failed_to_start = run.error.is_some() && run.load.is_none();
+    if decision.0 == Fail && is_proven && !failed_to_start {
+        return decision;
+    }
+    let disturbance = match run.error {
+        Some(error) if failed_to_start => Some((Environment, error.to_string())),
+        _ => findings.disturbance(decision.0),
+    };
+    run.unproxied.correct(disturbance.unwrap_or(decision))
+}
+
+impl Findings<'_> {
+    /// Returns the problem outside the store that overrides `result`, if there is one.
+    fn disturbance(&self, result: RunResult) -> Option<Decision> {
+        let run = self.run;
+        if let Some((node, status)) = run.external_kill {
+            let why = format!("{node} was ended by {status}, which Splitbrain did not send");
+            return Some((Environment, why));
+        }
+        if let Some(error) = run.error {
+            return Some((Environment, error.to_string()));
+        }
+        // A failed backup can explain why an expected anomaly is missing, but not a broken gate.
+        if let Some(Backup::Failed(error)) = run.backup
+            && !(result == Fail && find(self.gates, GateOutcome::Broken).is_some())
+        {
+            return Some((Environment, error.clone()));
+        }
+        if run.is_interrupted {
+            return Some((Undecided, "interrupted".to_string()));
+        }
+        (!run.is_complete).then(|| (Undecided, "the events are cut off before the end".to_string()))
+    }
+
+    /// Decides a run that is expected to pass.
+    fn as_test(&self) -> Decision {
+        let known = &self.run.setup.known;
+        let found = || self.judgements.iter().flat_map(|judgement| judgement.found.keys().copied());
+        let unexpected = found().find(|kind| known.iter().all(|bug| bug.anomaly != *kind));
+        if self.verdict == Verdict::Fail && (unexpected.is_some() || found().next().is_none()) {
+            return (Fail, self.violation(unexpected.filter(|_| !known.is_empty())));
+        }
+        for KnownBug { anomaly, issue, until } in known {
+            let bug = format!("the known bug {anomaly} ({issue})");
+            if let Some(until) = until.filter(|until| self.run.setup.day > *until) {
+                return (Fail, format!("{bug} was to be fixed by {until}"));
+            }
+            if !self.has_undecided_checker() && self.count(*anomaly) == 0 {
+                return (Fail, format!("{bug} did not show; if it is fixed, remove `known`"));
+            }
+        }
+        if let Some(gate) = find(self.gates, GateOutcome::Broken) {
+            return (Fail, broken(gate));
+        }
+        if let Some(doubt) = self.doubt() {
+            return (Undecided, doubt);
+        }
+        if !known.is_empty() {
+            let found = known.iter().map(|KnownBug { anomaly, issue, .. }| {
+                format!("{} ({issue})", wording::anomalies(self.count(*anomaly), *anomaly))
+            });
+            let found = found.collect::<Vec<_>>().join(", ");
+            return (Pass, format!("nothing was found except known bugs: {found}"));
+        }
+        let unmeasured = self.gates.iter().filter(|gate| gate.outcome != GateOutcome::Held);
+        match unmeasured.map(|gate| gate.name.as_str()).collect::<Vec<_>>().join(", ").as_str() {
+            "" => (Pass, "every checker and every gate passed".to_string()),
+            names => (
+                Pass,
+                format!("every checker and every measured gate passed; not measured: {names}"),
+            ),
+        }
+    }
+
+    /// Returns the reason why a run without failures still cannot pass, if there is one.
+    fn doubt(&self) -> Option<String> {
+        if self.has_undecided_checker() {
+            return Some(self.why_undecided());
+        }
+        let shortfall = self.evidence.iter().find_map(|check| check.shortfall.clone());
+        shortfall.or_else(|| self.gates.iter().find(|gate| gate.is_missed()).map(not_measured))
+    }
+
+    /// Decides a run in which a fault is expected to cause an anomaly.
+    fn as_canary(&self, kind: AnomalyKind) -> Decision {
+        if self.count(kind) == 0 {
+            return self.anomaly_missing(kind);
+        }
+        let effective = self.run.faults.iter().filter(|fault| fault.took_effect());
+        match effective.filter_map(|fault| fault.in_force).min() {
+            // A fault may lose a write that was sent before it.
+            Some(first) if kind == AnomalyKind::LostWrite || self.begins_after(kind, first) => {
+                (Pass, format!("found {kind}, as predicted"))
+            }
+            Some(_) => (Fail, format!("every {kind} began before the first fault took effect")),
+            None => (Undecided, format!("found {kind}, but no fault took effect")),
+        }
+    }
+
+    /// Decides a run whose settings alone are expected to cause an anomaly. Faults only make it more
+    /// likely, so it may occur at any time.
+    fn as_canary_without_faults(&self, kind: AnomalyKind) -> Decision {
+        match (self.count(kind), self.run.faults.is_empty()) {
+            (0, _) => self.anomaly_missing(kind),
+            (_, true) => (Pass, format!("found {kind} without any fault, as predicted")),
+            (_, false) => (Pass, format!("found {kind}, as predicted")),
+        }
+    }
+
+    /// Decides a canary whose anomaly was not found.
+    fn anomaly_missing(&self, kind: AnomalyKind) -> Decision {
+        let faults = &self.run.faults;
+        match self.verdict {
+            Verdict::Fail => {
+                return (Fail, format!("expected {kind}, found {}", self.violation(None)));
+            }
+            Verdict::Unknown => return (Undecided, self.why_undecided()),
+            Verdict::Pass if faults.is_empty() => return (Fail, format!("no {kind} was found")),
+            Verdict::Pass => {}
+        }
+        // A clean history means nothing if a fault had no effect, or if a node did not come back and
+        // so could not be asked what it had lost.
+        if let Some(fault) =
+            faults.iter().find(|fault| !fault.took_effect() || fault.failure.is_some())
+        {
+            let id = fault.id.0;
+            let problem = match &fault.failure {
+                Some(failure) => format!("after fault {id} {}", failure.summary),
+                None => format!("fault {id} had no proven effect"),
+            };
+            return (Undecided, format!("no {kind} was found, but {problem}"));
+        }
+        // A promotion also takes effect if the wrong node becomes leader, which may explain the miss.
+        let promotions = faults.iter().filter_map(|fault| match &fault.effect {
+            Effect::Seen(evidence) if fault.promotes => {
+                Some(format!("; fault {} ({}): {evidence}", fault.id.0, fault.kind))
+            }
+            _ => None,
+        });
+        let promotions: String = promotions.collect();
+        (Fail, format!("no {kind} was found although every fault took effect{promotions}"))
+    }
+
+    /// Applies the suite's gates to a canary, such as a limit on lost writes. The built-in gates do not
+    /// apply, because the expected anomaly may break them.
+    fn within_gates(&self, (result, why): Decision) -> Decision {
+        let gate = |outcome| find(self.suite_gates, outcome).filter(|_| result == Pass);
+        match (gate(GateOutcome::Broken), gate(GateOutcome::NotMeasured)) {
+            (Some(gate), _) => (Fail, format!("{why}, but {}", broken(gate))),
+            (None, Some(gate)) => (Undecided, format!("{why}, but {}", not_measured(gate))),
+            (None, None) => (result, why),
+        }
+    }
+
+    /// Decides a run that the live check stopped. The whole history must show a violation too, and for
+    /// a canary the expected one.
+    fn after_stop(&self, (result, why): Decision, stop: &StopRecord) -> Decision {
+        let at = units::moment(stop.at);
+        let stopped = format!("stopped at {at} because of {}", stop.kind);
+        let absent = format!("{stopped}, but the checkers do not find it in the whole history");
+        match (self.verdict, self.run.setup.expectation.anomaly()) {
+            (Verdict::Pass, _) => (HarnessBug, absent),
+            (Verdict::Unknown, _) => (Undecided, absent),
+            // Later operations may reclassify a violation, and a full run might have shown `kind`.
+            (Verdict::Fail, Some(kind)) if self.count(kind) == 0 => {
+                let found = self.violation(None);
+                (Undecided, format!("{stopped}; the checkers found {found} in the end"))
+            }
+            (Verdict::Fail, _) => (result, format!("{why}; stopped early at {at}")),
+        }
+    }
+
+    /// Returns whether a checker crashed or gave up, which another's failure hides in the verdict.
+    fn has_undecided_checker(&self) -> bool {
+        self.verdict == Verdict::Unknown
+            || self.judgements.iter().any(|judgement| judgement.verdict == Verdict::Unknown)
+    }
+
+    fn why_undecided(&self) -> String {
+        let undecided = self.judgements.iter().filter(|one| one.verdict == Verdict::Unknown);
+        // Invalid answers come first: they are the reason why other checkers have nothing to check.
+        match undecided.min_by_key(|judgement| judgement.checker != "answers") {
+            Some(judgement) => format!("{}: {}", judgement.checker, judgement.summary),
+            None => "nothing was checked".to_string(),
+        }
+    }
+
+    /// Describes the violation; of several kinds, `kind` or else the expected one.
+    fn violation(&self, kind: Option<AnomalyKind>) -> String {
+        let Facts { setup, history, events, faults, .. } = self.run;
+        let kind = kind.or(setup.expectation.anomaly());
+        violation::describe(history, self.judgements, kind, events, faults)
+    }
+
+    /// Counts the anomalies of a kind. Two checkers may find the same ones, so counts do not add up.
+    fn count(&self, kind: AnomalyKind) -> u64 {
+        let counts = self.judgements.iter().filter_map(|judgement| judgement.found.get(&kind));
+        counts.copied().max().unwrap_or(0)
+    }
+
+    fn begins_after(&self, kind: AnomalyKind, time: Micros) -> bool {
+        let culprits = self.judgements.iter().filter_map(|judgement| judgement.culprits.get(&kind));
+        let mut last = culprits.filter_map(|culprits| culprits.last());
+        last.any(|culprit| self.run.history.operation(*culprit).invoked.at >= time)
+    }
+}
+
+fn find(gates: &[GateRecord], outcome: GateOutcome) -> Option<&GateRecord> {
+    gates.iter().find(|gate| gate.outcome == outcome)
+}
+
+fn broken(gate: &GateRecord) -> String {
+    format!("gate {}: required {}, measured {}", gate.name, gate.rule, gate.observed)
+}
+
+fn not_measured(gate: &GateRecord) -> String {
+    format!("gate {} was not measured: {}", gate.name, gate.observed)
+}

@@ -1,0 +1,192 @@
+//! Judges the run directories in `tests/runs/`, and variations of them.
+//!
+//! Each directory has `events.jsonl`, `history.jsonl` and `expected.txt`. To add a case, copy a run
+//! there and run the tests with `SPLITBRAIN_UPDATE_SAMPLES=1`, which writes `expected.txt`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use splitbrain_workloads::history::jsonl;
+
+use super::*;
+use crate::record::{Purpose, json};
+
+/// A replacement in `events.jsonl`.
+type Edit = (&'static str, &'static str);
+
+const CANARY_OF_LOSS: Edit = (r#""expectation":"pass""#, r#""expectation":{"fail":"lost-write"}"#);
+const CANARY_OF_STALE: Edit = (r#""expectation":"pass""#, r#""expectation":{"fail":"stale-read"}"#);
+const BY_ITSELF: Edit = (r#"{"fail":"#, r#"{"fail-without-faults":"#);
+const NO_EFFECT: Edit = (r#"{"seen":"#, r#"{"none":"#);
+
+fn cases() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs")
+}
+
+/// Judges a case after applying `edits`, and with `added` events before the last one.
+fn judge_case(case: &str, edits: &[Edit], added: &[&str]) -> RunRecord {
+    let read = |file| fs::read_to_string(cases().join(case).join(file)).unwrap();
+    let mut lines = read("events.jsonl");
+    for (old, new) in edits {
+        assert!(lines.contains(old), "no {old} in {case}");
+        lines = lines.replace(old, new);
+    }
+    let mut events = json::read_events(lines.as_bytes()).unwrap();
+    for event in added {
+        let (us, event) = (events[events.len() - 1].us, serde_json::from_str(event).unwrap());
+        events.insert(events.len() - 1, EventRecord { us, event });
+    }
+    evaluate(&events, &jsonl::read(read("history.jsonl").as_bytes()).unwrap()).unwrap().record
+}
+
+fn decision(case: &str, edits: &[Edit], added: &[&str]) -> String {
+    let record = judge_case(case, edits, added);
+    format!("{}: {}", record.result, record.why)
+}
+
+fn render(run: &RunRecord) -> String {
+    let code = ExitCode::of(run.result) as u8;
+    let mut lines = vec![format!("result {}, exit {code}: {}", run.result, run.why)];
+    lines.push(format!("verdict {}", run.verdict));
+    lines.extend(
+        run.judgements.iter().map(|one| format!("checker {}: {}", one.checker, one.verdict)),
+    );
+    lines.extend(run.recheck.iter().map(|recheck| format!("recheck {:?}", recheck.opinion)));
+    for gate in &run.gates {
+        let numbers = serde_json::to_string(&(gate.limit, gate.measured)).unwrap();
+        lines.push(format!("gate {} {:?}: {} {numbers}", gate.name, gate.outcome, gate.observed));
+    }
+    for evidence in &run.evidence {
+        lines.push(format!(
+            "evidence {} {:?}: {}",
+            evidence.name, evidence.outcome, evidence.observed
+        ));
+    }
+    lines.join("\n") + "\n"
+}
+
+#[test]
+fn every_case_has_its_expected_result() {
+    let directories: Vec<_> = fs::read_dir(cases()).unwrap().map(Result::unwrap).collect();
+    assert!(!directories.is_empty());
+    for directory in directories {
+        let case = directory.file_name().into_string().unwrap();
+        let (actual, path) =
+            (render(&judge_case(&case, &[], &[])), directory.path().join("expected.txt"));
+        if std::env::var_os("SPLITBRAIN_UPDATE_SAMPLES").is_some() {
+            fs::write(&path, &actual).unwrap();
+        }
+        assert_eq!(actual, fs::read_to_string(path).unwrap(), "{case}");
+    }
+}
+
+#[test]
+fn a_problem_of_the_environment_prevents_a_pass_but_hides_no_violation_or_crash() {
+    let killed = r#"{"process":{"node":"n1","pid":101,"change":{"exited":{"status":"signal SIGKILL","cause":"environment"}}}}"#;
+    let results = |added: &[&str], edits: &[Edit]| {
+        ["pass", "gate-broken", "lost-write", "crash"]
+            .map(|case| judge_case(case, edits, added).result)
+    };
+    use RunResult::{Environment, Fail, Undecided};
+    assert_eq!(results(&[killed], &[]), [Environment, Environment, Fail, Fail]);
+    assert_eq!(results(&[r#"{"aborted":"no port"}"#], &[]), [Environment, Environment, Fail, Fail]);
+    assert_eq!(results(&[r#"{"backup":{"failed":"no"}}"#], &[]), [Environment, Fail, Fail, Fail]);
+    assert_eq!(results(&[r#""interrupted""#], &[]), [Undecided, Undecided, Fail, Fail]);
+    assert_eq!(
+        results(&[r#"{"dropped-udp":{"from":null,"to":"n1"}}"#], &[])[1..],
+        [Undecided, Fail, Fail]
+    );
+    let cut_off = (r#"{"phase":"stopped"}"#, r#"{"note":""}"#);
+    assert_eq!(results(&[], &[cut_off]), [Undecided, Undecided, Fail, Fail]);
+}
+
+#[test]
+fn a_crash_before_the_load_is_a_problem_of_the_environment() {
+    let no_load = (r#"{"phase":"load"}"#, r#"{"aborted":"n3 did not start"}"#);
+    assert_eq!(decision("crash", &[no_load], &[]), "environment: n3 did not start");
+}
+
+#[test]
+fn a_known_bug_fails_the_run_when_it_is_overdue_or_absent() {
+    let next_day = (r#""day":"2026-11-21""#, r#""day":"2026-11-22""#);
+    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"");
+    let known =
+        (r#""expectation""#, r##""known":[{"anomaly":"stale-read","issue":"#7"}],"expectation""##);
+    insta::assert_snapshot!(decision("pass", &[known], &[]), @"");
+    insta::assert_snapshot!(decision("lost-write", &[known], &[]), @"");
+}
+
+#[test]
+fn a_canary_must_show_its_anomaly_after_a_fault_took_effect() {
+    let late_fault = (r#""in_force":3001000"#, r#""in_force":6000000"#);
+    let no_known =
+        (r##","known":[{"anomaly":"stale-read","issue":"#7","until":"2026-11-21"}]"##, "");
+    let decisions = [
+        decision("known-bug", &[no_known, CANARY_OF_STALE], &[]),
+        decision("known-bug", &[no_known, CANARY_OF_STALE, late_fault], &[]),
+        decision("known-bug", &[no_known, CANARY_OF_STALE, late_fault, BY_ITSELF], &[]),
+        decision("canary", &[NO_EFFECT], &[]),
+        decision("canary", &[NO_EFFECT, BY_ITSELF], &[]),
+        decision("canary", &[(r#""count":5"#, r#""count":0"#)], &[]),
+        decision("canary", &[(r#""metric":"lost-writes""#, r#""metric":"lag""#)], &[]),
+        decision("lost-write", &[CANARY_OF_STALE], &[]),
+    ];
+    insta::assert_snapshot!(decisions.join("\n"), @"");
+}
+
+#[test]
+fn a_canary_without_its_anomaly_fails_only_if_every_fault_worked() {
+    let promotes = (r#""kind":"kill""#, r#""kind":"switch","promotes":true"#);
+    let hangs =
+        (r#""effect""#, r#""failure":{"summary":"n2 hangs","details":"\n  | log"},"effect""#);
+    let decisions = [
+        decision("pass", &[CANARY_OF_LOSS], &[]),
+        decision("pass", &[CANARY_OF_LOSS, promotes], &[]),
+        decision("pass", &[CANARY_OF_LOSS, NO_EFFECT], &[]),
+        decision("pass", &[CANARY_OF_LOSS, NO_EFFECT, BY_ITSELF], &[]),
+        decision("pass", &[CANARY_OF_LOSS, hangs], &[]),
+    ];
+    insta::assert_snapshot!(decisions.join("\n"), @"");
+}
+
+#[test]
+fn a_canary_passes_only_if_its_control_passes() {
+    let with_control = |case| {
+        let purpose = Purpose::Control { of: "case".to_string() };
+        let control =
+            RunRecord { name: "control".to_string(), purpose, ..judge_case(case, &[], &[]) };
+        let canary = with_controls(vec![judge_case("canary", &[], &[]), control]).remove(0);
+        format!("{}: {}", canary.result, canary.why)
+    };
+    insta::assert_snapshot!(with_control("pass"), @"");
+    insta::assert_snapshot!(with_control("lost-write"), @"");
+}
+
+#[test]
+fn a_run_that_stopped_early_needs_the_violation_in_its_whole_history() {
+    let stop = [r#"{"stopped-early":{"at":6900000,"kind":"stale-read","frozen":[],"cluster":""}}"#];
+    let decisions = [
+        decision("pass", &[], &stop),
+        decision("lost-write", &[], &stop),
+        decision("lost-write", &[CANARY_OF_LOSS], &stop),
+        decision("lost-write", &[CANARY_OF_STALE], &stop),
+    ];
+    insta::assert_snapshot!(decisions.join("\n"), @"");
+}
+
+#[test]
+fn progress_is_required_only_if_promised_or_asked_for() {
+    let progress = |edits: &[Edit]| {
+        let gates = judge_case("pass", edits, &[]).gates;
+        gates
+            .into_iter()
+            .find(|gate| gate.name == "progress")
+            .map(|gate| (gate.outcome, gate.is_missed()))
+    };
+    use crate::record::GateOutcome::{Broken, NotMeasured};
+    let no_promise = (r#""promises_progress":true"#, r#""promises_progress":false"#);
+    let within = |bound| progress(&[no_promise, (r#""has_backup""#, bound)]);
+    assert_eq!(progress(&[no_promise]), None);
+    assert_eq!(within(r#""liveness":1000,"has_backup""#), Some((Broken, true)));
+    assert_eq!(within(r#""liveness":40000000,"has_backup""#), Some((NotMeasured, true)));
+}

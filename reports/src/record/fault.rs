@@ -1,0 +1,154 @@
+//! The record of a fault: what was planned, when it was active, and whether it took effect.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
+use thiserror::Error;
+
+use super::Link;
+
+/// The number of a fault in its plan, from one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct FaultId(pub u32);
+
+/// The record of one planned fault. Times count from the start of the run, except `planned`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FaultRecord {
+    /// Its number in the plan.
+    pub id: FaultId,
+    /// Its kind, such as `kill`.
+    pub kind: String,
+    /// A description of its parameters, such as "leader, for 1s".
+    pub description: String,
+    /// Its form, such as `isolate` for a partition; empty if the kind has only one.
+    #[serde(default)]
+    pub form: String,
+    /// The nodes that it hit.
+    pub victims: Vec<NodeId>,
+    /// The names of the victims that are sidecars or services, such as `sentinel-1`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sidecars: BTreeMap<NodeId, String>,
+    /// The victims that were leaders when they were hit.
+    pub leaders: Vec<NodeId>,
+    /// The links that it affected.
+    pub links: Vec<Link>,
+    /// Its effect on those links.
+    #[serde(default)]
+    pub on_links: OnLinks,
+    /// Whether it was chosen randomly from a `mix`, in which case it may be skipped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_mix: bool,
+    /// Whether it asks the store to promote another node to leader.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub promotes: bool,
+    /// Its planned start, from the start of the load; `None` if it waits for a condition.
+    pub planned: Option<Micros>,
+    /// The time at which the injection began.
+    pub requested: Option<Micros>,
+    /// The time at which it was confirmed to be active.
+    pub in_force: Option<Micros>,
+    /// The time at which the heal began.
+    pub heal_requested: Option<Micros>,
+    /// The time at which it was confirmed to be over.
+    pub healed: Option<Micros>,
+    /// The evidence that it took effect, or why there is none.
+    pub effect: Effect,
+    /// A failure of the target during the injection or the heal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<TargetFailure>,
+    /// The longest outage of writes that began during the fault, as `measure/recovery.rs` defines it;
+    /// `None` if there was none or if it never ended.
+    pub unavailable: Option<Micros>,
+    /// The time from `healed` until every node was back, as `measure/recovery.rs` defines it.
+    pub recovered_after: Option<Micros>,
+    /// The lost writes that `measure/loss.rs` attributes to this fault.
+    pub lost_writes: Option<u64>,
+}
+
+impl FaultRecord {
+    /// Returns the record of a fault that has not begun. Until it does, it counts as skipped.
+    pub fn pending(id: FaultId, kind: &str) -> FaultRecord {
+        FaultRecord {
+            id,
+            kind: kind.to_string(),
+            description: String::new(),
+            form: String::new(),
+            victims: Vec::new(),
+            sidecars: BTreeMap::new(),
+            leaders: Vec::new(),
+            links: Vec::new(),
+            on_links: OnLinks::default(),
+            from_mix: false,
+            promotes: false,
+            planned: None,
+            requested: None,
+            in_force: None,
+            heal_requested: None,
+            healed: None,
+            effect: Effect::Skipped("the run ended first".to_string()),
+            failure: None,
+            unavailable: None,
+            recovered_after: None,
+            lost_writes: None,
+        }
+    }
+
+    /// Returns whether there is evidence that the fault took effect.
+    pub fn took_effect(&self) -> bool {
+        matches!(self.effect, Effect::Seen(_))
+    }
+}
+
+/// The effect of a fault on its links.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnLinks {
+    /// No traffic passes.
+    #[default]
+    Cut,
+    /// The links flap between cut and open.
+    CutByTurns,
+    /// All traffic passes, but delayed or at a limited rate.
+    Slowed,
+    /// Connections are reset, and new ones are accepted.
+    Reset,
+}
+
+/// The observed effect of a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Effect {
+    /// It took effect, with this evidence.
+    Seen(String),
+    /// It was injected, but there is no evidence of an effect, for this reason.
+    None(String),
+    /// It was not injected, for this reason.
+    Skipped(String),
+}
+
+/// A failure of the target, such as a node that does not answer after a restart. Unlike an error of
+/// the machine or of a user's command, it counts against the target.
+#[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[error("{summary}{details}")]
+pub struct TargetFailure {
+    /// One line, such as "n2 did not answer for 15 s".
+    pub summary: String,
+    /// The line of the node's log that most likely names the cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_line: Option<String>,
+    /// Further lines, each preceded by a newline, such as the tail of the log.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub details: String,
+}
+
+impl TargetFailure {
+    /// Returns a failure without details.
+    pub fn new(summary: String) -> TargetFailure {
+        TargetFailure { summary, log_line: None, details: String::new() }
+    }
+}

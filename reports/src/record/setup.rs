@@ -1,0 +1,168 @@
+//! The setup of a run: the parts of its plan and of its target's description that the judge needs.
+//!
+//! It is recorded as the first event, so judging a run needs neither a YAML parser nor the
+//! description of the store, which may have changed since.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_workloads::workload::WorkloadSpec;
+
+use super::{Day, FaultId, Gate, KnownBug, Requirement};
+
+/// The setup of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RunSetup {
+    /// The name of the run, unique in its suite.
+    pub name: String,
+    /// The purpose of the run in its suite.
+    pub purpose: Purpose,
+    /// The local time at which the run began, in RFC 3339 with milliseconds.
+    pub began: String,
+    /// The date, in UTC, with which the deadlines of known bugs are compared.
+    pub day: Day,
+    /// The system under test.
+    pub target: TargetRecord,
+    /// The number of nodes that a membership change can add.
+    pub spares: u16,
+    /// Whether another program started the nodes, so that the harness cannot see them exit.
+    pub is_external: bool,
+    /// Whether each node can be asked for its own copy of the data.
+    pub reads_locally: bool,
+    /// Whether the target promises to serve while a majority is up and connected.
+    pub promises_progress: bool,
+    /// The workload.
+    pub workload: WorkloadSpec,
+    /// The number of clients.
+    pub clients: u16,
+    /// Arrivals per second over all clients; `None` for a closed loop.
+    pub rate: Option<u32>,
+    /// The timeout of an operation.
+    pub timeout: Micros,
+    /// The time that the healed cluster has to settle.
+    pub settle_bound: Micros,
+    /// Whether a backup is planned.
+    pub has_backup: bool,
+    /// The expected verdict.
+    pub expectation: Expectation,
+    /// The gates that the suite lists.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gates: Vec<Gate>,
+    /// The longest that a connected majority may keep a write waiting, if the suite sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub liveness: Option<Micros>,
+    /// The required fault coverage.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub require: Vec<Requirement>,
+    /// The known bugs of the target.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub known: Vec<KnownBug>,
+    /// The faults that end on a condition, except those of a mix, which may make a failover impossible.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failovers: Vec<Failover>,
+}
+
+/// The `until` condition of a fault, which the run must have reached to count as a test of a failover.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Failover {
+    /// The fault.
+    pub fault: FaultId,
+    /// Whether it waits for a new leader.
+    pub needs_leader: bool,
+    /// Whether it waits for acknowledged writes.
+    pub needs_write: bool,
+    /// The time after which it is healed anyway.
+    pub timeout: Micros,
+}
+
+/// The purpose of a run in its suite.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Purpose {
+    /// An ordinary test, which must pass.
+    Test,
+    /// A run that must show a given anomaly.
+    Canary,
+    /// A canary's plan, seed and workload with the protection enabled. It must pass.
+    Control {
+        /// The name of the canary.
+        of: String,
+    },
+    /// A canary's target without faults. It must pass.
+    FaultFree {
+        /// The name of the canary.
+        of: String,
+    },
+}
+
+/// The expected verdict of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Expectation {
+    /// Every checker passes.
+    Pass,
+    /// A fault causes this anomaly.
+    Fail(AnomalyKind),
+    /// This anomaly occurs even without a fault.
+    FailWithoutFaults(AnomalyKind),
+}
+
+impl Expectation {
+    /// Returns the expected anomaly.
+    pub fn anomaly(&self) -> Option<AnomalyKind> {
+        match self {
+            Expectation::Pass => None,
+            Expectation::Fail(kind) | Expectation::FailWithoutFaults(kind) => Some(*kind),
+        }
+    }
+}
+
+/// The system under test.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TargetRecord {
+    /// Its name, such as `store` or `etcd`.
+    pub name: String,
+    /// The number of nodes.
+    pub nodes: u16,
+    /// Its settings, such as `profile: raft`.
+    pub settings: BTreeMap<String, String>,
+    /// The names of the settings that have their default value.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub defaults: BTreeSet<String>,
+    /// The names of its sidecars and services, such as `sentinel-1`. They are numbered after the nodes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sidecars: BTreeMap<NodeId, String>,
+    /// The version that it reported.
+    pub version: String,
+    /// The SHA-256 of its program, in hexadecimal.
+    pub binary: String,
+}
+
+impl TargetRecord {
+    /// The number of nodes that reports do not mention.
+    pub const USUAL_NODES: u16 = 3;
+
+    /// Returns the settings that differ from their defaults.
+    pub fn changed(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.settings.iter().filter(|(name, _)| !self.defaults.contains(*name))
+    }
+
+    /// Returns the number of nodes, unless it is the usual one.
+    pub fn unusual_nodes(&self) -> Option<u16> {
+        Some(self.nodes).filter(|nodes| *nodes != Self::USUAL_NODES)
+    }
+}
+
+/// Returns `n1` for a node, and `sentinel-1 (n4)` for one of `sidecars`.
+pub fn process_name(sidecars: &BTreeMap<NodeId, String>, node: NodeId) -> String {
+    match sidecars.get(&node) {
+        Some(name) => format!("{name} ({node})"),
+        None => node.to_string(),
+    }
+}

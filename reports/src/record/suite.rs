@@ -1,0 +1,89 @@
+//! The record of a whole suite, which is the content of `summary.json`.
+
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::verdict::AnomalyKind;
+
+use super::{RunRecord, RunResult};
+
+/// The results of a suite.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SuiteRecord {
+    /// The [`SCHEMA_VERSION`](super::SCHEMA_VERSION) of the writer.
+    pub schema_version: u32,
+    /// The name of the suite.
+    pub suite: String,
+    /// The SHA-256 of the suite's file, in hexadecimal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suite_sha256: Option<String>,
+    /// The seed of the plans, in hexadecimal.
+    pub seed: String,
+    /// The start time, in RFC 3339.
+    pub started: String,
+    /// The duration of the whole suite.
+    pub took: Micros,
+    /// The version of Splitbrain.
+    pub version: String,
+    /// The command line.
+    pub command: String,
+    /// The directory of the results, such as `runs/20261121-095148-release`.
+    pub directory: String,
+    /// The machine.
+    pub host: HostRecord,
+    /// The runs, in the order of the plan.
+    pub runs: Vec<RunRecord>,
+    /// The number of planned runs, if some did not take place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub planned: Option<u32>,
+    /// The part of the suite that these runs are, if it is split between machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<PartRecord>,
+    /// The N of `run --repeat N`, if it was given. The name of every test then ends with `-NUMBER`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeat: Option<u32>,
+    /// The worst result of all runs.
+    pub result: RunResult,
+    /// The exit code of the command.
+    pub exit_code: u8,
+    /// The reason for the exit code, such as "every run ended as expected".
+    pub exit_reason: String,
+}
+
+/// One part of a split suite, and the values that must be equal for parts to be merged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PartRecord {
+    /// The number of this part, from one.
+    pub number: u32,
+    /// The number of parts.
+    pub of: u32,
+    /// The names of the runs of all parts, in order.
+    pub suite_runs: Vec<String>,
+    /// The SHA-256 of the plans of all these runs, in hexadecimal.
+    pub plans: String,
+    /// The SHA-256 of the Splitbrain program, in hexadecimal.
+    pub build: String,
+}
+
+/// The property by which the repetitions of a run are counted as failing in the same way.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Symptom {
+    /// An anomaly of this kind.
+    Anomaly(AnomalyKind),
+    /// The gate of this name is broken.
+    Gate(String),
+    /// Any anomaly or broken gate. Used when the original run did not fail.
+    Anything,
+}
+
+/// The machine that ran a suite.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HostRecord {
+    /// The number of available CPUs.
+    pub processors: u32,
+    /// The name and release of the kernel.
+    pub kernel: String,
+}
