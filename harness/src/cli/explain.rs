@@ -82,8 +82,8 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
     }
     for kind in KINDS {
         topics.push(topic(kind.name, move || {
-            let text = manual::section(kind.name).unwrap_or_default();
-            paragraph(&format!("fault {}: ", kind.name), kind.summary) + &format!("\n{text}\n")
+            let text = kind.reference();
+            paragraph(&format!("fault {}: ", kind.name), kind.summary) + &format!("\n{text}")
         }));
     }
     for (name, summary) in WORKLOADS {

@@ -3,13 +3,11 @@
 
 use splitbrain_reports::record::Metric;
 
-use crate::faults::KINDS;
 use crate::suite::manual;
 
 /// Returns each term with its section of the manual.
 pub(super) fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let is_fault = |name| KINDS.iter().any(|kind| kind.name == name);
-    manual::sections().filter(move |(name, _)| !is_fault(*name) && name.parse::<Metric>().is_err())
+    manual::sections().filter(|(name, _)| name.parse::<Metric>().is_err())
 }
 
 /// Alternative spellings from reports and the literature, each with its canonical name.

@@ -24,6 +24,7 @@ mod injector;
 mod needs;
 mod network;
 mod process;
+mod reference;
 mod registry;
 pub mod schedule;
 mod selector;

@@ -527,22 +527,3 @@ fn damage_needs_files_that_the_target_names_and_an_old_copy_within_the_run() {
         assert!(error.to_string().contains(said), "{fault}: {error}");
     }
 }
-
-#[test]
-fn every_kind_is_explained_by_an_example_that_reads() {
-    for kind in KINDS {
-        let text = crate::suite::manual::section(kind.name).unwrap();
-        let example = text.lines().next().unwrap();
-        assert!(example.starts_with(&format!("{}: {{", kind.name)), "{example}");
-        let examples = text.lines().take_while(|line| !line.is_empty());
-        let example = examples.collect::<Vec<_>>().join("\n  - ");
-        let suite = format!(
-            "suite: s\ntarget: {{ store: {{ spares: 1 }} }}\nruns:\n- name: a\n  workload: set\n  \
-             faults:\n  - {example}\n"
-        );
-        crate::suite::parse("suite.yaml", &suite, &crate::suite::tests::kinds())
-            .unwrap_or_else(|error| panic!("{error}"));
-        let widest = text.lines().map(str::len).max();
-        assert!(widest <= Some(80), "{}: {widest:?}", kind.name);
-    }
-}

@@ -8,7 +8,6 @@ use splitbrain_workloads::operation::NodeId;
 use super::ResolvedFault;
 use super::selector::minority;
 use crate::faults::schedule::Keep;
-use crate::store::NodeStatus;
 
 /// The cluster at the moment of injection, as the harness last saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]

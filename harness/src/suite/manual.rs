@@ -21,13 +21,11 @@ pub(crate) fn section(name: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::faults::KINDS;
     use splitbrain_reports::record::Metric;
 
     #[test]
-    fn every_fault_and_every_gate_has_its_section_in_the_order_of_list() {
-        let faults = KINDS.iter().map(|kind| kind.name);
-        let expected: Vec<_> = faults.chain(Metric::ALL.map(Metric::name)).collect();
+    fn every_gate_has_its_section_in_the_order_of_list() {
+        let expected = Metric::ALL.map(Metric::name);
         let names: Vec<_> = sections().map(|(name, _)| name).collect();
         assert_eq!(names[..expected.len()], expected);
         assert_eq!(names.len(), manual().matches("\n## ").count(), "a section cannot be read");

@@ -6,7 +6,6 @@ use splitbrain_workloads::seed::Stream;
 use crate::config::units::Time;
 use crate::faults::support::power_cut::{self, Cutting};
 use crate::faults::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Selector, Skip};
-use crate::testbed::Instrument;
 
 /// Cuts the power of nodes, so that they lose all unsynced data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

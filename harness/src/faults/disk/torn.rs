@@ -8,7 +8,6 @@ use splitbrain_workloads::seed::Stream;
 use crate::config::units::Time;
 use crate::faults::support::power_cut::{self, Cutting};
 use crate::faults::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Selector, Skip};
-use crate::testbed::Instrument;
 
 /// Cuts the power of nodes in the middle of writes, so that only some unsynced sectors survive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

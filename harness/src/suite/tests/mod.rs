@@ -90,12 +90,14 @@ fn the_built_in_suite_makes_sense() {
 
 #[test]
 fn the_reference_names_every_key_default_and_limit() {
-    let reference = include_str!("../../../../docs/suite-reference.md");
+    let reference = concat!(
+        include_str!("../../../../docs/suite-reference.md"),
+        include_str!("../../../../docs/faults.md")
+    );
     use super::limits;
     use crate::faults::schedule::Schedule;
     let mut words: Vec<String> = Suite::KEYS.iter().map(|key| format!("`{key}`")).collect();
     words.extend(Schedule::KEYS.iter().map(|key| format!("`{key}`")));
-    words.extend(crate::faults::KINDS.iter().map(|kind| format!("### `{}`", kind.name)));
     words
         .extend(splitbrain_reports::record::Metric::ALL.iter().map(|metric| format!("`{metric}`")));
     let anomalies = splitbrain_workloads::verdict::AnomalyKind::ALL;

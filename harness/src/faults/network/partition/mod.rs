@@ -31,7 +31,7 @@ use crate::faults::{
 };
 use crate::testbed::network::DialPolicy;
 
-pub use self::members::Members;
+use self::members::Members;
 
 /// Cuts links between nodes, or between nodes and clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
