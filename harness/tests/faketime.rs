@@ -1,18 +1,18 @@
-//! Wall clocks that libfaketime makes wrong, in real nodes. Where the library is not installed that is
-//! said, and the refusal is what is shown.
+//! Wall clock faults through libfaketime, on real nodes. Without the library, only the error
+//! message is tested.
 
 use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output};
 
-fn run(folder: &Path, suite: &str, library: Option<&str>) -> Output {
-    fs::write(folder.join("s.yaml"), suite).unwrap();
+fn run(directory: &Path, suite: &str, library: Option<&str>) -> Output {
+    fs::write(directory.join("s.yaml"), suite).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     if let Some(library) = library {
         command.env("LIBFAKETIME", library);
     }
-    command.args(["run", "s.yaml", "--quiet"]).current_dir(folder).output().unwrap()
+    command.args(["run", "s.yaml", "--quiet"]).current_dir(directory).output().unwrap()
 }
 
 fn suite(fault: &str) -> String {
@@ -23,40 +23,40 @@ fn suite(fault: &str) -> String {
 }
 
 #[test]
-fn without_the_library_nothing_is_started_and_the_way_to_install_it_is_told() {
-    let folder = tempfile::tempdir().unwrap();
+fn a_missing_library_is_reported_with_how_to_install_it() {
+    let directory = tempfile::tempdir().unwrap();
     let jump = suite("clock-jump: { node: leader, by: 1h, at: 1s, for: 1s }");
-    let output = run(folder.path(), &jump, Some("/nowhere/libfaketime.so.1"));
+    let output = run(directory.path(), &jump, Some("/nowhere/libfaketime.so.1"));
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(4), "{stderr}");
     assert!(stderr.contains("apt-get install libfaketime"), "{stderr}");
 }
 
 #[test]
-fn a_wall_clock_jumps_in_a_program_that_knows_nothing_of_it_and_nothing_stays_behind() {
-    let folder = tempfile::tempdir().unwrap();
+fn the_wall_clock_jumps_in_an_unmodified_program_and_nothing_is_left_behind() {
+    let directory = tempfile::tempdir().unwrap();
     let jump = suite("clock-jump: { node: all, by: 1h, at: 1s, for: 1s }");
-    let output = run(folder.path(), &jump, None);
+    let output = run(directory.path(), &jump, None);
     let text = format!(
         "{}{}",
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
     if text.contains("apt-get install libfaketime") {
-        // Past what the test runner captures, so that CI sees it.
+        // Bypass the test runner's capture, so that CI sees it.
         let line =
             "SKIPPED: libfaketime is not installed; install it: sudo apt-get install libfaketime";
         writeln!(std::io::stderr(), "{line}").unwrap();
         return;
     }
     assert!(matches!(output.status.code(), Some(0 | 3)), "{text}");
-    let events = fs::read_to_string(folder.path().join("runs/latest/it/events.jsonl")).unwrap();
+    let events = fs::read_to_string(directory.path().join("runs/latest/it/events.jsonl")).unwrap();
     let steps: Vec<f64> = events
         .split(" jumped by ")
         .skip(1)
         .map(|step| step.split(' ').next().unwrap().parse().unwrap())
         .collect();
-    // What was asked for, but for the time that asking the node takes.
+    // The jump is as requested, apart from the time it takes to query the node.
     assert!(steps.len() == 3 && steps.iter().all(|step| (step - 3600.0).abs() < 60.0), "{events}");
     let lines = |change| events.lines().filter(move |line| line.contains(change));
     assert_eq!(lines("\"exited\"").count(), 3, "the end of each node is written down: {events}");
@@ -71,9 +71,9 @@ fn a_wall_clock_jumps_in_a_program_that_knows_nothing_of_it_and_nothing_stays_be
         let left = Path::new("/dev/shm").join(format!("faketime_shm_{pid}"));
         assert!(!pid.is_empty() && !left.exists(), "{} is left", left.display());
     }
-    // What it has no hold on is refused before anything starts.
+    // A fault that libfaketime cannot inject is refused before anything starts.
     let drift = suite("clock-drift: { node: leader, rate: 25%, at: 1s, for: 1s }");
-    let output = run(folder.path(), &drift, None);
+    let output = run(directory.path(), &drift, None);
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(4), "{stderr}");
     assert!(stderr.contains("libfaketime cannot change the steady clock"), "{stderr}");

@@ -1,5 +1,4 @@
-//! When a fault begins and ends: times, repetitions and bounded conditions. These keys stand beside
-//! a fault's own parameters in one map.
+//! The schedule of a fault, as a suite writes it and as the plan resolves it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,67 +13,66 @@ use super::AnyFault;
 use crate::config::scalar::{self, read_some};
 use crate::config::units::Time;
 
-/// The schedule of a fault as a suite writes it. `validate` makes sure that it has a beginning and
-/// an end; the plan turns it into a [`Start`](crate::suite::plan::Start) and an
-/// [`End`](crate::suite::plan::End).
+/// The keys that say when a fault starts and ends. They share one map with the fault's own keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Schedule {
-    /// Time from the start of the load; with `every` of the first repetition, with `when` the
-    /// earliest.
+    /// The start time, counted from the start of the load. With `every` it is the first start; with
+    /// `when` it is the earliest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Time>,
-    /// Time from one beginning to the next.
+    /// The interval at which the fault is repeated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<Time>,
-    /// Up to so much is added to each beginning of `every`, by chance.
+    /// With `every`: the largest random delay that is added to each start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jitter: Option<Time>,
-    /// What must hold before it begins.
+    /// The condition on which the fault starts. Requires `at_most`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when: Option<Condition>,
-    /// How long it is in force.
+    /// How long the fault is active.
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
     pub lasts: Option<Time>,
-    /// What must hold before it ends.
+    /// The condition on which the fault is healed. Requires `at_most`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Condition>,
-    /// The longest wait for `when`, and the longest time in force for `until`.
+    /// The longest wait for `when`, and the longest active time with `until`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at_most: Option<Time>,
-    /// Time from the start of the load at which its heal begins at the latest, and after which it
-    /// does not begin.
+    /// The latest time of the heal, counted from the start of the load. A fault that has not
+    /// started by then is skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<Time>,
-    /// In a mix: how likely it is, beside the others.
+    /// In a mix: the relative probability of this fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
-    /// What must be left untouched, or the fault is skipped.
+    /// The part of the cluster that must stay free of faults. Otherwise this fault is skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<Keep>,
-    /// Whom it goes after while it is in force.
+    /// Moves the fault to the new leader whenever the leader changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub follow: Option<Follow>,
-    /// Whom it hits at its time when nobody who plays its role can be hit.
+    /// The node to hit if no node with the selected role can be hit at the planned time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub otherwise: Option<NodeId>,
-    /// Whether chance drew it from a mix, so that nothing is missing where it cannot begin.
+    /// Whether the fault was chosen at random from a mix. Such a fault may be skipped without
+    /// making the run undecided.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub drawn: bool,
 }
 
-/// What a fault must leave untouched.
+/// The part of the cluster that must stay free of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Keep {
-    /// More than half of the nodes, all faults together.
+    /// More than half of the nodes, counting all active faults.
     Majority,
 }
 
-/// Whom a fault goes after.
+/// The role that a fault follows from node to node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Follow {
-    /// Whoever leads: when another node does, the fault is healed and aimed anew.
+    /// When another node becomes the leader, the old victim is healed and the new leader is hit.
     Leader,
 }
 
@@ -86,7 +84,7 @@ impl Schedule {
             || conditions.any(|condition| condition.leader_is.is_some() || condition.other_leader)
     }
 
-    /// The keys that are the schedule's, whatever the fault.
+    /// The YAML keys of a schedule.
     pub const KEYS: [&'static str; 13] = [
         "at",
         "every",
@@ -120,7 +118,7 @@ impl Schedule {
             "weight" => self.weight = Some(map.next_value()?),
             "keep" => self.keep = Some(map.next_value()?),
             "follow" => self.follow = Some(map.next_value()?),
-            "otherwise" => self.otherwise = Some(map.next_value::<Named>()?.0),
+            "otherwise" => self.otherwise = Some(map.next_value::<NodeName>()?.0),
             "drawn" => self.drawn = map.next_value()?,
             _ => self.at_most = Some(map.next_value()?),
         }
@@ -128,38 +126,38 @@ impl Schedule {
     }
 }
 
-/// A node by name.
+/// Deserializes a node name.
 #[derive(Deserialize)]
-struct Named(#[serde(deserialize_with = "scalar::read")] NodeId);
+struct NodeName(#[serde(deserialize_with = "scalar::read")] NodeId);
 
-/// Something to wait for; everything that is given must hold at once.
+/// A condition on the state of the run. All given keys must hold at the same time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Condition {
-    /// This node leads.
+    /// This node is the leader.
     #[serde(default, deserialize_with = "read_some", skip_serializing_if = "Option::is_none")]
     pub leader_is: Option<NodeId>,
-    /// So many writes were acknowledged: for `when` since the load began, for `until` since the
-    /// fault is in force.
+    /// At least this many writes were acknowledged: with `when` since the load started, with
+    /// `until` since the fault became active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<u64>,
-    /// So many writes were acknowledged by the victims since the fault is in force.
+    /// The victims acknowledged at least this many writes since the fault became active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged_by_victim: Option<u64>,
-    /// A node that is no victim leads.
+    /// A node other than the victims is the leader.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub other_leader: bool,
 }
 
 impl Condition {
-    /// Whether it asks for nothing.
+    /// Returns whether no key is given.
     pub fn is_empty(&self) -> bool {
         *self == Condition::default()
     }
 }
 
 impl fmt::Display for Condition {
-    /// In words, such as "50 writes acknowledged by the victim and another node leads".
+    /// Writes, for example, "50 writes acknowledged by the victim and another node leads".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts = [
             self.leader_is.map(|node| format!("{node} leads")),
@@ -192,62 +190,61 @@ impl FaultPlan {
     }
 }
 
-/// A fault with its time or condition.
+/// One injection of a fault in a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedFault {
-    /// Its number in the plan, from one.
+    /// The position in the plan, starting at one.
     pub id: FaultId,
-    /// What is broken, everything drawn.
+    /// The fault, with all plan-time random choices made.
     pub fault: AnyFault,
-    /// When it begins.
+    /// When the fault starts.
     pub start: Start,
-    /// When it is healed.
+    /// When the fault is healed.
     pub end: End,
-    /// Time from the start of the load at which its heal begins at the latest, and after which it
-    /// does not begin.
+    /// See [`Schedule::before`].
     pub before: Option<Time>,
-    /// What it must leave untouched, or it is skipped.
+    /// See [`Schedule::keep`].
     pub keep: Option<Keep>,
-    /// Whom it goes after while it is in force.
+    /// See [`Schedule::follow`].
     pub follow: Option<Follow>,
-    /// Whom it hits at its time when nobody who plays its role can be hit.
+    /// See [`Schedule::otherwise`].
     pub otherwise: Option<NodeId>,
-    /// Whether chance drew it from a mix.
+    /// See [`Schedule::drawn`].
     pub drawn: bool,
 }
 
-/// When a fault begins, in time from the start of the load.
+/// The start of a planned fault. Times count from the start of the load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Start {
     /// At this time.
     At(Time),
     /// As soon as the condition holds.
     When {
-        /// What must hold.
+        /// The condition.
         condition: Condition,
-        /// Not before this time.
+        /// The time from which the condition is checked.
         from: Time,
-        /// How long it is waited for from then on, before the fault is skipped.
+        /// How long to wait from then on before the fault is skipped.
         at_most: Time,
     },
 }
 
-/// When a fault is healed, in time since it is in force.
+/// The end of a planned fault. Times count from the moment it became active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
-    /// After so long.
+    /// After this time.
     After(Time),
     /// As soon as the condition holds.
     Until {
-        /// What must hold.
+        /// The condition.
         condition: Condition,
-        /// After so long even if it does not.
+        /// The time after which the fault is healed regardless.
         at_most: Time,
     },
 }
 
 impl PlannedFault {
-    /// The fault and its end in words for the report, such as "leader, for 1s".
+    /// Describes the fault and its end for reports, such as "leader, for 1s".
     pub fn describe(&self) -> String {
         let mut text = format!("{}, {}", self.fault.describe(), self.end);
         if let Some(before) = self.before {
@@ -267,7 +264,7 @@ impl PlannedFault {
 }
 
 impl Start {
-    /// The time from which it may begin.
+    /// Returns the earliest time at which the fault can start.
     pub fn earliest(&self) -> Time {
         match self {
             Start::At(at) => *at,

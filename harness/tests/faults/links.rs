@@ -1,4 +1,4 @@
-//! Faults of links, seen in the counters of the traffic that the target itself sends.
+//! Network faults, proven by the proxies' counters of the target's own traffic.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +11,8 @@ use tokio::net::TcpStream;
 
 use super::sleepers::{Sleepers, inject, sink};
 
-/// Faults of links beside a plain cut, and what a no-op of each is betrayed by.
-const OF_LINKS: [(&str, &str, &str); 7] = [
+/// Network faults, each with its expected evidence, and with the expected reason if it is a no-op.
+const NETWORK_FAULTS: [(&str, &str, &str); 7] = [
     (
         "partition: { isolate: n1, scope: clients, flap: { cut: 60ms, healed: 40ms }, \
          at: 100ms, for: 500ms }",
@@ -53,75 +53,75 @@ const OF_LINKS: [(&str, &str, &str); 7] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_fault_of_links_is_seen_in_the_counters_of_the_traffic() {
+async fn network_faults_are_proven_by_the_traffic_counters() {
     let sleepers = Sleepers::start(true).await;
-    let talking = talk(&sleepers).await;
-    for (fault, seen, _) in OF_LINKS {
+    let clients = start_client(&sleepers).await;
+    for (fault, seen, _) in NETWORK_FAULTS {
         let record = inject(&sleepers, fault).await;
         let Effect::Seen(evidence) = &record.effect else { panic!("{fault}: {record:?}") };
         assert!(evidence.contains(seen), "{fault}: {evidence}");
     }
-    talking.abort();
+    clients.abort();
     sleepers.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_fault_of_links_turned_into_a_no_op_has_no_effect() {
+async fn no_op_network_faults_have_no_effect() {
     let sleepers = Sleepers::start(false).await;
-    let talking = talk(&sleepers).await;
-    for (fault, _, betrayed_by) in OF_LINKS {
+    let clients = start_client(&sleepers).await;
+    for (fault, _, reason) in NETWORK_FAULTS {
         let record = inject(&sleepers, fault).await;
         let Effect::None(why) = &record.effect else { panic!("{fault}: {record:?}") };
-        assert!(why.contains(betrayed_by), "{fault}: {why}");
+        assert!(why.contains(reason), "{fault}: {why}");
     }
-    talking.abort();
+    clients.abort();
     sleepers.processes.shutdown().await.unwrap();
 }
 
 const SLOW_CLOSE: &str =
     "slow-close: { node: n1, by: 30ms, scope: clients, at: 100ms, for: 600ms }";
 
-/// A client that ends each of its connections after a word.
-async fn hang_up(sleepers: &Arc<Sleepers>) -> [tokio::task::JoinHandle<()>; 2] {
-    // The nodes and their links are those of somebody who goes on talking.
-    let talking = talk(sleepers).await;
-    let lane = sleepers.network.client_proxy(NodeId(1)).await.unwrap();
-    let hanging_up = tokio::spawn(async move {
-        while let Ok(mut stream) = TcpStream::connect(lane.addr()).await {
+/// Starts a client that closes each connection after one message.
+async fn start_closing_client(sleepers: &Arc<Sleepers>) -> [tokio::task::JoinHandle<()>; 2] {
+    // `start_client` also adds the nodes and their links.
+    let clients = start_client(sleepers).await;
+    let proxy = sleepers.network.client_proxy(NodeId(1)).await.unwrap();
+    let closing = tokio::spawn(async move {
+        while let Ok(mut stream) = TcpStream::connect(proxy.addr()).await {
             stream.write_all(b"a word").await.ok();
-            // One that is gone before the proxy has asked who dialled is carried nowhere.
+            // The proxy drops a connection that closes before its source has been identified.
             tokio::time::sleep(Duration::from_millis(30)).await;
         }
     });
-    [talking, hanging_up]
+    [clients, closing]
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_close_is_seen_in_the_ends_that_were_late() {
+async fn a_slow_close_is_proven_by_delayed_closes() {
     let sleepers = Sleepers::start(true).await;
-    let talking = hang_up(&sleepers).await;
+    let clients = start_closing_client(&sleepers).await;
     let record = inject(&sleepers, SLOW_CLOSE).await;
     let Effect::Seen(evidence) = &record.effect else { panic!("{record:?}") };
     assert!(evidence.contains(" ends of connections were delayed by "), "{evidence}");
-    talking.iter().for_each(tokio::task::JoinHandle::abort);
+    clients.iter().for_each(tokio::task::JoinHandle::abort);
     sleepers.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_close_without_an_end_or_turned_into_a_no_op_has_no_effect() {
+async fn a_slow_close_has_no_effect_without_a_close_or_as_a_no_op() {
     let sleepers = Sleepers::start(true).await;
-    let talking = talk(&sleepers).await;
+    let clients = start_client(&sleepers).await;
     let record = inject(&sleepers, SLOW_CLOSE).await;
     let why = "no connection over these links ended with a delay".to_string();
     assert_eq!(record.effect, Effect::None(why));
-    talking.abort();
+    clients.abort();
     sleepers.processes.shutdown().await.unwrap();
     let sleepers = Sleepers::start(false).await;
-    let talking = hang_up(&sleepers).await;
+    let clients = start_closing_client(&sleepers).await;
     let record = inject(&sleepers, SLOW_CLOSE).await;
     let Effect::None(why) = &record.effect else { panic!("{record:?}") };
     assert!(why.contains("bytes passed, and none were delayed"), "{why}");
-    talking.iter().for_each(tokio::task::JoinHandle::abort);
+    clients.iter().for_each(tokio::task::JoinHandle::abort);
     sleepers.processes.shutdown().await.unwrap();
 }
 
@@ -138,20 +138,20 @@ async fn slow_links_without_traffic_have_no_effect() {
     sleepers.processes.shutdown().await.unwrap();
 }
 
-/// Writes over the link from the clients to `n1` until told to stop; dials again when reset.
-async fn talk(sleepers: &Arc<Sleepers>) -> tokio::task::JoinHandle<()> {
+/// Starts a client that keeps writing to `n1`, and reconnects after a reset.
+async fn start_client(sleepers: &Arc<Sleepers>) -> tokio::task::JoinHandle<()> {
     let address = RunAddress::take().unwrap();
     let (peer, client) = (address.port("peer").unwrap(), address.port("client").unwrap());
     let acceptor = sink(client).await;
     for node in NodeId::first(3) {
         sleepers.network.add_node(node, peer, client);
     }
-    let lane = sleepers.network.client_proxy(NodeId(1)).await.unwrap();
+    let proxy = sleepers.network.client_proxy(NodeId(1)).await.unwrap();
     tokio::spawn(async move {
-        let _kept = (address, acceptor);
+        let _guards = (address, acceptor);
         loop {
-            // A reset may come while the connection is still being looked at.
-            let Ok(mut stream) = TcpStream::connect(lane.addr()).await else { continue };
+            // A reset may arrive before `connect` returns.
+            let Ok(mut stream) = TcpStream::connect(proxy.addr()).await else { continue };
             stream.set_nodelay(true).ok();
             while stream.write_all(b"bytes of the target's own traffic").await.is_ok() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -163,23 +163,23 @@ async fn talk(sleepers: &Arc<Sleepers>) -> tokio::task::JoinHandle<()> {
 const CUT: &str = "partition: { isolate: n1, scope: clients, at: 100ms, for: 500ms }";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cut_is_seen_by_what_it_held() {
+async fn a_cut_is_proven_by_the_bytes_that_it_held() {
     let sleepers = Sleepers::start(true).await;
-    let talking = talk(&sleepers).await;
+    let clients = start_client(&sleepers).await;
     let record = inject(&sleepers, CUT).await;
     let Effect::Seen(evidence) = &record.effect else { panic!("{:?}", record.effect) };
     assert!(
         evidence.contains("nothing passed") && evidence.contains("nothing was sent on "),
         "{evidence}"
     );
-    talking.abort();
+    clients.abort();
     sleepers.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_traffic_of_clients_proves_no_fault_between_nodes() {
+async fn client_traffic_does_not_prove_a_fault_between_nodes() {
     let sleepers = Sleepers::start(true).await;
-    let talking = talk(&sleepers).await;
+    let clients = start_client(&sleepers).await;
     for fault in [
         "partition: { isolate: n1",
         "delay: { node: n1, by: 20ms",
@@ -193,23 +193,23 @@ async fn the_traffic_of_clients_proves_no_fault_between_nodes() {
             "{effect:?}"
         );
     }
-    talking.abort();
+    clients.abort();
     sleepers.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cut_turned_into_a_no_op_is_betrayed_by_the_bytes_that_pass() {
+async fn a_no_op_cut_is_exposed_by_the_bytes_that_pass() {
     let sleepers = Sleepers::start(false).await;
-    let talking = talk(&sleepers).await;
+    let clients = start_client(&sleepers).await;
     let record = inject(&sleepers, CUT).await;
-    let betrayed = |why: &str| why.contains("bytes passed on client->n1");
-    assert!(matches!(&record.effect, Effect::None(why) if betrayed(why)), "{record:?}");
-    talking.abort();
+    let is_exposed = |why: &str| why.contains("bytes passed on client->n1");
+    assert!(matches!(&record.effect, Effect::None(why) if is_exposed(why)), "{record:?}");
+    clients.abort();
     sleepers.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cut_that_nobody_ran_into_has_no_effect() {
+async fn a_cut_without_traffic_has_no_effect() {
     let sleepers = Sleepers::start(true).await;
     let silent = "127.0.0.1:1".parse().unwrap();
     for node in NodeId::first(3) {

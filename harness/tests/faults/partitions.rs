@@ -1,5 +1,4 @@
-//! Every form of a partition, and whom a fault can be aimed at: each is seen, and each is betrayed
-//! when it is turned into a no-op.
+//! Every form of partition and every selector: each proves its effect, and has none as a no-op.
 
 use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
@@ -7,7 +6,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::sleepers::{Sleepers, everybody_talks, inject};
 
-/// Every form, with the keys that change what is cut.
+/// Every form, combined with the keys that change which links are cut.
 const FORMS: [&str; 21] = [
     "isolate: leader",
     "isolate: follower, keep: majority",
@@ -37,7 +36,7 @@ fn partition(form: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_form_of_partition_is_seen_in_the_counters_of_the_traffic() {
+async fn every_form_of_partition_is_proven_by_the_traffic_counters() {
     let sleepers = Sleepers::start(true).await;
     let _talking = everybody_talks(&sleepers).await;
     for form in FORMS {
@@ -49,7 +48,7 @@ async fn every_form_of_partition_is_seen_in_the_counters_of_the_traffic() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_form_of_partition_turned_into_a_no_op_is_betrayed_by_the_bytes_that_pass() {
+async fn every_form_of_no_op_partition_is_exposed_by_the_bytes_that_pass() {
     let sleepers = Sleepers::start(false).await;
     let _talking = everybody_talks(&sleepers).await;
     for form in FORMS {
@@ -60,17 +59,16 @@ async fn every_form_of_partition_turned_into_a_no_op_is_betrayed_by_the_bytes_th
     sleepers.processes.shutdown().await.unwrap();
 }
 
-/// Everybody that a fault of processes can be aimed at.
 const SELECTORS: [&str; 7] = ["leader", "follower", "random", "minority", "majority", "all", "n3"];
 
-/// Faults of processes that take a selector.
-const AIMED: [&str; 3] = ["kill: { ", "stop: { ", "pause: { "];
+/// Process faults that take a selector.
+const KINDS: [&str; 3] = ["kill: { ", "stop: { ", "pause: { "];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whomever_a_fault_is_aimed_at_is_seen_hit_and_nobody_when_it_is_turned_into_a_no_op() {
+async fn every_selector_hits_its_victims_and_a_no_op_has_no_effect() {
     for acts in [true, false] {
         let sleepers = Sleepers::start(acts).await;
-        for kind in AIMED {
+        for kind in KINDS {
             for node in SELECTORS {
                 let fault = format!("{kind}node: {node}, at: 50ms, for: 50ms }}");
                 let record = inject(&sleepers, &fault).await;

@@ -1,4 +1,4 @@
-//! Faults of processes and of who they are, seen in the kernel's table and in what nodes say.
+//! Process and admin faults, proven by the process table and by the status of the nodes.
 
 use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
@@ -7,7 +7,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::sleepers::{Sleepers, inject};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kill_is_seen_by_the_new_process() {
+async fn a_kill_is_proven_by_the_new_process() {
     let sleepers = Sleepers::start(true).await;
     let record = inject(&sleepers, "kill: { node: leader, at: 100ms, for: 500ms }").await;
     let Effect::Seen(evidence) = &record.effect else { panic!("{:?}", record.effect) };
@@ -17,7 +17,7 @@ async fn a_kill_is_seen_by_the_new_process() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pause_is_seen_in_the_kernels_table() {
+async fn a_pause_is_proven_by_the_process_table() {
     let sleepers = Sleepers::start(true).await;
     let record = inject(&sleepers, "pause: { node: n2, at: 100ms, for: 500ms }").await;
     assert_eq!(record.effect, Effect::Seen("the kernel reported n2 as stopped".to_string()));
@@ -26,7 +26,7 @@ async fn a_pause_is_seen_in_the_kernels_table() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_injection_turned_into_a_no_op_has_no_effect() {
+async fn a_no_op_kill_or_pause_has_no_effect() {
     let sleepers = Sleepers::start(false).await;
     let kill = inject(&sleepers, "kill: { node: n1, at: 100ms, for: 500ms }").await;
     assert!(matches!(&kill.effect, Effect::None(why) if why.contains("still process")), "{kill:?}");
@@ -35,11 +35,11 @@ async fn an_injection_turned_into_a_no_op_has_no_effect() {
     sleepers.processes.shutdown().await.unwrap();
 }
 
-/// What betrays a change of the members that was none.
+/// The reason that is reported for a no-op membership change.
 const UNCHANGED: &str = "the voters did not change: n1 n2 n3";
 
-/// Faults of processes and of who they are, beside kill and pause, and what a no-op of each is betrayed by.
-const OF_PROCESSES: [(&str, &str, &str); 11] = [
+/// Faults, each with its expected evidence, and with the expected reason if it is a no-op.
+const PROCESS_FAULTS: [(&str, &str, &str); 11] = [
     ("stop: { node: n1, at: 100ms, for: 300ms }", "(signal SIGTERM)", "still process"),
     (
         "slow: { node: n1, stopped: 30ms, running: 20ms, at: 100ms, for: 1s }",
@@ -86,9 +86,9 @@ const OF_PROCESSES: [(&str, &str, &str); 11] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_fault_of_processes_is_seen_from_outside() {
+async fn process_and_admin_faults_are_proven_and_healed() {
     let sleepers = Sleepers::start(true).await;
-    for (fault, seen, _) in OF_PROCESSES {
+    for (fault, seen, _) in PROCESS_FAULTS {
         let record = inject(&sleepers, fault).await;
         let Effect::Seen(evidence) = &record.effect else { panic!("{fault}: {record:?}") };
         assert!(evidence.contains(seen), "{fault}: {evidence}");
@@ -103,18 +103,18 @@ async fn every_fault_of_processes_is_seen_from_outside() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_fault_of_processes_turned_into_a_no_op_has_no_effect() {
+async fn no_op_process_and_admin_faults_have_no_effect() {
     let sleepers = Sleepers::start(false).await;
-    for (fault, _, betrayed_by) in OF_PROCESSES {
+    for (fault, _, reason) in PROCESS_FAULTS {
         let record = inject(&sleepers, fault).await;
         let Effect::None(why) = &record.effect else { panic!("{fault}: {record:?}") };
-        assert!(why.contains(betrayed_by), "{fault}: {why}");
+        assert!(why.contains(reason), "{fault}: {why}");
     }
     sleepers.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_promotion_is_seen_by_who_leads_a_later_epoch() {
+async fn a_promotion_is_proven_by_a_leader_in_a_later_epoch() {
     let sleepers = Sleepers::start(true).await;
     for (node, seen) in [("n2", "n2 leads epoch 2"), ("n3", "n2 leads epoch 3 instead of n3")] {
         let record =
@@ -131,7 +131,7 @@ async fn a_promotion_is_seen_by_who_leads_a_later_epoch() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kill_of_all_takes_every_process_and_brings_every_one_back() {
+async fn a_kill_of_all_nodes_replaces_every_process() {
     let sleepers = Sleepers::start(true).await;
     let record = inject(&sleepers, "kill: { node: all, at: 100ms, for: 200ms }").await;
     let Effect::Seen(evidence) = &record.effect else { panic!("{record:?}") };
@@ -143,7 +143,7 @@ async fn a_kill_of_all_takes_every_process_and_brings_every_one_back() {
 async fn a_rolling_restart_that_is_cut_short_has_no_effect_and_leaves_all_nodes_up() {
     let sleepers = Sleepers::start(true).await;
     let record = inject(&sleepers, "rolling-restart: { down: 2s, at: 100ms, for: 4s }").await;
-    // The second node is down for the last time when the time is over, give or take a moment.
+    // The time runs out at about the moment when the second node is due to start.
     let cut_short =
         |after| format!("only {after} of 3 nodes were restarted in time; `for` is too short");
     let effect = &record.effect;

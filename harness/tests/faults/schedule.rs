@@ -1,4 +1,4 @@
-//! When faults begin and end: their order, whom they wait for, and how far they go.
+//! The injector's scheduling: order, waiting, deadlines, and following the leader.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use super::sleepers::{
     Sleepers, inject, inject_all, inject_while, injected, planned, status, status_led_by,
 };
 
-/// How often faults begin at the same moment.
+/// How often the test of simultaneous faults is repeated.
 const ROUNDS: usize = 20;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fault_goes_not_beyond_its_last_moment() {
+async fn a_fault_is_healed_by_its_before_time() {
     let sleepers = Sleepers::start(true).await;
     let fault = "pause: { node: n2, at: 1s, for: 5s, before: 1200ms }";
     let record = inject(&sleepers, fault).await;
@@ -24,9 +24,8 @@ async fn a_fault_goes_not_beyond_its_last_moment() {
     sleepers.processes.shutdown().await.unwrap();
 }
 
-/// While a fault that follows is in force, somebody else comes to lead.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fault_that_follows_heals_the_old_leader_and_hits_the_new_one() {
+async fn follow_heals_the_old_leader_and_hits_the_new_one() {
     let sleepers = Sleepers::start(true).await;
     let fault = "pause: { node: leader, follow: leader, at: 1s, for: 1s }";
     let watched = sleepers.clone();
@@ -48,7 +47,7 @@ async fn a_fault_that_follows_heals_the_old_leader_and_hits_the_new_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fault_that_keeps_a_majority_is_skipped_where_none_would_be_left() {
+async fn keep_majority_skips_a_fault_that_would_leave_none() {
     let sleepers = Sleepers::start(true).await;
     let faults = "pause: { node: n1, at: 1s, for: 3s }, \
                   kill: { node: n2, keep: majority, at: 1500ms, before: 2s, for: 100ms }";
@@ -59,9 +58,9 @@ async fn a_fault_that_keeps_a_majority_is_skipped_where_none_would_be_left() {
     sleepers.processes.shutdown().await.unwrap();
 }
 
-/// All of them wait for somebody who follows, and look at the same moment when there is.
+/// All faults wait for a follower, and race for it when one appears.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn faults_that_keep_a_majority_keep_it_when_they_begin_at_the_same_moment() {
+async fn keep_majority_holds_for_simultaneous_faults() {
     let sleepers = Sleepers::start(false).await;
     let fault = "pause: { node: follower, keep: majority, at: 1ms, for: 1ms }";
     let plan = planned(&[fault; 12].join(", "));
@@ -86,12 +85,12 @@ async fn faults_that_keep_a_majority_keep_it_when_they_begin_at_the_same_moment(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fault_on_a_node_that_is_under_another_one_waits_for_its_heal() {
+async fn a_fault_on_a_reserved_node_waits_for_the_heal() {
     let sleepers = Sleepers::start(true).await;
     let faults = "pause: { node: n1, at: 1s, for: 400ms }, \
                   kill: { node: n1, at: 1200ms, for: 100ms }, \
                   kill: { node: n2, keep: majority, at: 1250ms, for: 100ms }";
-    // In the order of the plan, however late a busy machine wakes their timers.
+    // Enforce the plan's order, however late a busy machine fires the timers.
     let plan = PlannedRun { in_order: true, ..planned(faults) };
     let (records, events) = injected(&sleepers, plan, |_| async {}).await;
     let healed = records[0].healed.unwrap();
@@ -105,12 +104,12 @@ async fn a_fault_on_a_node_that_is_under_another_one_waits_for_its_heal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn faults_of_one_moment_begin_in_the_order_of_the_plan() {
+async fn simultaneous_faults_start_in_plan_order() {
     let sleepers = Sleepers::start(true).await;
     let faults: Vec<String> = (0..24)
         .map(|number| format!("pause: {{ node: n{}, at: 1s, for: 1ms }}", number % 3 + 1))
         .collect();
-    // Eight wait for each node; that they begin in the order of the plan is what `in_order` adds.
+    // With eight faults waiting for each node, only `in_order` guarantees the order.
     let records = inject_all(&sleepers, &faults[..3].join(", ")).await;
     let began: Vec<_> = records.iter().map(|record| record.requested.unwrap()).collect();
     assert!(began.is_sorted(), "{began:?}");
@@ -122,12 +121,12 @@ async fn faults_of_one_moment_begin_in_the_order_of_the_plan() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn where_nobody_leads_a_fault_with_a_stand_in_is_on_time_and_hits_it() {
+async fn without_a_leader_the_otherwise_node_is_hit() {
     let sleepers = Sleepers::start(true).await;
     let fault = "pause: { node: leader, otherwise: n3, at: 1s, for: 100ms }";
     let (record, _) = inject_while(&sleepers, fault, |roles| async move {
-        let nobody = status(NodeId(1), NodeId(9), 1);
-        roles.send_replace(NodeId::first(3).map(|node| (node, Some(nobody.clone()))).collect());
+        let leaderless = status(NodeId(1), NodeId(9), 1);
+        roles.send_replace(NodeId::first(3).map(|node| (node, Some(leaderless.clone()))).collect());
     })
     .await;
     assert_eq!(record.victims, [NodeId(3)]);
@@ -136,12 +135,12 @@ async fn where_nobody_leads_a_fault_with_a_stand_in_is_on_time_and_hits_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fault_that_follows_turned_into_a_no_op_has_no_effect_wherever_it_was_aimed() {
+async fn a_no_op_fault_that_follows_the_leader_has_no_effect() {
     let sleepers = Sleepers::start(false).await;
     let fault = "pause: { node: leader, follow: leader, at: 1s, for: 1s }";
     let events = sleepers.folder.path().join("events.jsonl");
     let (record, notes) = inject_while(&sleepers, fault, |roles| async move {
-        // No process tells that it was hit: none is.
+        // The no-op changes no process, so watch the events instead.
         while !std::fs::read_to_string(&events).is_ok_and(|text| text.contains("\"in-force\"")) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }

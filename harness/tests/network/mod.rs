@@ -1,6 +1,6 @@
-//! The network of links, with real sockets and real processes.
+//! Tests of the proxied network, with real sockets and real processes.
 
-mod rig;
+mod fixture;
 mod slow;
 
 use std::io::Write;
@@ -18,16 +18,16 @@ use splitbrain::testbed::host::local::process_table::Root;
 use splitbrain::testbed::network::{DialPolicy, LinkProfile};
 use splitbrain_reports::record::Link;
 
-use rig::*;
+use fixture::*;
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bytes_pass_unchanged_both_ways_in_whatever_chunks_and_cuts() {
-    let rig = Rig::new().await;
+async fn bytes_pass_unchanged_both_ways_for_any_chunk_sizes_and_cuts() {
+    let fixture = Fixture::new().await;
     for seed in 0..8 {
-        let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+        let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
         let (there, back) = (noise(seed, 3_000_000), noise(seed + 100, 2_000_000));
         let links = [Link::peers(N1, N2), Link::peers(N2, N1)];
         let (mut dialler_reads, mut dialler_writes) = dialler.split();
@@ -36,9 +36,9 @@ async fn bytes_pass_unchanged_both_ways_in_whatever_chunks_and_cuts() {
         let faults = async {
             for round in 0..10 {
                 let links = &links[round % 2..];
-                rig.network.cut(links, DialPolicy::Hold).await.unwrap();
+                fixture.network.cut(links, DialPolicy::Hold).await.unwrap();
                 tokio::time::sleep(Duration::from_millis(seed % 4)).await;
-                rig.network.heal(links, DialPolicy::Hold).unwrap();
+                fixture.network.heal(links, DialPolicy::Hold).unwrap();
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
@@ -55,32 +55,31 @@ async fn bytes_pass_unchanged_both_ways_in_whatever_chunks_and_cuts() {
             },
             faults,
         );
-        assert!(seen_there == there, "seed {seed}: other bytes at the acceptor");
-        assert!(seen_back == back, "seed {seed}: other bytes at the dialler");
+        assert!(seen_there == there, "seed {seed}: wrong bytes at the acceptor");
+        assert!(seen_back == back, "seed {seed}: wrong bytes at the dialler");
     }
-    // Bytes are counted once the receiver's kernel has them, and so may the receiver by then.
-    rig.until(Link::peers(N1, N2), |seen| seen.passed == 8 * 3_000_000).await;
-    let evidence = rig.evidence(Link::peers(N1, N2));
+    // The receiver may read bytes before the proxy has counted them.
+    fixture.until(Link::peers(N1, N2), |seen| seen.passed == 8 * 3_000_000).await;
+    let evidence = fixture.evidence(Link::peers(N1, N2));
     assert_eq!(evidence.passed_while_cut, 0);
     assert_eq!(evidence.dials_passed, 8);
 }
 
-/// Enough at once that the proxy moves pages instead of copying bytes, and with all that can happen
-/// to a link in the middle of it.
+/// Sends enough for the proxy to use splice(2), and changes the link during the transfer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_arrives_unchanged_through_cuts_and_delays() {
+async fn a_bulk_transfer_arrives_unchanged_through_cuts_and_delays() {
     const LENGTH: usize = 24 << 20;
-    let rig = Rig::new().await;
+    let fixture = Fixture::new().await;
     let link = Link::peers(N1, N2);
-    let (mut dialled, mut accepted) = rig.connect(N1, N2).await;
+    let (mut dialled, mut accepted) = fixture.connect(N1, N2).await;
     let bytes = noise(3, LENGTH);
     let sent = bytes.clone();
     let sender = tokio::spawn(async move {
         within(dialled.write_all(&sent)).await.unwrap();
         dialled
     });
-    let network = rig.network.clone();
-    let trouble = tokio::spawn(async move {
+    let network = fixture.network.clone();
+    let faults = tokio::spawn(async move {
         let slow = LinkProfile { delay: Duration::from_millis(2), ..LinkProfile::default() };
         loop {
             network.cut(&[link], DialPolicy::Hold).await.unwrap();
@@ -93,22 +92,22 @@ async fn a_flood_arrives_unchanged_through_cuts_and_delays() {
     });
     let mut received = vec![0; LENGTH];
     within(accepted.read_exact(&mut received)).await.unwrap();
-    assert!(received == bytes, "other bytes came");
-    // Only now, and on a whole link: who ends under a cut takes with it what the link holds.
-    trouble.abort();
-    assert!(within(trouble).await.unwrap_err().is_cancelled());
-    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
+    assert!(received == bytes, "wrong bytes arrived");
+    // Close only on a healed link, because a close during a cut discards the held bytes.
+    faults.abort();
+    assert!(within(faults).await.unwrap_err().is_cancelled());
+    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
     let mut dialled = within(sender).await.unwrap();
     dialled.shutdown().await.unwrap();
-    assert_eq!(within(accepted.read(&mut received)).await.unwrap(), 0, "more came");
-    let seen = rig.evidence(link);
+    assert_eq!(within(accepted.read(&mut received)).await.unwrap(), 0, "extra bytes arrived");
+    let seen = fixture.evidence(link);
     assert_eq!((seen.passed, seen.passed_while_cut), (LENGTH as u64, 0));
 }
 
 #[tokio::test]
 async fn a_half_close_is_passed_on_and_the_answer_still_arrives() {
-    let rig = Rig::new().await;
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+    let fixture = Fixture::new().await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     dialler.write_all(b"question").await.unwrap();
     dialler.shutdown().await.unwrap();
     assert_eq!(rest(&mut acceptor).await, b"question");
@@ -119,34 +118,34 @@ async fn a_half_close_is_passed_on_and_the_answer_still_arrives() {
 
 #[tokio::test]
 async fn a_cut_holds_and_delivers_in_order_after_the_heal() {
-    let rig = Rig::new().await;
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+    let fixture = Fixture::new().await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     dialler.write_all(b"before ").await.unwrap();
     expect(&mut acceptor, b"before ").await;
     let link = Link::peers(N1, N2);
-    let before = rig.evidence(link);
-    rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+    let before = fixture.evidence(link);
+    fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
     for part in [&b"one "[..], b"two ", b"three"] {
         dialler.write_all(part).await.unwrap();
         expect_nothing(&mut acceptor).await;
     }
-    rig.until(link, |seen| seen.offered_while_cut == 13).await;
-    let during = rig.evidence(link).since(before);
+    fixture.until(link, |seen| seen.offered_while_cut == 13).await;
+    let during = fixture.evidence(link).since(before);
     assert_eq!((during.passed, during.passed_while_cut), (0, 0));
-    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
+    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
     expect(&mut acceptor, b"one two three").await;
     dialler.write_all(b" after").await.unwrap();
     expect(&mut acceptor, b" after").await;
 }
 
 #[tokio::test]
-async fn more_than_can_be_held_makes_the_sender_wait_and_loses_nothing() {
-    let rig = Rig::new().await;
-    let (dialler, mut acceptor) = rig.connect(N1, N2).await;
+async fn a_full_hold_buffer_blocks_the_sender_and_loses_nothing() {
+    let fixture = Fixture::new().await;
+    let (dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let link = Link::peers(N1, N2);
-    rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
-    let flood = noise(5, 24 << 20);
-    let (sent, copy) = (Arc::new(AtomicU64::new(0)), flood.clone());
+    fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+    let bulk = noise(5, 24 << 20);
+    let (sent, copy) = (Arc::new(AtomicU64::new(0)), bulk.clone());
     let progress = Arc::clone(&sent);
     let writer = tokio::spawn(async move {
         let mut dialler = dialler;
@@ -156,23 +155,23 @@ async fn more_than_can_be_held_makes_the_sender_wait_and_loses_nothing() {
         }
         dialler
     });
-    rig.until(link, |seen| seen.offered_while_cut >= 1 << 20).await;
+    fixture.until(link, |seen| seen.offered_while_cut >= 1 << 20).await;
     tokio::time::sleep(QUIET).await;
-    assert!(rig.evidence(link).offered_while_cut < 2 << 20, "it holds without limit");
+    assert!(fixture.evidence(link).offered_while_cut < 2 << 20, "the hold buffer is unbounded");
     assert!(sent.load(Ordering::SeqCst) < 24 << 20, "the sender was not made to wait");
-    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
-    let mut seen = vec![0; flood.len()];
+    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+    let mut seen = vec![0; bulk.len()];
     within(acceptor.read_exact(&mut seen)).await.unwrap();
-    assert!(seen == flood, "other bytes than were sent");
+    assert!(seen == bulk, "wrong bytes arrived");
     drop(within(writer).await.unwrap());
 }
 
 #[tokio::test]
 async fn a_one_way_cut_holds_that_way_on_connections_dialled_from_either_side() {
-    let rig = Rig::new().await;
-    let (mut one_dialled, mut two_accepted) = rig.connect(N1, N2).await;
-    let (mut two_dialled, mut one_accepted) = rig.connect(N2, N1).await;
-    rig.network.cut(&[Link::peers(N1, N2)], DialPolicy::Hold).await.unwrap();
+    let fixture = Fixture::new().await;
+    let (mut one_dialled, mut two_accepted) = fixture.connect(N1, N2).await;
+    let (mut two_dialled, mut one_accepted) = fixture.connect(N2, N1).await;
+    fixture.network.cut(&[Link::peers(N1, N2)], DialPolicy::Hold).await.unwrap();
     for from_two in [&mut two_accepted, &mut two_dialled] {
         from_two.write_all(b"from two").await.unwrap();
     }
@@ -183,78 +182,78 @@ async fn a_one_way_cut_holds_that_way_on_connections_dialled_from_either_side() 
     }
     expect_nothing(&mut two_accepted).await;
     expect_nothing(&mut two_dialled).await;
-    // Other links are not touched.
-    let (mut other, mut third) = rig.connect(N1, N3).await;
+    // Other links are unaffected.
+    let (mut other, mut third) = fixture.connect(N1, N3).await;
     other.write_all(b"hello").await.unwrap();
     expect(&mut third, b"hello").await;
-    rig.network.heal(&[Link::peers(N1, N2)], DialPolicy::Hold).unwrap();
+    fixture.network.heal(&[Link::peers(N1, N2)], DialPolicy::Hold).unwrap();
     expect(&mut two_accepted, b"from one").await;
     expect(&mut two_dialled, b"from one").await;
 }
 
 #[tokio::test]
-async fn a_dial_while_either_way_is_cut_waits_for_the_heal() {
-    let rig = Rig::new().await;
+async fn a_dial_waits_for_the_heal_while_either_direction_is_cut() {
+    let fixture = Fixture::new().await;
     let there = Link::peers(N1, N2);
-    let at = rig.network.peer_port(N1, N2).await.unwrap();
+    let at = fixture.network.peer_port(N1, N2).await.unwrap();
     for cut in [there, there.reverse()] {
-        rig.network.cut(&[cut], DialPolicy::Hold).await.unwrap();
-        let held = rig.evidence(cut).dials_held;
-        let mut dialler = rig.dial(at).await;
+        fixture.network.cut(&[cut], DialPolicy::Hold).await.unwrap();
+        let held = fixture.evidence(cut).dials_held;
+        let mut dialler = fixture.dial(at).await;
         dialler.write_all(b"hello").await.unwrap();
-        rig.until(cut, |seen| seen.dials_held == held + 1).await;
-        rig.nobody_connects(N2).await;
-        rig.network.heal(&[cut], DialPolicy::Hold).unwrap();
-        let mut acceptor = rig.accept(N2).await;
+        fixture.until(cut, |seen| seen.dials_held == held + 1).await;
+        fixture.expect_no_connection(N2).await;
+        fixture.network.heal(&[cut], DialPolicy::Hold).unwrap();
+        let mut acceptor = fixture.accept(N2).await;
         expect(&mut acceptor, b"hello").await;
         acceptor.write_all(b"hello back").await.unwrap();
         expect(&mut dialler, b"hello back").await;
     }
-    // Whoever gives up meanwhile was never there.
-    rig.network.cut(&[there], DialPolicy::Hold).await.unwrap();
-    let held = rig.evidence(there).dials_held;
-    let mut dialler = rig.dial(at).await;
+    // A connection that is closed during the cut never reaches the acceptor.
+    fixture.network.cut(&[there], DialPolicy::Hold).await.unwrap();
+    let held = fixture.evidence(there).dials_held;
+    let mut dialler = fixture.dial(at).await;
     dialler.write_all(b"hello").await.unwrap();
-    rig.until(there, |seen| seen.dials_held == held + 1).await;
-    // Not by dropping it alone: a process that another test is about to start may hold a copy.
+    fixture.until(there, |seen| seen.dials_held == held + 1).await;
+    // Dropping is not enough: a process forked by another test may hold a copy.
     dialler.shutdown().await.unwrap();
     drop(dialler);
-    rig.network.heal(&[there], DialPolicy::Hold).unwrap();
-    rig.nobody_connects(N2).await;
+    fixture.network.heal(&[there], DialPolicy::Hold).unwrap();
+    fixture.expect_no_connection(N2).await;
 }
 
 #[tokio::test]
-async fn the_end_of_a_node_is_news_that_a_cut_holds_too() {
-    let rig = Rig::new().await;
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
-    rig.network.cut(&[Link::peers(N2, N1)], DialPolicy::Hold).await.unwrap();
+async fn a_cut_also_holds_back_the_close_of_a_connection() {
+    let fixture = Fixture::new().await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
+    fixture.network.cut(&[Link::peers(N2, N1)], DialPolicy::Hold).await.unwrap();
     dialler.write_all(b"before").await.unwrap();
     expect(&mut acceptor, b"before").await;
     acceptor.write_all(b"never seen").await.unwrap();
-    rig.until(Link::peers(N2, N1), |seen| seen.offered_while_cut == 10).await;
+    fixture.until(Link::peers(N2, N1), |seen| seen.offered_while_cut == 10).await;
     drop(acceptor);
     expect_nothing(&mut dialler).await;
-    // The second meets the reset that answers the first, and that is news as well.
+    // The second write meets the reset that answers the first; the cut holds that back too.
     for _ in 0..2 {
         dialler.write_all(b"to the dead").await.unwrap();
         expect_nothing(&mut dialler).await;
     }
-    rig.network.heal(&[Link::peers(N2, N1)], DialPolicy::Hold).unwrap();
+    fixture.network.heal(&[Link::peers(N2, N1)], DialPolicy::Hold).unwrap();
     assert_eq!(rest(&mut dialler).await, b"");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_answer_before_the_end_of_the_request_is_not_lost() {
-    let rig = Rig::new().await;
+    let fixture = Fixture::new().await;
     for round in 0..50 {
-        let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+        let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
         dialler.write_all(b"a long").await.unwrap();
         expect(&mut acceptor, b"a long").await;
-        // Small enough to be with the proxy before the end: TCP itself loses the rest.
+        // Small enough to reach the proxy before the close. TCP itself would lose the rest.
         let answer = noise(round, 2_000);
         acceptor.write_all(&answer).await.unwrap();
         drop(acceptor);
-        // Sent to an end that is closed: a reset comes back, behind the answer.
+        // Writing to the closed end causes a reset, which follows the answer.
         let _ = dialler.write_all(b"request").await;
         let _ = dialler.write_all(b"that goes on").await;
         assert!(rest(&mut dialler).await == answer, "round {round}");
@@ -263,22 +262,22 @@ async fn an_answer_before_the_end_of_the_request_is_not_lost() {
 
 #[tokio::test]
 async fn a_receiver_that_does_not_read_does_not_delay_a_cut() {
-    let rig = Rig::new().await;
-    let (dialler, mut acceptor) = rig.connect(N1, N2).await;
+    let fixture = Fixture::new().await;
+    let (dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let link = Link::peers(N1, N2);
-    let flood = noise(9, 32 << 20);
-    let copy = flood.clone();
+    let bulk = noise(9, 32 << 20);
+    let copy = bulk.clone();
     let writer = tokio::spawn(async move {
         let mut dialler = dialler;
         dialler.write_all(&copy).await.unwrap();
         dialler
     });
-    // Until the kernel's buffers are full and the proxy waits for the receiver.
+    // Wait until the kernel's buffers are full and the proxy is blocked on the receiver.
     let mut last = 0;
     within(async {
         loop {
             tokio::time::sleep(QUIET).await;
-            let passed = rig.evidence(link).passed;
+            let passed = fixture.evidence(link).passed;
             if passed > 0 && passed == last {
                 break;
             }
@@ -286,22 +285,22 @@ async fn a_receiver_that_does_not_read_does_not_delay_a_cut() {
         }
     })
     .await;
-    within(rig.network.cut(&[link], DialPolicy::Hold)).await.unwrap();
-    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
-    let mut seen = vec![0; flood.len()];
+    within(fixture.network.cut(&[link], DialPolicy::Hold)).await.unwrap();
+    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+    let mut seen = vec![0; bulk.len()];
     within(acceptor.read_exact(&mut seen)).await.unwrap();
-    assert!(seen == flood, "other bytes than were sent");
+    assert!(seen == bulk, "wrong bytes arrived");
     drop(within(writer).await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn once_a_cut_is_in_force_no_byte_passes() {
-    let rig = Rig::new().await;
+async fn no_byte_passes_after_a_cut_has_returned() {
+    let fixture = Fixture::new().await;
     let link = Link::peers(N1, N2);
     let received = Arc::new(AtomicU64::new(0));
     let mut tasks = tokio::task::JoinSet::new();
     for seed in 0..8 {
-        let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+        let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
         tasks.spawn(async move {
             let bytes = noise(seed, 700);
             while dialler.write_all(&bytes).await.is_ok() {
@@ -317,203 +316,202 @@ async fn once_a_cut_is_in_force_no_byte_passes() {
         });
     }
     for _ in 0..30 {
-        let before = rig.evidence(link);
-        rig.until(link, |seen| seen.since(before).passed > 10_000).await;
-        rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
-        let in_force = rig.evidence(link);
-        rig.until(link, |seen| seen.since(before).offered_while_cut > 0).await;
-        // All that the proxy says it handed on arrives, and not one byte more.
+        let before = fixture.evidence(link);
+        fixture.until(link, |seen| seen.since(before).passed > 10_000).await;
+        fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+        let at_cut = fixture.evidence(link);
+        fixture.until(link, |seen| seen.since(before).offered_while_cut > 0).await;
+        // Exactly the bytes that the proxy has counted arrive.
         within(async {
-            while received.load(Ordering::SeqCst) < in_force.passed {
+            while received.load(Ordering::SeqCst) < at_cut.passed {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         })
         .await;
         tokio::time::sleep(Duration::from_millis(5)).await;
-        assert_eq!(received.load(Ordering::SeqCst), in_force.passed);
-        assert_eq!(rig.evidence(link).passed, in_force.passed);
-        rig.network.heal(&[link], DialPolicy::Hold).unwrap();
+        assert_eq!(received.load(Ordering::SeqCst), at_cut.passed);
+        assert_eq!(fixture.evidence(link).passed, at_cut.passed);
+        fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
     }
-    assert_eq!(rig.evidence(link).passed_while_cut, 0);
+    assert_eq!(fixture.evidence(link).passed_while_cut, 0);
     tasks.shutdown().await;
 }
 
 #[tokio::test]
 async fn a_fault_that_was_never_injected_shows_bytes_passed_and_none_offered() {
-    let rig = Rig::new().await;
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+    let fixture = Fixture::new().await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let link = Link::peers(N1, N2);
-    let before = rig.evidence(link);
-    // Here a nemesis turned into a no-op cuts nothing.
+    let before = fixture.evidence(link);
+    // A fault that does nothing would run here.
     dialler.write_all(b"as if nothing were").await.unwrap();
     expect(&mut acceptor, b"as if nothing were").await;
-    let seen = rig.evidence(link).since(before);
+    let seen = fixture.evidence(link).since(before);
     assert_eq!((seen.passed, seen.offered_while_cut, seen.dials_held), (18, 0, 0));
 }
 
 #[tokio::test]
 async fn a_refused_request_is_known_not_to_have_been_sent() {
-    let mut rig = Rig::new().await;
-    let lane = rig.network.client_proxy(N1).await.unwrap();
-    let before = lane.forwarded();
-    let mut client = rig.dial(lane.addr()).await;
+    let mut fixture = Fixture::new().await;
+    let proxy = fixture.network.client_proxy(N1).await.unwrap();
+    let before = proxy.forwarded();
+    let mut client = fixture.dial(proxy.addr()).await;
     client.write_all(b"request").await.unwrap();
-    expect(&mut rig.accept(N1).await, b"request").await;
-    let sent = lane.settle(before).await.unwrap();
+    expect(&mut fixture.accept(N1).await, b"request").await;
+    let sent = proxy.settle(before).await.unwrap();
     assert_eq!(sent, 7);
 
-    // The node is down: the client is told at once, and knows.
-    let listener = rig.listeners.remove(0);
-    // Not by dropping it alone: a process that another test is about to start may hold a copy.
+    // The node is down: the client is reset at once, and nothing was forwarded.
+    let listener = fixture.listeners.remove(0);
+    // Dropping is not enough: a process forked by another test may hold a copy.
     shutdown(listener.as_raw_fd(), Shutdown::Read).unwrap();
     drop(listener);
-    let before = lane.forwarded();
-    let mut client = rig.dial(lane.addr()).await;
+    let before = proxy.forwarded();
+    let mut client = fixture.dial(proxy.addr()).await;
     let _ = client.write_all(b"request").await;
     assert_eq!(rest(&mut client).await, b"");
-    let sent = lane.settle(before).await.unwrap();
+    let sent = proxy.settle(before).await.unwrap();
     assert_eq!(sent, 0);
-    assert!(rig.evidence(Link::to_node(N1)).dials_refused > 0);
+    assert!(fixture.evidence(Link::to_node(N1)).dials_refused > 0);
 }
 
 #[tokio::test]
-async fn after_a_lane_is_abandoned_nothing_more_of_it_reaches_the_node() {
-    let rig = Rig::new().await;
+async fn an_abandoned_client_proxy_delivers_nothing_more() {
+    let fixture = Fixture::new().await;
     let link = Link::to_node(N1);
-    let lane = rig.network.client_proxy(N1).await.unwrap();
-    let mut client = rig.dial(lane.addr()).await;
+    let proxy = fixture.network.client_proxy(N1).await.unwrap();
+    let mut client = fixture.dial(proxy.addr()).await;
     client.write_all(b"first ").await.unwrap();
-    let mut node = rig.accept(N1).await;
+    let mut node = fixture.accept(N1).await;
     expect(&mut node, b"first ").await;
-    rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
-    let before = lane.forwarded();
+    fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+    let before = proxy.forwarded();
     client.write_all(b"held").await.unwrap();
-    rig.until(link, |seen| seen.offered_while_cut == 4).await;
-    // A second connection, at whatever stage of being accepted.
-    let mut second = rig.dial(lane.addr()).await;
+    fixture.until(link, |seen| seen.offered_while_cut == 4).await;
+    // A second connection, which may or may not have been accepted yet.
+    let mut second = fixture.dial(proxy.addr()).await;
     second.write_all(b"held as well").await.unwrap();
-    let sent = lane.settle(before).await.unwrap();
+    let sent = proxy.settle(before).await.unwrap();
     assert_eq!(sent, 0);
-    rig.network.heal(&[link], DialPolicy::Hold).unwrap();
+    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
     assert_eq!(rest(&mut node).await, b"");
     assert_eq!(rest(&mut client).await, b"");
     assert_eq!(rest(&mut second).await, b"");
-    rig.nobody_connects(N1).await;
-    // The lane itself goes on, also after all clients were closed.
-    rig.network.close_clients().await.unwrap();
-    let mut third = rig.dial(lane.addr()).await;
+    fixture.expect_no_connection(N1).await;
+    // The proxy stays usable, even after all clients were closed.
+    fixture.network.close_clients().await.unwrap();
+    let mut third = fixture.dial(proxy.addr()).await;
     third.write_all(b"third").await.unwrap();
-    expect(&mut rig.accept(N1).await, b"third").await;
+    expect(&mut fixture.accept(N1).await, b"third").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lane_that_was_settled_forwards_nothing_however_busy_it_was() {
-    let rig = Rig::new().await;
-    let lane = rig.network.client_proxy(N1).await.unwrap();
+async fn a_settled_client_proxy_forwards_nothing_even_under_load() {
+    let fixture = Fixture::new().await;
+    let proxy = fixture.network.client_proxy(N1).await.unwrap();
     for seed in 0..100 {
-        let mut client = rig.dial(lane.addr()).await;
-        let flood = tokio::spawn(async move {
+        let mut client = fixture.dial(proxy.addr()).await;
+        let bulk = tokio::spawn(async move {
             let bytes = noise(seed, 500);
             while client.write_all(&bytes).await.is_ok() {}
         });
-        let mut node = rig.accept(N1).await;
-        let before = lane.forwarded();
+        let mut node = fixture.accept(N1).await;
+        let before = proxy.forwarded();
         let mut received = vec![0; 2000];
         within(node.read_exact(&mut received)).await.unwrap();
-        lane.settle(before).await.unwrap();
-        let settled = lane.forwarded();
-        within(flood).await.unwrap();
-        assert_eq!(lane.forwarded(), settled, "round {seed}");
+        proxy.settle(before).await.unwrap();
+        let settled = proxy.forwarded();
+        within(bulk).await.unwrap();
+        assert_eq!(proxy.forwarded(), settled, "round {seed}");
     }
 }
 
 #[tokio::test]
 async fn a_connection_in_the_accept_queue_is_abandoned_too() {
-    // One thread that does not yield between connect and abandon: the proxy had no chance to
-    // accept.
-    let rig = Rig::new().await;
-    let lane = rig.network.client_proxy(N1).await.unwrap();
+    // This thread does not yield between connect and abandon, so the proxy cannot accept.
+    let fixture = Fixture::new().await;
+    let proxy = fixture.network.client_proxy(N1).await.unwrap();
     let clients: Vec<_> = (0..10)
         .map(|_| {
-            let mut client = std::net::TcpStream::connect(lane.addr()).unwrap();
+            let mut client = std::net::TcpStream::connect(proxy.addr()).unwrap();
             client.write_all(b"late").unwrap();
             client
         })
         .collect();
-    let before = lane.forwarded();
-    let sent = lane.settle(before).await.unwrap();
+    let before = proxy.forwarded();
+    let sent = proxy.settle(before).await.unwrap();
     assert_eq!(sent, 0);
-    // The clients are still open: it is the lane that has let go of them.
-    rig.nobody_connects(N1).await;
+    // The clients are still open, so it is the proxy that has dropped them.
+    fixture.expect_no_connection(N1).await;
     drop(clients);
 }
 
-/// Whoever reads `/proc/<pid>/fd` holds each file for a moment, on a busy machine for a long one.
-/// A descriptor on its way through a socket holds it for as long as this test wants.
+/// A reader of `/proc/<pid>/fd` briefly holds a reference to each file. This test holds one
+/// indefinitely, by sending the descriptor through a Unix socket.
 #[tokio::test]
-async fn a_lane_can_be_used_again_while_somebody_holds_its_listener() {
-    let rig = Rig::new().await;
-    let lane = rig.network.client_proxy(N1).await.unwrap();
-    let SocketAddr::V4(address) = lane.addr() else { panic!("{}", lane.addr()) };
+async fn a_client_proxy_listens_again_while_its_socket_is_referenced_elsewhere() {
+    let fixture = Fixture::new().await;
+    let proxy = fixture.network.client_proxy(N1).await.unwrap();
+    let SocketAddr::V4(address) = proxy.addr() else { panic!("{}", proxy.addr()) };
     let at = |fd: &RawFd| {
         getsockname::<SockaddrIn>(*fd).is_ok_and(|bound| SocketAddrV4::from(bound) == address)
     };
-    let listener = (0..1024).find(at).expect("a lane listens at its address");
+    let listener = (0..1024).find(at).expect("the proxy listens at its address");
     let (held, _far) = std::os::unix::net::UnixStream::pair().unwrap();
     let rights = [ControlMessage::ScmRights(&[listener])];
     let byte = [std::io::IoSlice::new(b"!")];
     sendmsg::<()>(held.as_raw_fd(), &byte, &rights, MsgFlags::empty(), None).unwrap();
-    lane.abandon().await.unwrap();
-    let mut client = rig.dial(lane.addr()).await;
+    proxy.abandon().await.unwrap();
+    let mut client = fixture.dial(proxy.addr()).await;
     client.write_all(b"again").await.unwrap();
-    expect(&mut rig.accept(N1).await, b"again").await;
-    rig.network.shutdown().await;
-    let refused = TcpStream::connect(lane.addr()).await.unwrap_err();
+    expect(&mut fixture.accept(N1).await, b"again").await;
+    fixture.network.shutdown().await;
+    let refused = TcpStream::connect(proxy.addr()).await.unwrap_err();
     assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
 }
 
 #[tokio::test]
-async fn of_a_half_open_connection_one_end_is_reset_and_the_other_hears_nothing_until_the_heal() {
-    let rig = Rig::new().await;
+async fn half_open_resets_one_end_and_keeps_the_other_silent_until_the_heal() {
+    let fixture = Fixture::new().await;
     let (link, back) = (Link::peers(N1, N2), Link::peers(N2, N1));
-    for forgets in [N1, N2] {
-        let (mut dialled, mut accepted) = rig.connect(N1, N2).await;
+    for victim in [N1, N2] {
+        let (mut dialled, mut accepted) = fixture.connect(N1, N2).await;
         dialled.write_all(b"before").await.unwrap();
         expect(&mut accepted, b"before").await;
-        let before = (rig.evidence(link), rig.evidence(back));
-        let silence = rig.network.half_open(&[link, back], &[forgets]).await.unwrap();
-        let (gone, silent) = match forgets == N1 {
+        let before = (fixture.evidence(link), fixture.evidence(back));
+        let silence = fixture.network.half_open(&[link, back], &[victim]).await.unwrap();
+        let (gone, silent) = match victim == N1 {
             true => (&mut dialled, &mut accepted),
             false => (&mut accepted, &mut dialled),
         };
         assert_eq!(rest(gone).await, b"");
         expect_nothing(silent).await;
         silent.write_all(b"is anybody there?").await.unwrap();
-        let sends = if forgets == N1 { back } else { link };
-        let earlier = if forgets == N1 { before.1 } else { before.0 };
-        rig.until(sends, |seen| seen.since(earlier).into_silence == 17).await;
+        let sends = if victim == N1 { back } else { link };
+        let earlier = if victim == N1 { before.1 } else { before.0 };
+        fixture.until(sends, |seen| seen.since(earlier).into_silence == 17).await;
         expect_nothing(silent).await;
-        // Whoever forgot can dial again.
-        let (mut again, mut there) = rig.connect(N1, N2).await;
+        // The victim can connect again.
+        let (mut again, mut there) = fixture.connect(N1, N2).await;
         again.write_all(b"again").await.unwrap();
         expect(&mut there, b"again").await;
         drop(silence);
         let mut byte = [0];
         let ended = within(silent.read(&mut byte)).await;
         assert_eq!(ended.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
-        assert_eq!(rig.evidence(link).since(before.0).connections_half_open, 1);
+        assert_eq!(fixture.evidence(link).since(before.0).connections_half_open, 1);
     }
 }
 
 #[tokio::test]
-async fn the_end_of_a_connection_is_late_and_its_bytes_are_not() {
-    let rig = Rig::new().await;
+async fn a_slow_close_delays_the_close_but_not_the_bytes() {
+    let fixture = Fixture::new().await;
     let link = Link::peers(N1, N2);
     let late = Duration::from_secs(1);
     let slow = LinkProfile { close: late, ..LinkProfile::default() };
     for resets in [false, true] {
-        let (mut dialled, mut accepted) = rig.connect(N1, N2).await;
-        rig.network.shape(&[link], slow).unwrap();
+        let (mut dialled, mut accepted) = fixture.connect(N1, N2).await;
+        fixture.network.shape(&[link], slow).unwrap();
         let began = std::time::Instant::now();
         dialled.write_all(b"at once").await.unwrap();
         expect(&mut accepted, b"at once").await;
@@ -526,27 +524,27 @@ async fn the_end_of_a_connection_is_late_and_its_bytes_are_not() {
         assert_eq!(rest(&mut accepted).await, b"");
         assert!(ends.elapsed() >= late, "the end came after {:?}", ends.elapsed());
         assert!(passed < late, "bytes took {passed:?}");
-        rig.network.unshape(&[link], slow).unwrap();
+        fixture.network.unshape(&[link], slow).unwrap();
     }
-    assert_eq!(rig.evidence(link).slowed.ends, 2);
+    assert_eq!(fixture.evidence(link).slowed.ends, 2);
 }
 
 #[tokio::test]
-async fn after_a_shutdown_nobody_listens() {
-    let rig = Rig::new().await;
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
-    let lane = rig.network.client_proxy(N1).await.unwrap();
-    let at = rig.network.peer_port(N1, N2).await.unwrap();
-    rig.network.shutdown().await;
+async fn a_shutdown_closes_all_connections_and_listeners() {
+    let fixture = Fixture::new().await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
+    let proxy = fixture.network.client_proxy(N1).await.unwrap();
+    let at = fixture.network.peer_port(N1, N2).await.unwrap();
+    fixture.network.shutdown().await;
     assert_eq!(rest(&mut dialler).await, b"");
     assert_eq!(rest(&mut acceptor).await, b"");
     assert!(TcpStream::connect(at).await.is_err());
-    assert!(TcpStream::connect(lane.addr()).await.is_err());
+    assert!(TcpStream::connect(proxy.addr()).await.is_err());
 }
 
 #[tokio::test]
-async fn two_networks_at_once_do_not_meet() {
-    let (one, two) = (Rig::new().await, Rig::new().await);
+async fn two_networks_are_independent() {
+    let (one, two) = (Fixture::new().await, Fixture::new().await);
     assert_ne!(one.address.ip(), two.address.ip());
     let (mut dialler, mut acceptor) = one.connect(N1, N2).await;
     let _also = two.connect(N1, N2).await;
@@ -557,29 +555,29 @@ async fn two_networks_at_once_do_not_meet() {
 }
 
 #[tokio::test]
-async fn a_link_that_is_not_there_cannot_be_cut() {
-    let rig = Rig::new().await;
+async fn an_unknown_link_cannot_be_cut() {
+    let fixture = Fixture::new().await;
     let nowhere = Link::peers(N1, NodeId(9));
     let error =
-        rig.network.cut(&[Link::peers(N1, N2), nowhere], DialPolicy::Hold).await.unwrap_err();
+        fixture.network.cut(&[Link::peers(N1, N2), nowhere], DialPolicy::Hold).await.unwrap_err();
     assert_eq!(error.to_string(), "n1->n9: no such link between known nodes");
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     dialler.write_all(b"not cut").await.unwrap();
     expect(&mut acceptor, b"not cut").await;
 }
 
-/// A process of its own that waits for a line, then carries out a script. Killed when dropped.
-struct Caller(Child);
+/// A child process that waits for a line, then runs a script. It is killed when dropped.
+struct DialProcess(Child);
 
-impl Caller {
-    fn new(script: &str) -> Caller {
+impl DialProcess {
+    fn new(script: &str) -> DialProcess {
         let child = Command::new("bash")
             .args(["-c", &format!("read -r line; {script}")])
             .stdin(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        Caller(child)
+        DialProcess(child)
     }
 
     fn pid(&self) -> u32 {
@@ -596,14 +594,14 @@ impl Caller {
     }
 }
 
-impl Drop for Caller {
+impl Drop for DialProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Dials, says a word, waits for the next line and says another.
+/// Returns a script that connects, sends `first`, waits for a line, and sends `second`.
 fn dial_script(at: SocketAddr) -> String {
     let (ip, port) = (at.ip(), at.port());
     format!(
@@ -613,81 +611,81 @@ fn dial_script(at: SocketAddr) -> String {
 }
 
 #[tokio::test]
-async fn held_bytes_die_with_their_dialler() {
-    let rig = Rig::new().await;
+async fn held_bytes_are_discarded_when_their_sender_dies() {
+    let fixture = Fixture::new().await;
     let link = Link::peers(N1, N2);
-    let at = rig.network.peer_port(N1, N2).await.unwrap();
+    let at = fixture.network.peer_port(N1, N2).await.unwrap();
     for round in 1..=8 {
-        let mut caller = Caller::new(&dial_script(at));
-        rig.network.set_processes(N1, &[Root::alone(caller.pid())]);
+        let mut caller = DialProcess::new(&dial_script(at));
+        fixture.network.set_processes(N1, &[Root::alone(caller.pid())]);
         caller.go();
-        let mut acceptor = rig.accept(N2).await;
+        let mut acceptor = fixture.accept(N2).await;
         expect(&mut acceptor, b"first").await;
-        rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+        fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
         caller.go();
-        rig.until(link, |seen| seen.offered_while_cut == 6 * round).await;
-        // Dead and healed in one go: the proxy had no chance to hear of the death by itself.
+        fixture.until(link, |seen| seen.offered_while_cut == 6 * round).await;
+        // Kill and heal without yielding, so that the proxy has not yet noticed the close.
         caller.kill();
-        rig.network.heal(&[link], DialPolicy::Hold).unwrap();
+        fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
         assert_eq!(rest(&mut acceptor).await, b"", "round {round}");
     }
 }
 
 #[tokio::test]
-async fn the_kernel_tells_who_of_several_dialled_one_address() {
-    let rig = Rig::new().await;
-    let at = rig.network.advertised_port(N3).await.unwrap();
-    let mut one = Caller::new(&dial_script(at));
-    // Its dialler is a child of the node's process, in a pipeline with others.
-    let mut two = Caller::new(&format!("bash -c '{}' <&0 | cat | cat", dial_script(at)));
-    rig.network.set_processes(N1, &[Root::alone(one.pid())]);
-    rig.network.set_processes(N2, &[Root::alone(two.pid())]);
+async fn the_source_of_a_connection_to_an_advertised_port_is_identified() {
+    let fixture = Fixture::new().await;
+    let at = fixture.network.advertised_port(N3).await.unwrap();
+    let mut one = DialProcess::new(&dial_script(at));
+    // Here the connection comes from a child of the node's process, in a pipeline.
+    let mut two = DialProcess::new(&format!("bash -c '{}' <&0 | cat | cat", dial_script(at)));
+    fixture.network.set_processes(N1, &[Root::alone(one.pid())]);
+    fixture.network.set_processes(N2, &[Root::alone(two.pid())]);
     for (caller, node, others) in [(&mut one, N1, N2), (&mut two, N2, N1)] {
         let (link, other) = (Link::peers(node, N3), Link::peers(others, N3));
-        let before = rig.evidence(other);
+        let before = fixture.evidence(other);
         caller.go();
-        let mut acceptor = rig.accept(N3).await;
+        let mut acceptor = fixture.accept(N3).await;
         expect(&mut acceptor, b"first").await;
-        assert_eq!(rig.evidence(link).dials_passed, 1);
-        assert_eq!(rig.evidence(other), before);
-        // The cut of the other's link leaves this one, the cut of its own does not.
-        rig.network.cut(&[other], DialPolicy::Hold).await.unwrap();
+        assert_eq!(fixture.evidence(link).dials_passed, 1);
+        assert_eq!(fixture.evidence(other), before);
+        // A cut of the other node's link does not affect this connection; a cut of its own does.
+        fixture.network.cut(&[other], DialPolicy::Hold).await.unwrap();
         acceptor.write_all(b"x").await.unwrap();
-        rig.until(link.reverse(), |seen| seen.passed == 1).await;
-        rig.network.heal(&[other], DialPolicy::Hold).unwrap();
-        rig.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+        fixture.until(link.reverse(), |seen| seen.passed == 1).await;
+        fixture.network.heal(&[other], DialPolicy::Hold).unwrap();
+        fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
         caller.go();
-        rig.until(link, |seen| seen.offered_while_cut == 6).await;
-        rig.network.heal(&[link], DialPolicy::Hold).unwrap();
+        fixture.until(link, |seen| seen.offered_while_cut == 6).await;
+        fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
         expect(&mut acceptor, b"second").await;
     }
 }
 
 #[tokio::test]
-async fn a_stranger_is_dropped_and_reported_at_every_kind_of_listener() {
-    let mut rig = Rig::new().await;
-    // The callers are children of this process, which must not be a node's here.
-    NodeId::first(3).for_each(|node| rig.network.set_processes(node, &[]));
-    let lane = rig.network.client_proxy(N3).await.unwrap();
+async fn an_unknown_peer_is_dropped_and_reported_at_every_kind_of_listener() {
+    let mut fixture = Fixture::new().await;
+    // The dialling processes are children of this one, so it must not count as a node.
+    NodeId::first(3).for_each(|node| fixture.network.set_processes(node, &[]));
+    let proxy = fixture.network.client_proxy(N3).await.unwrap();
     let listeners = [
-        ("n1->n3", rig.network.peer_port(N1, N3).await.unwrap()),
-        ("*->n3", rig.network.advertised_port(N3).await.unwrap()),
-        ("client->n3", lane.addr()),
+        ("n1->n3", fixture.network.peer_port(N1, N3).await.unwrap()),
+        ("*->n3", fixture.network.advertised_port(N3).await.unwrap()),
+        ("client->n3", proxy.addr()),
     ];
     for (name, at) in listeners {
-        let mut caller = Caller::new(&dial_script(at));
+        let mut caller = DialProcess::new(&dial_script(at));
         caller.go();
-        let stranger = within(rig.strangers.recv()).await.unwrap();
-        assert_eq!(stranger.link, name);
+        let peer = within(fixture.unknown_peers.recv()).await.unwrap();
+        assert_eq!(peer.link, name);
         let who = format!("process {} (bash)", caller.pid());
-        assert!(stranger.caller.starts_with(&who), "{}", stranger.caller);
-        rig.nobody_connects(N3).await;
+        assert!(peer.caller.starts_with(&who), "{}", peer.caller);
+        fixture.expect_no_connection(N3).await;
     }
-    // A node at the port of another is not what its link says either.
-    let mut caller = Caller::new(&dial_script(listeners[0].1));
-    rig.network.set_processes(N2, &[Root::alone(caller.pid())]);
+    // A node that uses another node's port is reported too.
+    let mut caller = DialProcess::new(&dial_script(listeners[0].1));
+    fixture.network.set_processes(N2, &[Root::alone(caller.pid())]);
     caller.go();
-    let stranger = within(rig.strangers.recv()).await.unwrap();
-    assert!(stranger.caller.starts_with("n2"), "{}", stranger.caller);
-    rig.nobody_connects(N3).await;
+    let peer = within(fixture.unknown_peers.recv()).await.unwrap();
+    assert!(peer.caller.starts_with("n2"), "{}", peer.caller);
+    fixture.expect_no_connection(N3).await;
 }

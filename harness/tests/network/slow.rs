@@ -1,4 +1,4 @@
-//! Links that are slow, connections that are reset, and dials that are refused.
+//! Tests of slow links, reset connections and refused dials.
 
 use std::time::{Duration, Instant};
 
@@ -8,25 +8,25 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::rig::{N1, N2, N3, QUIET, Rig, expect, noise, rest, within, write_in_chunks};
+use super::fixture::{Fixture, N1, N2, N3, QUIET, expect, noise, rest, within, write_in_chunks};
 
-/// Tries of which one in ten counts.
-const ROUND: usize = 101;
+/// The number of samples per measurement.
+const SAMPLES: usize = 101;
 
-/// How late a byte is over a link that is slow by so much. One in ten of many tries is not later:
-/// what the machine adds when it is busy with other tests does not count.
-async fn lateness(rig: &Rig, delay: Duration) -> Duration {
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
-    let shape = LinkProfile { delay, ..LinkProfile::default() };
-    rig.network.shape(&[Link::peers(N1, N2)], shape).unwrap();
+/// Returns the 10th percentile of the latency over a link with `delay`. A low percentile ignores
+/// the load of other tests.
+async fn latency(fixture: &Fixture, delay: Duration) -> Duration {
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
+    let profile = LinkProfile { delay, ..LinkProfile::default() };
+    fixture.network.shape(&[Link::peers(N1, N2)], profile).unwrap();
     let mut late = Vec::new();
-    for _ in 0..ROUND {
+    for _ in 0..SAMPLES {
         let began = Instant::now();
         dialler.write_all(b"x").await.unwrap();
         expect(&mut acceptor, b"x").await;
         late.push(began.elapsed());
     }
-    rig.network.unshape(&[Link::peers(N1, N2)], shape).unwrap();
+    fixture.network.unshape(&[Link::peers(N1, N2)], profile).unwrap();
     assert!(late.iter().all(|late| *late >= delay), "a byte came before its time");
     late.sort();
     late[late.len() / 10]
@@ -34,37 +34,37 @@ async fn lateness(rig: &Rig, delay: Duration) -> Duration {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_short_delay_is_not_rounded_up_to_the_next_millisecond() {
-    let rig = Rig::new().await;
+    let fixture = Fixture::new().await;
     let mut sent = 0;
     for micros in [300, 1000, 2500, 20_000] {
         let delay = Duration::from_micros(micros);
-        // On an idle machine a tenth of a millisecond; the runtime's timer would add one, always.
+        // An idle machine adds 0.1 ms; the runtime's timer would always add 1 ms.
         let slack = Duration::from_micros(900);
         let mut best = Duration::MAX;
         for _ in 0..5 {
-            best = best.min(lateness(&rig, delay).await);
-            sent += ROUND as u64;
+            best = best.min(latency(&fixture, delay).await);
+            sent += SAMPLES as u64;
             if best < delay + slack {
                 break;
             }
         }
         assert!(best < delay + slack, "{delay:?} asked, {best:?} seen at best");
     }
-    // A chunk is counted once the receiver's kernel has it, and so may the receiver by then.
-    rig.until(Link::peers(N1, N2), |seen| seen.slowed.chunks == sent).await;
-    let seen = rig.evidence(Link::peers(N1, N2)).slowed;
+    // The receiver may read a chunk before the proxy has counted it.
+    fixture.until(Link::peers(N1, N2), |seen| seen.slowed.chunks == sent).await;
+    let seen = fixture.evidence(Link::peers(N1, N2)).slowed;
     assert_eq!((seen.bytes, seen.early), (sent, 0));
     assert!(seen.late >= seen.asked);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_delay_does_not_add_up_over_chunks_and_bytes_stay_in_order() {
-    let rig = Rig::new().await;
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+    let fixture = Fixture::new().await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let link = [Link::peers(N1, N2)];
     let (delay, jitter) = (Duration::from_millis(40), Duration::from_millis(30));
-    let shape = LinkProfile { delay, jitter, seed: 3, ..LinkProfile::default() };
-    rig.network.shape(&link, shape).unwrap();
+    let profile = LinkProfile { delay, jitter, seed: 3, ..LinkProfile::default() };
+    fixture.network.shape(&link, profile).unwrap();
     let bytes = noise(5, 3_000_000);
     let (sent, began) = (bytes.clone(), Instant::now());
     let writer = tokio::spawn(async move {
@@ -72,21 +72,21 @@ async fn a_delay_does_not_add_up_over_chunks_and_bytes_stay_in_order() {
         dialler.shutdown().await.unwrap();
         dialler
     });
-    // Healed while bytes are queued: they keep their order all the same.
-    rig.until(link[0], |seen| seen.slowed.chunks > 10).await;
-    rig.network.unshape(&link, shape).unwrap();
+    // Heal while bytes are queued. They must keep their order.
+    fixture.until(link[0], |seen| seen.slowed.chunks > 10).await;
+    fixture.network.unshape(&link, profile).unwrap();
     assert_eq!(rest(&mut acceptor).await, bytes);
     assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
     drop(writer.await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bandwidth_is_kept_by_all_connections_of_a_link_together() {
-    let rig = Rig::new().await;
+async fn all_connections_of_a_link_share_its_bandwidth() {
+    let fixture = Fixture::new().await;
     let link = [Link::peers(N1, N2)];
-    let mut ends = [rig.connect(N1, N2).await, rig.connect(N1, N2).await];
-    let shape = LinkProfile { bytes_per_second: Some(400_000), ..LinkProfile::default() };
-    rig.network.shape(&link, shape).unwrap();
+    let mut ends = [fixture.connect(N1, N2).await, fixture.connect(N1, N2).await];
+    let profile = LinkProfile { bytes_per_second: Some(400_000), ..LinkProfile::default() };
+    fixture.network.shape(&link, profile).unwrap();
     let began = Instant::now();
     let all = ends.iter_mut().enumerate().map(async |(seed, (dialler, acceptor))| {
         let bytes = noise(seed as u64, 100_000);
@@ -99,82 +99,85 @@ async fn a_bandwidth_is_kept_by_all_connections_of_a_link_together() {
     let took = began.elapsed();
     assert!(took >= Duration::from_millis(495), "200 kB in {took:?} at 400 kB/s");
     assert!(took < Duration::from_secs(3), "200 kB in {took:?} at 400 kB/s");
-    assert!(rig.evidence(link[0]).slowed.waited > 0);
+    assert!(fixture.evidence(link[0]).slowed.waited > 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_holds_what_a_delay_had_queued() {
-    let rig = Rig::new().await;
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+    let fixture = Fixture::new().await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let link = [Link::peers(N1, N2)];
-    // Longer than this test may be kept from running between the first word and the cut.
+    // Longer than this test can be descheduled between the first write and the cut.
     let delay = Duration::from_secs(1);
-    let shape = LinkProfile { delay, ..LinkProfile::default() };
-    rig.network.shape(&link, shape).unwrap();
+    let profile = LinkProfile { delay, ..LinkProfile::default() };
+    fixture.network.shape(&link, profile).unwrap();
     dialler.write_all(b"one ").await.unwrap();
-    rig.network.cut(&link, DialPolicy::Hold).await.unwrap();
+    fixture.network.cut(&link, DialPolicy::Hold).await.unwrap();
     dialler.write_all(b"two").await.unwrap();
     let read = timeout(delay + QUIET, acceptor.read_u8()).await;
     assert!(read.is_err(), "{read:?} came through a cut");
-    rig.network.heal(&link, DialPolicy::Hold).unwrap();
+    fixture.network.heal(&link, DialPolicy::Hold).unwrap();
     expect(&mut acceptor, b"one two").await;
-    assert_eq!(rig.evidence(link[0]).passed_while_cut, 0);
+    assert_eq!(fixture.evidence(link[0]).passed_while_cut, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reset_ends_both_ends_of_every_connection_of_the_link_and_no_other() {
-    let rig = Rig::new().await;
-    let (mut one, mut one_far) = rig.connect(N1, N2).await;
-    let (mut two, mut two_far) = rig.connect(N2, N1).await;
-    let (mut other, mut other_far) = rig.connect(N1, N3).await;
+    let fixture = Fixture::new().await;
+    let (mut one, mut one_far) = fixture.connect(N1, N2).await;
+    let (mut two, mut two_far) = fixture.connect(N2, N1).await;
+    let (mut other, mut other_far) = fixture.connect(N1, N3).await;
     one.write_all(b"x").await.unwrap();
     expect(&mut one_far, b"x").await;
     two.write_all(b"x").await.unwrap();
     expect(&mut two_far, b"x").await;
-    rig.network.reset(&[Link::peers(N1, N2)]).await.unwrap();
+    fixture.network.reset(&[Link::peers(N1, N2)]).await.unwrap();
     for end in [&mut one, &mut one_far, &mut two, &mut two_far] {
         let error = within(end.read(&mut [0; 8])).await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
     }
-    assert_eq!(rig.evidence(Link::peers(N1, N2)).connections_reset, 2);
-    assert_eq!(rig.evidence(Link::peers(N1, N3)).connections_reset, 0);
+    assert_eq!(fixture.evidence(Link::peers(N1, N2)).connections_reset, 2);
+    assert_eq!(fixture.evidence(Link::peers(N1, N3)).connections_reset, 0);
     other.write_all(b"alive").await.unwrap();
     expect(&mut other_far, b"alive").await;
-    let (mut again, mut again_far) = rig.connect(N1, N2).await;
+    let (mut again, mut again_far) = fixture.connect(N1, N2).await;
     again.write_all(b"again").await.unwrap();
     expect(&mut again_far, b"again").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_that_refuses_turns_new_connections_away_and_holds_old_ones() {
-    let rig = Rig::new().await;
-    let (mut old, mut old_far) = rig.connect(N1, N2).await;
+async fn a_refusing_cut_resets_new_connections_and_holds_old_ones() {
+    let fixture = Fixture::new().await;
+    let (mut old, mut old_far) = fixture.connect(N1, N2).await;
     let link = [Link::peers(N1, N2)];
-    rig.network.cut(&link, DialPolicy::Refuse).await.unwrap();
+    fixture.network.cut(&link, DialPolicy::Refuse).await.unwrap();
     old.write_all(b"held").await.unwrap();
-    let port = rig.network.peer_port(N1, N2).await.unwrap();
-    // The reset may come while the dialler still looks at its new connection.
+    let port = fixture.network.peer_port(N1, N2).await.unwrap();
+    // The reset may arrive before `connect` returns.
     let error = match within(TcpStream::connect(port)).await {
         Ok(mut new) => within(new.read(&mut [0; 8])).await.unwrap_err(),
         Err(error) => error,
     };
     assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
-    rig.until(link[0], |seen| seen.dials_turned_away == 1 && seen.offered_while_cut == 4).await;
-    assert_eq!(rig.evidence(link[0]).passed_while_cut, 0);
-    rig.network.heal(&link, DialPolicy::Refuse).unwrap();
+    fixture.until(link[0], |seen| seen.dials_turned_away == 1 && seen.offered_while_cut == 4).await;
+    assert_eq!(fixture.evidence(link[0]).passed_while_cut, 0);
+    fixture.network.heal(&link, DialPolicy::Refuse).unwrap();
     expect(&mut old_far, b"held").await;
-    let (mut next, mut next_far) = rig.connect(N1, N2).await;
+    let (mut next, mut next_far) = fixture.connect(N1, N2).await;
     next.write_all(b"next").await.unwrap();
     expect(&mut next_far, b"next").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_link_between_regions_is_slow_without_a_fault_and_no_fault_takes_the_credit_for_it() {
-    let rig = Rig::new().await;
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+async fn the_latency_between_regions_is_permanent_and_not_counted_as_a_fault() {
+    let fixture = Fixture::new().await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let link = Link::peers(N1, N2);
     let (far, by) = (Duration::from_millis(30), Duration::from_millis(20));
-    rig.network.set_distance(link, LinkProfile { delay: far, ..LinkProfile::default() }).unwrap();
+    fixture
+        .network
+        .set_distance(link, LinkProfile { delay: far, ..LinkProfile::default() })
+        .unwrap();
     let mut send = async || {
         let began = Instant::now();
         dialler.write_all(b"x").await.unwrap();
@@ -182,20 +185,20 @@ async fn a_link_between_regions_is_slow_without_a_fault_and_no_fault_takes_the_c
         began.elapsed()
     };
     assert!(send().await >= far);
-    rig.until(link, |seen| seen.far == 1).await;
-    assert_eq!(rig.evidence(link).slowed.chunks, 0, "there was no fault");
-    let shape = LinkProfile { delay: by, ..LinkProfile::default() };
-    rig.network.shape(&[link], shape).unwrap();
+    fixture.until(link, |seen| seen.far == 1).await;
+    assert_eq!(fixture.evidence(link).slowed.chunks, 0, "there was no fault");
+    let profile = LinkProfile { delay: by, ..LinkProfile::default() };
+    fixture.network.shape(&[link], profile).unwrap();
     assert!(send().await >= far + by);
-    rig.until(link, |seen| seen.slowed.chunks == 1 && seen.far == 2).await;
-    assert_eq!(rig.evidence(link).slowed.asked, by.as_micros() as u64);
-    rig.network.unshape(&[link], shape).unwrap();
+    fixture.until(link, |seen| seen.slowed.chunks == 1 && seen.far == 2).await;
+    assert_eq!(fixture.evidence(link).slowed.asked, by.as_micros() as u64);
+    fixture.network.unshape(&[link], profile).unwrap();
     assert!(send().await >= far, "the heal of a fault brought the regions together");
-    rig.until(link, |seen| seen.far == 3).await;
-    let seen = rig.evidence(link);
+    fixture.until(link, |seen| seen.far == 3).await;
+    let seen = fixture.evidence(link);
     assert!(seen.far_took >= 3 * far.as_micros() as u64);
     let began = Instant::now();
-    let (mut dialler, mut acceptor) = rig.connect(N1, N2).await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     dialler.write_all(b"x").await.unwrap();
     expect(&mut acceptor, b"x").await;
     assert!(began.elapsed() >= 2 * far, "the handshake of a new connection takes time as well");

@@ -1,9 +1,7 @@
-//! The way of one client to its node, and what the client may know of it for certain.
+//! The proxy between one client and its node.
 //!
-//! A client lane is an address of its own in front of a node. Because every byte of the client
-//! passes it, it can tell that nothing of a request was forwarded, and it can end a client's
-//! connections so that nothing of them lands later. Made by
-//! [`Network::client_lane`](super::Network::client_lane), used by the clients of a run.
+//! Every byte of the client passes through it. It can therefore prove that no byte of a request was
+//! forwarded, and reset the client's connections so that nothing arrives later.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,48 +12,45 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::proxy::Proxy;
 
-/// The way of one client to one node. Cheap to clone.
+/// The proxy between one client and one node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct ClientProxy {
     pub(crate) node: NodeId,
     pub(crate) proxy: Proxy,
-    /// Bytes handed on to the node.
+    /// The bytes forwarded to the node.
     pub(crate) forwarded: Arc<AtomicU64>,
 }
 
 impl ClientProxy {
-    /// Where the client connects to.
+    /// Returns the address to which the client connects.
     pub fn addr(&self) -> SocketAddr {
         self.proxy.address
     }
 
-    /// The node behind it.
+    /// Returns the node behind the proxy.
     pub fn node(&self) -> NodeId {
         self.node
     }
 
-    /// How many bytes were handed on to the node so far; to be taken before a request is sent.
+    /// Returns the number of bytes forwarded to the node so far. Read it before sending a request.
     pub fn forwarded(&self) -> u64 {
         self.forwarded.load(Ordering::SeqCst)
     }
 
-    /// Ends all connections of the lane, then tells how many bytes were handed on since there were
-    /// `before`. After that nothing sent before can reach the node, so a request of which no byte was
-    /// forwarded never will be: zero is certainty, whatever the client saw.
-    ///
-    /// # Errors
-    /// If the lane cannot listen again, or the network is shut down.
+    /// Resets all connections, then returns the number of bytes forwarded since the count was
+    /// `before`. Zero proves that the request never reached the node and never will.
     pub async fn settle(&self, before: u64) -> io::Result<u64> {
         self.abandon().await?;
         Ok(self.forwarded() - before)
     }
 
-    /// Ends all connections of the lane by a reset. When it returns, nothing more of what was sent
-    /// on them reaches the node's socket: neither bytes that were held, nor those of a connection
-    /// that was not accepted yet. What the node's kernel already has, the node may still read.
+    /// Resets all connections. Afterwards no more of their bytes reach the node, neither held bytes
+    /// nor those of connections not yet accepted. The node may still read what its kernel has
+    /// already received.
     ///
     /// # Errors
-    /// As [`settle`](Lane::settle).
+    ///
+    /// If the proxy cannot listen again, or the network has been shut down.
     pub async fn abandon(&self) -> io::Result<()> {
         self.proxy.abandon().await
     }

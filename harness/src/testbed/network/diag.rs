@@ -1,4 +1,4 @@
-//! The kernel's tables of sockets, through `sock_diag` (sock_diag(7)). It needs no privilege.
+//! Reads the kernel's socket tables through sock_diag(7), which needs no privileges.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
@@ -47,7 +47,7 @@ pub(super) struct InetSocket {
     /// `None` if no process holds it any more.
     pub(super) inode: Option<u32>,
     pub(super) uid: u32,
-    /// Its state, as a set of one.
+    /// The state, as a set with one bit.
     pub(super) state: u32,
     /// Bytes sent and received, if the kernel counts them.
     pub(super) bytes: Option<u64>,
@@ -63,27 +63,27 @@ pub(super) struct UnixSocket {
     pub(super) peer: Option<u32>,
 }
 
-/// A connection to the kernel. It sees the sockets of one network namespace.
+/// A netlink socket that sees the sockets of one network namespace.
 pub(super) struct Diag {
     netlink: OwnedFd,
     buffer: Vec<u8>,
 }
 
 impl Diag {
-    /// For our own network namespace.
+    /// Opens the tables of our own network namespace.
     pub(super) fn open() -> io::Result<Diag> {
         Diag::over(SocketKind::Diag.open()?)
     }
 
-    /// For the namespace in which this socket was created.
+    /// Uses the tables of the namespace in which `netlink` was created.
     pub(super) fn over(netlink: OwnedFd) -> io::Result<Diag> {
-        // The kernel answers within the call; the bound is for the case that it never does.
+        // The kernel answers synchronously; the timeout is only a safeguard.
         setsockopt(&netlink, ReceiveTimeout, &TimeVal::seconds(1))?;
         // The kernel fills at most 32 KiB at a time.
         Ok(Diag { netlink, buffer: vec![0; 32 << 10] })
     }
 
-    /// The TCP socket with exactly these two ends, if a process holds it.
+    /// Returns the TCP socket from `local` to `remote`, if a process holds it.
     pub(super) fn look_up(
         &mut self,
         local: SocketAddrV4,
@@ -94,41 +94,41 @@ impl Diag {
         request[10..12].copy_from_slice(&remote.port().to_be_bytes());
         request[12..16].copy_from_slice(&local.ip().octets());
         request[28..32].copy_from_slice(&remote.ip().octets());
-        let found = self.ask(&request, NLM_F_REQUEST, parse_inet)?.pop();
-        // The lookup falls back on a listener.
+        let found = self.query(&request, NLM_F_REQUEST, parse_inet)?.pop();
+        // Without an exact match, the kernel returns the listener.
         Ok(found.filter(|socket| socket.inode.is_some() && socket.state != LISTENING))
     }
 
-    /// All TCP sockets in a set of states.
+    /// Returns all TCP sockets in one of `states`.
     pub(super) fn tcp(&mut self, states: u32) -> io::Result<Vec<InetSocket>> {
         self.inet(IPPROTO_TCP, states)
     }
 
-    /// All bound UDP sockets; none if the kernel lacks the module `udp_diag`.
+    /// Returns all bound UDP sockets, or none if the kernel lacks the module `udp_diag`.
     pub(super) fn udp(&mut self) -> io::Result<Vec<InetSocket>> {
         self.inet(IPPROTO_UDP, u32::MAX)
     }
 
-    /// All Unix domain sockets; none if the kernel lacks the module `unix_diag`.
+    /// Returns all Unix domain sockets, or none if the kernel lacks the module `unix_diag`.
     pub(super) fn unix(&mut self) -> io::Result<Vec<UnixSocket>> {
         // `struct unix_diag_req`
         let mut request = [0; 24];
         request[0] = AF_UNIX;
         request[4..8].copy_from_slice(&u32::MAX.to_ne_bytes());
         request[12..16].copy_from_slice(&UDIAG_SHOW_NAME_AND_PEER.to_ne_bytes());
-        self.ask(&request, NLM_F_REQUEST | NLM_F_DUMP, parse_unix)
+        self.query(&request, NLM_F_REQUEST | NLM_F_DUMP, parse_unix)
     }
 
     fn inet(&mut self, protocol: u8, states: u32) -> io::Result<Vec<InetSocket>> {
         let mut all = Vec::new();
         for family in [AF_INET, AF_INET6] {
             let request = inet_request(family, protocol, states);
-            all.extend(self.ask(&request, NLM_F_REQUEST | NLM_F_DUMP, parse_inet)?);
+            all.extend(self.query(&request, NLM_F_REQUEST | NLM_F_DUMP, parse_inet)?);
         }
         Ok(all)
     }
 
-    fn ask<T>(
+    fn query<T>(
         &mut self,
         request: &[u8],
         flags: u16,
@@ -149,10 +149,10 @@ impl Diag {
             };
             let mut rest = &self.buffer[..length];
             while !rest.is_empty() {
-                let length = word(rest, 0).ok_or_else(malformed)? as usize;
+                let length = read_u32(rest, 0).ok_or_else(malformed)? as usize;
                 let body = rest.get(HEADER..length).ok_or_else(malformed)?;
                 if let Some(NLMSG_ERROR | NLMSG_DONE) = bytes(rest, 4).map(u16::from_ne_bytes) {
-                    let code = (word(body, 0).ok_or_else(malformed)? as i32).saturating_neg();
+                    let code = (read_u32(body, 0).ok_or_else(malformed)? as i32).saturating_neg();
                     let error = io::Error::from_raw_os_error(code);
                     let is_complete = code == 0 || error.kind() == io::ErrorKind::NotFound;
                     return if is_complete { Ok(all) } else { Err(error) };
@@ -167,7 +167,7 @@ impl Diag {
     }
 }
 
-/// `struct inet_diag_req_v2`, without addresses.
+/// Builds a `struct inet_diag_req_v2` without addresses.
 fn inet_request(family: u8, protocol: u8, states: u32) -> [u8; 56] {
     let mut request = [0; 56];
     request[..3].copy_from_slice(&[family, protocol, 1 << (INET_DIAG_INFO - 1)]);
@@ -190,8 +190,8 @@ fn parse_inet(message: &[u8]) -> Option<InetSocket> {
     Some(InetSocket {
         local: address(4, 8)?,
         remote: address(6, 24)?,
-        inode: Some(word(message, 68)?).filter(|inode| *inode != 0),
-        uid: word(message, 64)?,
+        inode: Some(read_u32(message, 68)?).filter(|inode| *inode != 0),
+        uid: read_u32(message, 64)?,
         state: 1_u32.checked_shl(state.into())?,
         bytes: BYTE_COUNTERS.iter().map(counter).sum(),
     })
@@ -200,15 +200,15 @@ fn parse_inet(message: &[u8]) -> Option<InetSocket> {
 fn parse_unix(message: &[u8]) -> Option<UnixSocket> {
     let attributes = message.get(UNIX_MESSAGE..)?;
     let name = attribute(attributes, UNIX_DIAG_NAME).map(String::from_utf8_lossy);
-    let peer = attribute(attributes, UNIX_DIAG_PEER).and_then(|peer| word(peer, 0));
+    let peer = attribute(attributes, UNIX_DIAG_PEER).and_then(|peer| read_u32(peer, 0));
     Some(UnixSocket {
-        inode: word(message, 4)?,
+        inode: read_u32(message, 4)?,
         name: name.map(|name| name.trim_end_matches('\0').replace('\0', "@")),
         peer: peer.filter(|inode| *inode != 0),
     })
 }
 
-/// The payload of one of a sequence of `struct rtattr`.
+/// Returns the payload of the `struct rtattr` of type `wanted`.
 fn attribute(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
         let length = usize::from(u16::from_ne_bytes(bytes(attributes, 0)?));
@@ -224,7 +224,7 @@ fn bytes<const N: usize>(message: &[u8], at: usize) -> Option<[u8; N]> {
     message.get(at..)?.first_chunk().copied()
 }
 
-fn word(message: &[u8], at: usize) -> Option<u32> {
+fn read_u32(message: &[u8], at: usize) -> Option<u32> {
     bytes(message, at).map(u32::from_ne_bytes)
 }
 

@@ -1,10 +1,8 @@
-//! One directed link: whether bytes may pass, and what was seen of them.
+//! The state of one directed link: whether bytes may pass, and its counters.
 //!
-//! Every chunk passes [`LinkState::pass`], which costs two atomic additions and takes no lock. A cut
-//! first closes the gate, then waits until whoever was inside has left; from then on no byte
-//! passes. A [`LinkProfile`] makes it slow instead. The counters are of the target's own traffic: a cut that was never really made shows
-//! bytes passed and none offered. Used by [`pump`](super::pump); cut and healed by
-//! [`Network`](super::Network).
+//! Every write goes through [`LinkState::pass`], which uses only atomics. A cut first sets a flag,
+//! then waits until all writes in progress have finished; after that no byte passes. The counters
+//! measure the target's own traffic, so a cut that never happened shows bytes passed and none held.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,77 +16,76 @@ use tokio::time::{Instant, sleep};
 
 use super::link_profile::{Due, LinkProfile, Shaper};
 
-/// What becomes of a new connection over a cut link.
+/// The treatment of a new connection over a cut link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DialPolicy {
-    /// It is accepted and waits, silent, for the heal.
+    /// Accept it, and keep it silent until the heal.
     #[default]
     Hold,
-    /// It is accepted by the kernel, which cannot be helped, and reset at once.
+    /// Reset it at once. The kernel still accepts it first.
     Refuse,
 }
 
 /// Set while the link is cut.
 const CUT: u64 = 1 << 63;
-/// Set while the link is cut and nobody is inside any more.
-const IN_FORCE: u64 = 1 << 62;
-/// The remaining bits count who is inside.
-const INSIDE: u64 = IN_FORCE - 1;
+/// Set while the link is cut and no write is in progress any more.
+const CUT_COMPLETE: u64 = 1 << 62;
+/// The remaining bits count the writes in progress.
+const WRITERS: u64 = CUT_COMPLETE - 1;
 
-/// What was seen on one directed link since it was made. Counters only grow, so the evidence of a
-/// window is the difference of two snapshots.
+/// The counters of one directed link. They only grow, so the evidence for a period is the
+/// difference between two snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LinkEvidence {
-    /// Bytes handed on to the receiver.
+    /// Bytes forwarded to the receiver.
     pub passed: u64,
-    /// Bytes that the sender sent while the link was cut, and that were held.
+    /// Bytes that were sent while the link was cut, and were held.
     pub offered_while_cut: u64,
-    /// Bytes handed on after a cut was reported in force. Anything but zero is a bug.
+    /// Bytes forwarded after a cut was reported complete. Anything but zero is a bug.
     pub passed_while_cut: u64,
-    /// Connections that were opened while this link was cut, and so were held back. A dial counts
-    /// on the link from its dialler to its acceptor if that is cut, else on the reverse.
+    /// Connections that were held because they were opened during a cut. A connection counts on the
+    /// link from its dialler to its acceptor if that is cut, and otherwise on the reverse link.
     pub dials_held: u64,
-    /// Connections from the dialler to the acceptor that were carried through.
+    /// Connections that were forwarded to the acceptor.
     pub dials_passed: u64,
     /// Connections that the acceptor refused.
     pub dials_refused: u64,
     /// Connections that were reset because this link was cut with [`DialPolicy::Refuse`].
     pub dials_turned_away: u64,
-    /// Connections over this link, dialled by either end, that a fault has reset.
+    /// Connections that a fault has reset, whichever end opened them.
     pub connections_reset: u64,
-    /// Connections over this link, dialled by either end, that a fault has left half open.
+    /// Connections that a fault has left half open, whichever end opened them.
     pub connections_half_open: u64,
-    /// Bytes that the sender sent into the silence of such a connection.
+    /// Bytes sent into half-open connections.
     pub into_silence: u64,
-    /// What passed while a fault made the link slow.
+    /// Statistics of the traffic that a fault delayed.
     pub slowed: DelayStats,
     /// Chunks that passed a link between regions.
     pub far: u64,
-    /// How long all of them together took, in microseconds, without what faults added.
+    /// The total latency of those chunks in microseconds, without the delays of faults.
     pub far_took: u64,
 }
 
-/// What was seen of the chunks that passed a link that a fault made slow, by the clock, from the moment
-/// each was read to the moment the receiver's kernel had it. The time that the link takes without a
-/// fault does not count.
+/// Statistics of the chunks that a fault delayed. A delay is measured from the read of a chunk to
+/// its write, minus the permanent latency of the link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DelayStats {
-    /// How many there were.
+    /// The number of chunks.
     pub chunks: u64,
-    /// Their bytes.
+    /// Their total size.
     pub bytes: u64,
-    /// How late all of them together were, in microseconds.
+    /// Their total measured delay, in microseconds.
     pub late: u64,
-    /// How late all of them together were to be, in microseconds.
+    /// Their total planned delay, in microseconds.
     pub asked: u64,
-    /// How many found the link busy with another chunk.
+    /// The chunks that waited for a bandwidth limit.
     pub waited: u64,
-    /// How many were handed on before they were due. Anything but zero is a bug.
+    /// The chunks that were forwarded before their due time. Anything but zero is a bug.
     pub early: u64,
-    /// Ends of connections that were handed on.
+    /// The closes of connections that were forwarded.
     pub ends: u64,
-    /// How late all of them together were, in microseconds.
+    /// The total delay of those closes, in microseconds.
     pub ends_late: u64,
 }
 
@@ -106,7 +103,7 @@ impl DelayStats {
         }
     }
 
-    /// Adds what was seen of another link.
+    /// Adds the statistics of `other`.
     pub fn add(&mut self, other: DelayStats) {
         self.chunks += other.chunks;
         self.bytes += other.bytes;
@@ -120,7 +117,7 @@ impl DelayStats {
 }
 
 impl LinkEvidence {
-    /// What was seen since an earlier snapshot of the same link.
+    /// Returns the difference to an earlier snapshot of the same link.
     pub fn since(self, earlier: LinkEvidence) -> LinkEvidence {
         LinkEvidence {
             passed: self.passed.saturating_sub(earlier.passed),
@@ -147,28 +144,29 @@ impl LinkEvidence {
 pub(crate) struct LinkState {
     link: Link,
     state: AtomicU64,
-    /// Bytes handed on. Everything else that is seen is rare enough for a lock.
+    /// The bytes forwarded. All other counters change rarely enough for a lock.
     passed: AtomicU64,
-    seen: Mutex<LinkEvidence>,
-    /// How many faults hold the link cut: the heal of one does not heal the other.
-    cuts: Mutex<Cuts>,
-    /// Told whenever the gate opens or closes; the value is whether it is open.
+    counters: Mutex<LinkEvidence>,
+    /// The number of faults that cut the link. It opens when all are healed.
+    cuts: Mutex<CutCounts>,
+    /// Whether the link is open. Updated on every cut and heal.
     open: watch::Sender<bool>,
-    /// What every connection over this link listens to; whoever ends them replaces it.
-    endings: Mutex<watch::Sender<Option<Ending>>>,
-    /// Whether `shaping` holds anything: the only look at it while the link is not slow.
+    /// Every connection over this link subscribes to this channel. Ending the connections replaces
+    /// it.
+    disconnects: Mutex<watch::Sender<Option<Disconnect>>>,
+    /// Whether the shaper has any profile, so that the fast path need not lock it.
     is_slow: AtomicBool,
-    shaping: Mutex<Shaper>,
+    shaper: Mutex<Shaper>,
 }
 
-/// The faults that hold a link cut.
+/// The number of faults that cut a link, by dial policy.
 #[derive(Debug, Default)]
-struct Cuts {
+struct CutCounts {
     holding: u32,
     refusing: u32,
 }
 
-impl Cuts {
+impl CutCounts {
     fn of(&mut self, dials: DialPolicy) -> &mut u32 {
         match dials {
             DialPolicy::Hold => &mut self.holding,
@@ -187,12 +185,12 @@ impl LinkState {
             link,
             state: AtomicU64::new(0),
             passed: AtomicU64::new(0),
-            seen: Mutex::default(),
+            counters: Mutex::default(),
             cuts: Mutex::default(),
             open: watch::Sender::new(true),
-            endings: Mutex::new(watch::Sender::new(None)),
+            disconnects: Mutex::new(watch::Sender::new(None)),
             is_slow: AtomicBool::new(false),
-            shaping: Mutex::default(),
+            shaper: Mutex::default(),
         }
     }
 
@@ -200,7 +198,7 @@ impl LinkState {
         self.link
     }
 
-    /// Lets one write that does not block pass, or returns `None` if the link is cut.
+    /// Runs one non-blocking write, or returns `None` if the link is cut.
     pub(crate) fn pass(
         &self,
         write: impl FnOnce() -> io::Result<usize>,
@@ -211,10 +209,11 @@ impl LinkState {
         }
         let written = write();
         let bytes = written.as_ref().map_or(0, |bytes| *bytes as u64);
-        // Before it is outside: who waits for that finds all of it counted.
+        // Count the bytes before the write is marked as finished, so that a completed cut sees
+        // them.
         self.passed.fetch_add(bytes, Ordering::Relaxed);
-        if self.state.fetch_sub(1, Ordering::SeqCst) & IN_FORCE != 0 {
-            self.count(|seen| seen.passed_while_cut += bytes);
+        if self.state.fetch_sub(1, Ordering::SeqCst) & CUT_COMPLETE != 0 {
+            self.count(|counters| counters.passed_while_cut += bytes);
         }
         Some(written)
     }
@@ -223,12 +222,12 @@ impl LinkState {
         self.state.load(Ordering::SeqCst) & CUT != 0
     }
 
-    /// Hears of every cut and heal.
+    /// Subscribes to cuts and heals. The value is whether the link is open.
     pub(crate) fn watch(&self) -> watch::Receiver<bool> {
         self.open.subscribe()
     }
 
-    /// Closes the gate. Those inside may still be there: see [`in_force`](Gate::in_force).
+    /// Cuts the link. Writes may still be in progress; see [`await_cut`](LinkState::await_cut).
     pub(crate) fn cut(&self, dials: DialPolicy) {
         let mut cuts = self.cuts.lock().unwrap_or_else(PoisonError::into_inner);
         *cuts.of(dials) += 1;
@@ -238,19 +237,19 @@ impl LinkState {
         }
     }
 
-    /// Waits until nobody is inside; from then on no byte passes. `false` if that takes longer
-    /// than `bound`. Who is inside is in a write that does not block, so it takes microseconds.
-    pub(crate) async fn in_force(&self, bound: Duration) -> bool {
+    /// Waits until all writes in progress have finished, after which no byte passes. Returns false
+    /// if that takes longer than `bound`. The writes do not block, so it takes microseconds.
+    pub(crate) async fn await_cut(&self, bound: Duration) -> bool {
         let deadline = Instant::now() + bound;
         loop {
             let state = self.state.load(Ordering::SeqCst);
             if state & CUT == 0 {
                 return false;
             }
-            if state & INSIDE == 0 {
+            if state & WRITERS == 0 {
                 let settled = self.state.compare_exchange(
                     state,
-                    state | IN_FORCE,
+                    state | CUT_COMPLETE,
                     Ordering::SeqCst,
                     Ordering::SeqCst,
                 );
@@ -265,42 +264,42 @@ impl LinkState {
         }
     }
 
-    /// Takes one cut back, and opens the gate if it was the last.
+    /// Undoes one cut, and opens the link if it was the last.
     pub(crate) fn heal(&self, dials: DialPolicy) {
         let mut cuts = self.cuts.lock().unwrap_or_else(PoisonError::into_inner);
         *cuts.of(dials) = cuts.of(dials).saturating_sub(1);
         if cuts.all() == 0 {
-            self.state.fetch_and(INSIDE, Ordering::SeqCst);
+            self.state.fetch_and(WRITERS, Ordering::SeqCst);
             self.open.send_if_modified(|open| !std::mem::replace(open, true));
         }
     }
 
-    /// Whether a fault that turns new connections away holds the link cut.
+    /// Returns whether the link is cut with [`DialPolicy::Refuse`].
     pub(crate) fn refuses(&self) -> bool {
         self.cuts.lock().unwrap_or_else(PoisonError::into_inner).refusing > 0
     }
 
-    /// States how slow the link is without any fault.
+    /// Sets the permanent profile of the link.
     pub(crate) fn set_distance(&self, distance: LinkProfile) {
-        self.shaping().set_distance(distance);
+        self.shaper().set_distance(distance);
         self.is_slow.store(true, Ordering::SeqCst);
     }
 
-    /// How long bytes take over the link without any fault.
+    /// Returns the delay of the link without any fault.
     pub(crate) fn distance(&self) -> Duration {
-        self.shaping().distance()
+        self.shaper().distance()
     }
 
-    /// Makes the link slow; applies to every chunk read from now on.
-    pub(crate) fn shape(&self, shape: LinkProfile) {
-        self.shaping().add(shape);
+    /// Applies a profile to every chunk read from now on.
+    pub(crate) fn shape(&self, profile: LinkProfile) {
+        self.shaper().add(profile);
         self.is_slow.store(true, Ordering::SeqCst);
     }
 
-    /// Takes one such shape back. What is on its way keeps its time.
-    pub(crate) fn unshape(&self, shape: LinkProfile) {
-        let mut shaping = self.shaping();
-        let left = shaping.remove(shape);
+    /// Removes a profile. Queued chunks keep their due time.
+    pub(crate) fn unshape(&self, profile: LinkProfile) {
+        let mut shaper = self.shaper();
+        let left = shaper.remove(profile);
         self.is_slow.store(left, Ordering::SeqCst);
     }
 
@@ -308,33 +307,33 @@ impl LinkState {
         self.is_slow.load(Ordering::Relaxed)
     }
 
-    /// How many bytes to read at once from a slow link.
+    /// Returns how many bytes to read at once from a slow link.
     pub(crate) fn chunk(&self) -> usize {
-        self.shaping().chunk()
+        self.shaper().chunk()
     }
 
-    /// When a chunk that was read now is to be handed on.
+    /// Returns the due time of a chunk that was read at `now`.
     pub(super) fn due(&self, bytes: usize, now: StdInstant) -> Due {
-        self.shaping().due(bytes, now)
+        self.shaper().due(bytes, now)
     }
 
-    /// When the end of a connection that was seen now is to be handed on.
+    /// Returns the due time of a close that was seen at `now`.
     pub(super) fn end_due(&self, now: StdInstant) -> Due {
-        self.shaping().end_due(now)
+        self.shaper().end_due(now)
     }
 
-    /// Counts an end of a connection of a slow link that was handed on now.
-    pub(super) fn count_end(&self, seen: StdInstant, due: Due) {
-        let late = StdInstant::now().saturating_duration_since(seen + due.distance).as_micros();
-        if due.is_faulty {
-            self.count(|seen| {
-                seen.slowed.ends += 1;
-                seen.slowed.ends_late += late as u64;
+    /// Counts a close that was just forwarded over a slow link.
+    pub(super) fn count_end(&self, read: StdInstant, due: Due) {
+        let late = StdInstant::now().saturating_duration_since(read + due.distance).as_micros();
+        if due.has_fault {
+            self.count(|counters| {
+                counters.slowed.ends += 1;
+                counters.slowed.ends_late += late as u64;
             });
         }
     }
 
-    /// Counts a chunk of a slow link that was handed on now.
+    /// Counts a chunk that was just forwarded over a slow link.
     pub(super) fn count_slowed(&self, bytes: usize, read: StdInstant, due: Due) {
         let now = StdInstant::now();
         let near = read + due.distance;
@@ -348,59 +347,57 @@ impl LinkState {
             early: u64::from(now < due.at),
             ..DelayStats::default()
         };
-        self.count(|seen| {
-            if due.is_faulty {
-                seen.slowed.add(slowed);
+        self.count(|counters| {
+            if due.has_fault {
+                counters.slowed.add(slowed);
             }
             if !due.distance.is_zero() {
                 let took = due.distance + now.saturating_duration_since(due.at);
-                seen.far += 1;
-                seen.far_took += took.as_micros() as u64;
+                counters.far += 1;
+                counters.far_took += took.as_micros() as u64;
             }
         });
     }
 
-    fn shaping(&self) -> MutexGuard<'_, Shaper> {
-        self.shaping.lock().unwrap_or_else(PoisonError::into_inner)
+    fn shaper(&self) -> MutexGuard<'_, Shaper> {
+        self.shaper.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Hears how a fault ends this link's connections, by a change or by the loss of the sender. To
-    /// be kept until the connection has ended, or is half open.
-    pub(crate) fn endings(&self) -> watch::Receiver<Option<Ending>> {
-        self.endings.lock().unwrap_or_else(PoisonError::into_inner).subscribe()
+    /// Subscribes to faults that end this link's connections. A connection must keep the receiver
+    /// until it has ended or is half open.
+    pub(crate) fn disconnects(&self) -> watch::Receiver<Option<Disconnect>> {
+        self.disconnects.lock().unwrap_or_else(PoisonError::into_inner).subscribe()
     }
 
-    /// Tells every connection over this link to end. The sender that is returned closes when all
-    /// have.
-    pub(crate) fn end(&self, how: Ending) -> watch::Sender<Option<Ending>> {
-        let mut endings = self.endings.lock().unwrap_or_else(PoisonError::into_inner);
-        let old = std::mem::replace(&mut *endings, watch::Sender::new(None));
+    /// Orders every connection over this link to end. The returned sender closes when all have.
+    pub(crate) fn end(&self, how: Disconnect) -> watch::Sender<Option<Disconnect>> {
+        let mut disconnects = self.disconnects.lock().unwrap_or_else(PoisonError::into_inner);
+        let old = std::mem::replace(&mut *disconnects, watch::Sender::new(None));
         old.send_replace(Some(how));
         old
     }
 
-    /// Adds to what was seen of the link, beside the bytes that passed.
+    /// Updates the counters, other than `passed`.
     pub(super) fn count(&self, add: impl FnOnce(&mut LinkEvidence)) {
-        add(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner));
+        add(&mut self.counters.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     pub(crate) fn evidence(&self) -> LinkEvidence {
-        let seen = *self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        LinkEvidence { passed: self.passed.load(Ordering::Relaxed), ..seen }
+        let counters = *self.counters.lock().unwrap_or_else(PoisonError::into_inner);
+        LinkEvidence { passed: self.passed.load(Ordering::Relaxed), ..counters }
     }
 }
 
-/// How a fault ends connections.
+/// The way in which a fault ends connections.
 #[derive(Clone, Debug)]
-pub(crate) enum Ending {
+pub(crate) enum Disconnect {
     /// Both ends are reset.
     Reset,
-    /// The end of one party is reset. The other one hears nothing of it until the fault is healed,
-    /// and is reset then.
+    /// One end is reset. The other end receives nothing until the heal, and is then reset.
     HalfOpen {
-        /// Who forgets the connection.
+        /// The party whose end is reset.
         by: Party,
-        /// Closes with the heal.
+        /// Closed by the heal.
         healed: watch::Receiver<()>,
     },
 }
@@ -411,44 +408,44 @@ mod tests {
 
     use super::*;
 
-    fn gate() -> LinkState {
+    fn open_link() -> LinkState {
         LinkState::new(Link::peers(NodeId(1), NodeId(2)))
     }
 
     #[tokio::test]
-    async fn a_cut_is_in_force_only_when_the_last_one_inside_has_left() {
-        let gate = gate();
-        let inside = gate.pass(|| {
-            gate.cut(DialPolicy::Hold);
-            // Nobody can leave while this runs, so it must not be in force.
-            assert_eq!(gate.state.load(Ordering::SeqCst) & INSIDE, 1);
+    async fn a_cut_completes_only_after_the_last_write_has_finished() {
+        let state = open_link();
+        let written = state.pass(|| {
+            state.cut(DialPolicy::Hold);
+            // This write is still in progress, so the cut cannot be complete.
+            assert_eq!(state.state.load(Ordering::SeqCst) & WRITERS, 1);
             Ok(3)
         });
-        assert_eq!(inside.unwrap().unwrap(), 3);
-        assert!(gate.in_force(Duration::from_secs(5)).await);
-        assert!(gate.pass(|| panic!("passed a cut link")).is_none());
-        assert_eq!(gate.evidence().passed, 3);
-        assert_eq!(gate.evidence().passed_while_cut, 0);
+        assert_eq!(written.unwrap().unwrap(), 3);
+        assert!(state.await_cut(Duration::from_secs(5)).await);
+        assert!(state.pass(|| panic!("passed a cut link")).is_none());
+        assert_eq!(state.evidence().passed, 3);
+        assert_eq!(state.evidence().passed_while_cut, 0);
     }
 
     #[tokio::test]
-    async fn a_cut_with_somebody_inside_is_not_reported_in_force() {
-        let gate = gate();
-        gate.state.fetch_add(1, Ordering::SeqCst);
-        gate.cut(DialPolicy::Hold);
-        assert!(!gate.in_force(Duration::from_millis(5)).await);
+    async fn a_cut_does_not_complete_while_a_write_is_in_progress() {
+        let state = open_link();
+        state.state.fetch_add(1, Ordering::SeqCst);
+        state.cut(DialPolicy::Hold);
+        assert!(!state.await_cut(Duration::from_millis(5)).await);
     }
 
     #[test]
     fn the_heal_of_one_fault_leaves_the_cut_of_another() {
-        let gate = gate();
-        gate.cut(DialPolicy::Hold);
-        gate.cut(DialPolicy::Refuse);
-        assert!(gate.refuses());
-        gate.heal(DialPolicy::Refuse);
-        assert!(gate.is_cut() && !gate.refuses());
-        gate.heal(DialPolicy::Hold);
-        assert!(!gate.is_cut());
-        assert!(gate.pass(|| Ok(1)).is_some());
+        let state = open_link();
+        state.cut(DialPolicy::Hold);
+        state.cut(DialPolicy::Refuse);
+        assert!(state.refuses());
+        state.heal(DialPolicy::Refuse);
+        assert!(state.is_cut() && !state.refuses());
+        state.heal(DialPolicy::Hold);
+        assert!(!state.is_cut());
+        assert!(state.pass(|| Ok(1)).is_some());
     }
 }

@@ -1,12 +1,15 @@
-//! The network of links between the parties of a run.
+//! The proxied network between the nodes and the clients of a run.
 //!
-//! Every connection between two parties passes a proxy here (`proxy`), each of its two directions
-//! obeys the gate of its own link (`gate`, `pump`), and faults name links. Where a target takes a
-//! list of peers per node, each directed pair has a port of its own; where nodes advertise one
-//! address to all, the kernel is asked who dialled (`dialler`); where each node has a network of its
-//! own, the listener stands in that; each client has a
-//! [`ClientProxy`]. `monitor` looks for traffic that goes past the proxies. Nothing here knows faults, plans or
-//! targets: it is told to cut, to slow, to reset and to heal, and tells what it saw.
+//! Every connection passes through a listener (`proxy`), and each of its two directions obeys the
+//! state of its own link (`link_state`, `pump`). The source of a connection is known in one of
+//! three ways:
+//!
+//! - Each ordered pair of nodes has its own port, if the target takes a list of peers per node.
+//! - The kernel is asked (`peer_identity`), if nodes advertise one address to all.
+//! - The listener is inside the source's network namespace, if each node has its own.
+//!
+//! Each client has a [`ClientProxy`]. `monitor` detects traffic that bypasses the proxies. This
+//! module knows nothing about faults, plans or targets.
 
 mod client_proxy;
 mod diag;
@@ -43,35 +46,35 @@ use crate::testbed::host::local::RunAddress;
 use crate::testbed::host::local::address::AddressError;
 use crate::testbed::host::local::namespace::Namespace;
 use crate::testbed::host::local::process_table::Root;
-use link_state::{Ending, LinkState};
+use link_state::{Disconnect, LinkState};
 use peer_identity::PeerIdentifier;
 use proxy::{ListenerConfig, ListenerKind, Proxy};
 
-/// How long a cut may take to be in force. It takes microseconds unless no processor is free.
-const IN_FORCE: Duration = Duration::from_secs(5);
+/// How long a cut or a reset may take. It takes microseconds unless all processors are busy.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How many strangers may wait to be heard of. More than that say nothing more.
-const STRANGERS: usize = 256;
+/// The capacity of the queue of [`UnknownPeer`] reports. Further reports are dropped.
+const UNKNOWN_PEER_QUEUE: usize = 256;
 
-/// What can go wrong with the network.
+/// An error of the proxied network.
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
-    /// A link between parties of which one is not there.
+    /// One end of the link does not exist.
     #[error("{0}: no such link between known nodes")]
     NoLink(Link),
-    /// A node that was not added.
+    /// The node was never added.
     #[error("{0}: unknown node")]
     NoNode(NodeId),
-    /// A link on which bytes were still passing.
-    #[error("cut {link}: not active within {} s; the cut was undone", IN_FORCE.as_secs())]
-    NotInForce {
-        /// Which one.
+    /// Writes on the link did not finish in time after it was cut.
+    #[error("cut {link}: not active within {} s; the cut was undone", CHANGE_TIMEOUT.as_secs())]
+    CutTimeout {
+        /// The link.
         link: Link,
     },
-    /// A link whose connections did not end.
-    #[error("reset {link}: its connections did not end within {} s", IN_FORCE.as_secs())]
-    NotReset {
-        /// Which one.
+    /// The connections of the link did not end in time.
+    #[error("reset {link}: its connections did not end within {} s", CHANGE_TIMEOUT.as_secs())]
+    ResetTimeout {
+        /// The link.
         link: Link,
     },
     /// No port was left.
@@ -80,29 +83,29 @@ pub enum NetworkError {
     /// A proxy could not listen.
     #[error("listen at {address} for {what}")]
     Listen {
-        /// Where.
+        /// The address.
         address: SocketAddr,
-        /// For which link or lane.
+        /// The link that the proxy was for.
         what: String,
-        /// What the kernel said.
+        /// The error of the system call.
         source: io::Error,
     },
 }
 
-/// A connection that was dropped because its caller is none of the parties that may use it.
+/// A connection that was dropped because its source may not use that listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownPeer {
     /// The link whose listener it reached, such as `n1->n2`, or `*->n2` where any node may dial.
     pub link: String,
-    /// What is known of the caller.
+    /// A description of the source process.
     pub caller: String,
 }
 
-/// Connections that are half open until this is dropped.
+/// A guard that keeps connections half open until it is dropped.
 #[derive(Debug, Default)]
 #[must_use = "dropping it resets the ends that hear nothing"]
 pub struct HalfOpen {
-    /// None where nothing was done.
+    /// `None` in the default value, which keeps nothing open.
     _heal: Option<watch::Sender<()>>,
 }
 
@@ -112,32 +115,32 @@ pub struct Network {
     shared: Arc<Shared>,
 }
 
-/// What listeners and connections share.
+/// State shared by all listeners and connections.
 pub(crate) struct Shared {
     address: Arc<RunAddress>,
-    pub(crate) diallers: PeerIdentifier,
-    strangers: mpsc::Sender<UnknownPeer>,
-    /// The first connection that the machine had no means for.
+    pub(crate) peers: PeerIdentifier,
+    unknown_peers: mpsc::Sender<UnknownPeer>,
+    /// The first connection that failed for lack of file descriptors, memory or ports.
     exhausted: OnceLock<String>,
-    /// The connections that proxies have made to nodes. Ports are reused, which bounds it.
-    dialled: Mutex<HashSet<monitor::Ends>>,
+    /// The connections that the proxies have opened to nodes. Port reuse bounds its size.
+    dialled: Mutex<HashSet<monitor::Endpoints>>,
     table: Mutex<Table>,
 }
 
 #[derive(Default)]
 struct Table {
     nodes: BTreeMap<NodeId, Ports>,
-    /// The networks of the nodes that have one of their own.
+    /// The network namespaces of the nodes that have their own.
     namespaces: BTreeMap<NodeId, Namespace>,
-    gates: BTreeMap<Link, Arc<LinkState>>,
-    /// Listeners between nodes, by dialler (`None` for any) and acceptor.
-    entrances: BTreeMap<(Option<NodeId>, SocketAddr), Proxy>,
-    lanes: Vec<Proxy>,
-    /// A UDP socket at the address of each of these listeners, only to notice datagrams.
+    states: BTreeMap<Link, Arc<LinkState>>,
+    /// The listeners between nodes, by source (`None` for any node) and upstream address.
+    listeners: BTreeMap<(Option<NodeId>, SocketAddr), Proxy>,
+    client_proxies: Vec<Proxy>,
+    /// A UDP socket at the address of each of those listeners, to detect datagrams.
     sinks: Vec<(DroppedUdp, UdpSocket)>,
 }
 
-/// Where a node really listens.
+/// The real addresses of a node.
 #[derive(Clone, Copy, Debug)]
 struct Ports {
     peer: SocketAddr,
@@ -145,16 +148,16 @@ struct Ports {
 }
 
 impl Shared {
-    pub(crate) fn gate(&self, link: Link) -> Option<Arc<LinkState>> {
-        self.table().gates.get(&link).cloned()
+    pub(crate) fn link_state(&self, link: Link) -> Option<Arc<LinkState>> {
+        self.table().states.get(&link).cloned()
     }
 
     pub(crate) fn namespace(&self, node: NodeId) -> Option<Namespace> {
         self.table().namespaces.get(&node).cloned()
     }
 
-    /// Connects a proxy to a node. The connection is noted before the first `await`, so that the
-    /// monitor knows it as ours even if the task is canceled.
+    /// Connects a proxy to a node. The connection is recorded before the first `await`, so that the
+    /// monitor recognizes it as ours even if the task is canceled.
     async fn dial(&self, address: SocketAddr) -> io::Result<TcpStream> {
         let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
@@ -170,25 +173,25 @@ impl Shared {
         stream.take_error()?.map_or(Ok(stream), Err)
     }
 
-    /// The nodes that have an address for their peers alone, by that address.
+    /// Returns the nodes whose peer address differs from their client address, by peer address.
     fn peer_addresses(&self) -> BTreeMap<SocketAddr, NodeId> {
         let table = self.table();
-        let apart = table.nodes.iter().filter(|(_, ports)| ports.peer != ports.client);
-        apart.map(|(node, ports)| (ports.peer, *node)).collect()
+        let separate = table.nodes.iter().filter(|(_, ports)| ports.peer != ports.client);
+        separate.map(|(node, ports)| (ports.peer, *node)).collect()
     }
 
-    pub(crate) fn report(&self, stranger: UnknownPeer) {
+    pub(crate) fn report(&self, peer: UnknownPeer) {
         tracing::warn!(
-            link = stranger.link,
-            caller = stranger.caller,
+            link = peer.link,
+            caller = peer.caller,
             "closed a connection that does not belong to the run"
         );
-        // Full: enough were heard of. Closed: nobody listens.
-        let _ = self.strangers.try_send(stranger);
+        // The report is dropped if the queue is full or has no receiver.
+        let _ = self.unknown_peers.try_send(peer);
     }
 
-    /// Takes note of a connection that could not be carried, if that was for want of descriptors,
-    /// memory or ports. Every other reason is one of its two ends.
+    /// Records a failed connection if the cause was a lack of file descriptors, memory or ports.
+    /// Any other cause lies with one of its two ends.
     pub(crate) fn note_failure(&self, what: &str, error: &io::Error) {
         let errno = error.raw_os_error().map(Errno::from_raw);
         let ours =
@@ -196,7 +199,7 @@ impl Shared {
         if errno.is_some_and(|errno| ours.contains(&errno)) {
             let is_first = self.exhausted.set(format!("{what}: {error}")).is_ok();
             if is_first {
-                tracing::warn!("the machine carries no more connections: {what}: {error}");
+                tracing::warn!("the machine is out of resources for connections: {what}: {error}");
             }
         }
     }
@@ -207,51 +210,48 @@ impl Shared {
 }
 
 impl Network {
-    /// A network without nodes on a run's own address, and where strangers are heard of.
+    /// Creates an empty network on the run's address, and the receiver of reports of unknown peers.
     pub fn new(address: Arc<RunAddress>) -> (Network, mpsc::Receiver<UnknownPeer>) {
-        let (strangers, heard) = mpsc::channel(STRANGERS);
+        let (unknown_peers, reports) = mpsc::channel(UNKNOWN_PEER_QUEUE);
         let shared = Shared {
             address,
-            diallers: PeerIdentifier::default(),
-            strangers,
+            peers: PeerIdentifier::default(),
+            unknown_peers,
             exhausted: OnceLock::new(),
             dialled: Mutex::default(),
             table: Mutex::new(Table::default()),
         };
-        (Network { shared: Arc::new(shared) }, heard)
+        (Network { shared: Arc::new(shared) }, reports)
     }
 
-    /// Adds a node that will really listen at these addresses, with its links to and from all
-    /// nodes added so far and the clients. A node that is added again keeps its links.
+    /// Adds a node with its real addresses, and its links to and from the clients and all nodes
+    /// added so far. Adding a node again keeps its links.
     pub fn add_node(&self, node: NodeId, peer: SocketAddr, client: SocketAddr) {
         let mut table = self.shared.table();
         let others: Vec<NodeId> =
             table.nodes.keys().copied().filter(|other| *other != node).collect();
-        // Some dial themselves, at the address that they tell all others.
+        // Some stores connect to themselves at their advertised address.
         let mut links = vec![Link::to_node(node), Link::to_clients(node), Link::peers(node, node)];
         for other in others {
             links.extend([Link::peers(node, other), Link::peers(other, node)]);
         }
         for link in links {
-            table.gates.entry(link).or_insert_with(|| Arc::new(LinkState::new(link)));
+            table.states.entry(link).or_insert_with(|| Arc::new(LinkState::new(link)));
         }
         table.nodes.insert(node, Ports { peer, client });
     }
 
-    /// States that a node lives in a network of its own.
+    /// Records that a node runs in its own network namespace.
     pub fn set_namespace(&self, node: NodeId, namespace: Namespace) {
         self.shared.table().namespaces.insert(node, namespace);
     }
 
-    /// The network of a node, if it has one of its own.
+    /// Returns the network namespace of a node, if it has its own.
     pub fn namespace(&self, node: NodeId) -> Option<Namespace> {
         self.shared.namespace(node)
     }
 
-    /// Lets a node with a network of its own call another one at that one's own address.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoNode`], or the address is in use there.
+    /// Listens inside the namespace of `dialler` at `address`, the real address of `acceptor`.
     pub async fn open_inside(
         &self,
         dialler: NodeId,
@@ -259,39 +259,34 @@ impl Network {
         address: SocketAddr,
     ) -> Result<(), NetworkError> {
         let namespace = self.namespace(dialler).ok_or(NetworkError::NoNode(dialler))?;
-        self.entrance(Some(dialler), acceptor, address, ListenerKind::Inside(namespace))
+        self.open_listener(Some(dialler), acceptor, address, ListenerKind::Inside(namespace))
             .await
             .map(|_| ())
     }
 
-    /// Lets everybody who has no network of his own call a node that has one, at its own address and
-    /// whatever is cut: that is how the node is looked at.
-    ///
-    /// # Errors
-    /// The address is in use.
+    /// Makes a node with its own namespace reachable from the host at its real `address`. Faults do
+    /// not affect this listener, which serves status requests and commands.
     pub async fn open_bypass(
         &self,
         acceptor: NodeId,
         address: SocketAddr,
     ) -> Result<(), NetworkError> {
-        self.entrance(None, acceptor, address, ListenerKind::Door).await.map(|_| ())
+        self.open_listener(None, acceptor, address, ListenerKind::Bypass).await.map(|_| ())
     }
 
-    /// States the processes of a node. To be called whenever the node was prepared, before it
-    /// runs: a connection of an unknown process is a stranger's.
+    /// Registers the root processes of a node. Call it before each start of the node, because
+    /// connections from unknown processes are dropped.
     pub fn set_processes(&self, node: NodeId, roots: &[Root]) {
-        self.shared.diallers.set(Party::Node(node), roots);
+        self.shared.peers.set(Party::Node(node), roots);
     }
 
-    /// States a process whose connections are those of clients, beside this one.
+    /// Registers a process, besides this one, whose connections count as those of clients.
     pub fn set_client(&self, pid: u32) {
-        self.shared.diallers.set(Party::Clients, &[Root::alone(pid)]);
+        self.shared.peers.set(Party::Clients, &[Root::alone(pid)]);
     }
 
-    /// Where `dialler`, and nobody else, dials `acceptor`. Listens from the first call on.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoLink`], or no port to listen at.
+    /// Returns the address at which only `dialler` may connect to `acceptor`. The first call starts
+    /// the listener.
     pub async fn peer_port(
         &self,
         dialler: NodeId,
@@ -300,10 +295,8 @@ impl Network {
         self.port_to(dialler, acceptor, self.ports(acceptor)?.peer).await
     }
 
-    /// The same for another address of the acceptor, such as that of an agent.
-    ///
-    /// # Errors
-    /// Those of [`peer_port`](Network::peer_port).
+    /// Like [`peer_port`](Network::peer_port), for another address of the acceptor, such as that of
+    /// a sidecar.
     pub async fn port_to(
         &self,
         dialler: NodeId,
@@ -311,257 +304,221 @@ impl Network {
         upstream: SocketAddr,
     ) -> Result<SocketAddr, NetworkError> {
         let link = Link::peers(dialler, acceptor);
-        self.shared.gate(link).ok_or(NetworkError::NoLink(link))?;
-        self.entrance(Some(dialler), acceptor, upstream, ListenerKind::Shared).await
+        self.shared.link_state(link).ok_or(NetworkError::NoLink(link))?;
+        self.open_listener(Some(dialler), acceptor, upstream, ListenerKind::Host).await
     }
 
-    /// Where any other node dials `node`; the kernel is asked which one does. For targets whose
-    /// nodes advertise one address to all. Listens from the first call on.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoNode`], or no port to listen at.
+    /// Returns the address at which any node may connect to `node`, for targets whose nodes
+    /// advertise one address to all. The first call starts the listener.
     pub async fn advertised_port(&self, node: NodeId) -> Result<SocketAddr, NetworkError> {
         self.advertised_port_to(node, self.ports(node)?.peer).await
     }
 
-    /// The same for another address of the node, such as that of an agent.
-    ///
-    /// # Errors
-    /// No port to listen at.
+    /// Like [`advertised_port`](Network::advertised_port), for another address of the node, such as
+    /// that of a sidecar.
     pub async fn advertised_port_to(
         &self,
         node: NodeId,
         upstream: SocketAddr,
     ) -> Result<SocketAddr, NetworkError> {
-        self.entrance(None, node, upstream, ListenerKind::Shared).await
+        self.open_listener(None, node, upstream, ListenerKind::Host).await
     }
 
-    /// A new way for one client to a node, over the links `client->node` and back.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoNode`], or no port to listen at.
+    /// Opens a proxy for one client of `node`. It uses the links `client->node` and `node->client`.
     pub async fn client_proxy(&self, node: NodeId) -> Result<ClientProxy, NetworkError> {
         let upstream = self.ports(node)?.client;
-        let (dialler, place) = (Some(Party::Clients), ListenerKind::Shared);
-        let entrance = ListenerConfig { dialler, acceptor: node, upstream, place };
+        let (dialler, kind) = (Some(Party::Clients), ListenerKind::Host);
+        let config = ListenerConfig { dialler, acceptor: node, upstream, kind };
         let forwarded = Arc::new(AtomicU64::new(0));
-        let proxy = self.listen(entrance, forwarded.clone()).await?;
-        self.shared.table().lanes.push(proxy.clone());
+        let proxy = self.listen(config, forwarded.clone()).await?;
+        self.shared.table().client_proxies.push(proxy.clone());
         Ok(ClientProxy { node, proxy, forwarded })
     }
 
-    /// From now on lanes of clients carry any process of this host, not the harness alone. Ports
-    /// between nodes stay closed to strangers.
+    /// Lets any process on this host use the client proxies. The ports between nodes stay closed to
+    /// unknown processes.
     pub fn allow_unknown_clients(&self) {
-        self.shared.diallers.open();
+        self.shared.peers.open();
     }
 
-    /// The first connection that could not be carried for want of descriptors, memory or ports, if
-    /// there was one: what clients saw from then on says nothing of the nodes.
+    /// Returns the first connection that failed for lack of file descriptors, memory or ports.
+    /// After that, the clients' observations say nothing about the nodes.
     pub fn exhausted(&self) -> Option<&str> {
         self.shared.exhausted.get().map(String::as_str)
     }
 
-    /// Starts to watch for nodes that talk to each other past the proxies.
-    ///
-    /// # Errors
-    /// When no thread can be started.
+    /// Starts a thread that detects traffic between nodes that bypasses the proxies.
     pub fn monitor(&self) -> io::Result<Monitor> {
         Monitor::start(self.shared.clone())
     }
 
-    /// The datagrams that were sent to the addresses of proxies so far.
+    /// Returns the proxy addresses that have received datagrams so far.
     pub fn dropped_udp(&self) -> Vec<DroppedUdp> {
         let table = self.shared.table();
         let hit = table.sinks.iter().filter(|(_, sink)| sink.peek(&mut [0]).is_ok());
         hit.map(|(dropped, _)| *dropped).collect()
     }
 
-    /// Cuts links; returns when that is in force on all of them, so that from then on no byte
-    /// passes. A link that another fault has cut stays cut until both are healed.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoLink`], with nothing cut, or [`NetworkError::NotInForce`], with the cut
-    /// taken back.
+    /// Cuts links, and returns once no more bytes can pass on any of them. A link that several
+    /// faults cut stays cut until all are healed. After an error, nothing is cut.
     pub async fn cut(&self, links: &[Link], dials: DialPolicy) -> Result<(), NetworkError> {
-        let gates = self.gates(links)?;
-        for gate in &gates {
-            gate.cut(dials);
+        let states = self.link_states(links)?;
+        for state in &states {
+            state.cut(dials);
         }
-        for gate in &gates {
-            if !gate.in_force(IN_FORCE).await {
-                gates.iter().for_each(|gate| gate.heal(dials));
-                return Err(NetworkError::NotInForce { link: gate.link() });
+        for state in &states {
+            if !state.await_cut(CHANGE_TIMEOUT).await {
+                states.iter().for_each(|state| state.heal(dials));
+                return Err(NetworkError::CutTimeout { link: state.link() });
             }
         }
         Ok(())
     }
 
-    /// Takes back one [`cut`](Network::cut) of these links with the same `dials`. What was held on
-    /// links that are cut no more is delivered, in order.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoLink`], with nothing healed.
+    /// Undoes one [`cut`](Network::cut) with the same `dials`. Links that are no longer cut deliver
+    /// their held bytes in order.
     pub fn heal(&self, links: &[Link], dials: DialPolicy) -> Result<(), NetworkError> {
-        self.gates(links)?.iter().for_each(|gate| gate.heal(dials));
+        self.link_states(links)?.iter().for_each(|state| state.heal(dials));
         Ok(())
     }
 
-    /// States how slow a link is without any fault, for as long as the network is there.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoLink`].
+    /// Sets the permanent latency and bandwidth of a link, such as one between regions.
     pub fn set_distance(&self, link: Link, distance: LinkProfile) -> Result<(), NetworkError> {
-        self.shared.gate(link).ok_or(NetworkError::NoLink(link))?.set_distance(distance);
+        self.shared.link_state(link).ok_or(NetworkError::NoLink(link))?.set_distance(distance);
         Ok(())
     }
 
-    /// Makes links slow: whatever is read from now on is handed on when it is due. Shapes of
-    /// several faults add up.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoLink`], with nothing changed.
-    pub fn shape(&self, links: &[Link], shape: LinkProfile) -> Result<(), NetworkError> {
-        self.gates(links)?.iter().for_each(|gate| gate.shape(shape));
+    /// Applies a profile to links, for all bytes read from now on. The profiles of several faults
+    /// add up.
+    pub fn shape(&self, links: &[Link], profile: LinkProfile) -> Result<(), NetworkError> {
+        self.link_states(links)?.iter().for_each(|state| state.shape(profile));
         Ok(())
     }
 
-    /// Takes back one such shape of these links. What is on its way keeps its time.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoLink`], with nothing changed.
-    pub fn unshape(&self, links: &[Link], shape: LinkProfile) -> Result<(), NetworkError> {
-        self.gates(links)?.iter().for_each(|gate| gate.unshape(shape));
+    /// Removes a profile from links. Bytes that are already queued keep their due time.
+    pub fn unshape(&self, links: &[Link], profile: LinkProfile) -> Result<(), NetworkError> {
+        self.link_states(links)?.iter().for_each(|state| state.unshape(profile));
         Ok(())
     }
 
-    /// Resets every connection that uses one of these links, whoever dialled it, those included
-    /// that wait for a heal; returns when all have ended. New connections are carried as before.
-    ///
-    /// # Errors
-    /// [`NetworkError::NoLink`], with nothing reset, or [`NetworkError::NotReset`].
+    /// Resets every connection that uses one of `links`, including those that wait for a heal, and
+    /// returns once all have ended. New connections are not affected.
     pub async fn reset(&self, links: &[Link]) -> Result<(), NetworkError> {
-        self.end(links, |_| Ending::Reset).await
+        self.end(links, |_| Disconnect::Reset).await
     }
 
-    /// Leaves every connection that uses one of these links half open: the end of a node that
-    /// forgets it is reset, and the other end hears nothing, neither the end nor an answer, until
-    /// what is returned is dropped. Then it is reset too. Of two ends that both forget it one is
-    /// kept. New connections are carried as before.
-    ///
-    /// # Errors
-    /// As [`reset`](Network::reset).
+    /// Leaves every connection that uses one of `links` half open. The end at one of `victims` is
+    /// reset. The other end receives nothing until the returned guard is dropped, and is then reset
+    /// too. If both ends are victims, one of them survives. New connections are not affected.
     pub async fn half_open(
         &self,
         links: &[Link],
-        who_forgets: &[NodeId],
+        victims: &[NodeId],
     ) -> Result<HalfOpen, NetworkError> {
         let (heal, healed) = watch::channel(());
-        let forgets = |party: &Party| match party {
-            Party::Node(node) => who_forgets.contains(node),
+        let is_victim = |party: &Party| match party {
+            Party::Node(node) => victims.contains(node),
             Party::Clients => false,
         };
-        let ending = |link: Link| {
-            // Both links of a connection must say the same, whichever is heard first.
-            let by = [link.from.min(link.to), link.from.max(link.to)].into_iter().find(forgets);
+        let disconnect = |link: Link| {
+            // Both links of a connection must choose the same end, because either may be notified
+            // first.
+            let by = [link.from.min(link.to), link.from.max(link.to)].into_iter().find(is_victim);
             match by {
-                Some(by) => Ending::HalfOpen { by, healed: healed.clone() },
-                None => Ending::Reset,
+                Some(by) => Disconnect::HalfOpen { by, healed: healed.clone() },
+                None => Disconnect::Reset,
             }
         };
-        self.end(links, ending).await?;
+        self.end(links, disconnect).await?;
         Ok(HalfOpen { _heal: Some(heal) })
     }
 
-    async fn end(&self, links: &[Link], how: impl Fn(Link) -> Ending) -> Result<(), NetworkError> {
-        let endings: Vec<_> = self
-            .gates(links)?
+    async fn end(
+        &self,
+        links: &[Link],
+        how: impl Fn(Link) -> Disconnect,
+    ) -> Result<(), NetworkError> {
+        let disconnects: Vec<_> = self
+            .link_states(links)?
             .iter()
-            .map(|gate| (gate.link(), gate.end(how(gate.link()))))
+            .map(|state| (state.link(), state.end(how(state.link()))))
             .collect();
-        for (link, ended) in endings {
-            if tokio::time::timeout(IN_FORCE, ended.closed()).await.is_err() {
-                return Err(NetworkError::NotReset { link });
+        for (link, ended) in disconnects {
+            if tokio::time::timeout(CHANGE_TIMEOUT, ended.closed()).await.is_err() {
+                return Err(NetworkError::ResetTimeout { link });
             }
         }
         Ok(())
     }
 
-    /// What was seen on a link so far. Take it before and after a fault and compare with
-    /// [`LinkEvidence::since`].
-    ///
-    /// # Errors
-    /// [`NetworkError::NoLink`].
+    /// Returns the counters of a link. Compare two snapshots with [`LinkEvidence::since`].
     pub fn evidence(&self, link: Link) -> Result<LinkEvidence, NetworkError> {
-        let gate = self.shared.gate(link).ok_or(NetworkError::NoLink(link))?;
-        Ok(gate.evidence())
+        let state = self.shared.link_state(link).ok_or(NetworkError::NoLink(link))?;
+        Ok(state.evidence())
     }
 
-    /// Ends the connections of all client lanes, so that nothing that was held can land later.
-    /// The lanes can be used again.
-    ///
-    /// # Errors
-    /// If a lane could not listen again.
+    /// Resets the connections of all client proxies, so that no held request can arrive later. The
+    /// proxies stay usable.
     pub async fn close_clients(&self) -> io::Result<()> {
-        let lanes = self.shared.table().lanes.clone();
-        for lane in lanes {
-            lane.abandon().await?;
+        let client_proxies = self.shared.table().client_proxies.clone();
+        for proxy in client_proxies {
+            proxy.abandon().await?;
         }
         Ok(())
     }
 
-    /// Ends all connections and listeners. A network that is only dropped goes on until its runtime
-    /// ends.
+    /// Closes all connections and listeners. A network that is merely dropped runs until its
+    /// runtime ends.
     pub async fn shutdown(&self) {
         let proxies: Vec<Proxy> = {
             let mut table = self.shared.table();
-            let entrances = std::mem::take(&mut table.entrances);
-            let lanes = std::mem::take(&mut table.lanes);
-            entrances.into_values().chain(lanes).collect()
+            let listeners = std::mem::take(&mut table.listeners);
+            let client_proxies = std::mem::take(&mut table.client_proxies);
+            listeners.into_values().chain(client_proxies).collect()
         };
         for proxy in proxies {
             proxy.close().await;
         }
     }
 
-    async fn entrance(
+    async fn open_listener(
         &self,
         dialler: Option<NodeId>,
         acceptor: NodeId,
         upstream: SocketAddr,
-        place: ListenerKind,
+        kind: ListenerKind,
     ) -> Result<SocketAddr, NetworkError> {
         let key = (dialler, upstream);
-        if let Some(proxy) = self.shared.table().entrances.get(&key) {
+        if let Some(proxy) = self.shared.table().listeners.get(&key) {
             return Ok(proxy.address);
         }
-        let entrance = ListenerConfig {
+        let config = ListenerConfig {
             dialler: dialler.map(Party::Node),
             acceptor,
             upstream,
-            place: place.clone(),
+            kind: kind.clone(),
         };
-        let proxy = self.listen(entrance, Arc::default()).await?;
-        // Without it datagrams are dropped just the same, and only the explanation is missing.
-        if let Some(sink) = place.udp_sink(proxy.address) {
+        let proxy = self.listen(config, Arc::default()).await?;
+        // Without the sink, datagrams are dropped all the same; only the explanation is missing.
+        if let Some(sink) = kind.udp_sink(proxy.address) {
             self.shared.table().sinks.push((DroppedUdp { from: dialler, to: acceptor }, sink));
         }
-        // Of two that were opened at once the first stays; the other ends when it is dropped.
-        Ok(self.shared.table().entrances.entry(key).or_insert(proxy).address)
+        // If two were opened concurrently, the first is kept and the other is dropped.
+        Ok(self.shared.table().listeners.entry(key).or_insert(proxy).address)
     }
 
     async fn listen(
         &self,
-        entrance: ListenerConfig,
+        config: ListenerConfig,
         forwarded: Arc<AtomicU64>,
     ) -> Result<Proxy, NetworkError> {
-        let what = entrance.name();
-        let address = match entrance.place {
-            ListenerKind::Shared => self.shared.address.port(what.clone())?,
-            // There the proxy is taken for the node.
-            ListenerKind::Inside(_) | ListenerKind::Door => entrance.upstream,
+        let what = config.name();
+        let address = match config.kind {
+            ListenerKind::Host => self.shared.address.port(what.clone())?,
+            // In these cases the proxy impersonates the node.
+            ListenerKind::Inside(_) | ListenerKind::Bypass => config.upstream,
         };
-        Proxy::open(Arc::clone(&self.shared), entrance, forwarded, address)
+        Proxy::open(Arc::clone(&self.shared), config, forwarded, address)
             .await
             .map_err(|source| NetworkError::Listen { address, what, source })
     }
@@ -570,10 +527,10 @@ impl Network {
         self.shared.table().nodes.get(&node).copied().ok_or(NetworkError::NoNode(node))
     }
 
-    fn gates(&self, links: &[Link]) -> Result<Vec<Arc<LinkState>>, NetworkError> {
+    fn link_states(&self, links: &[Link]) -> Result<Vec<Arc<LinkState>>, NetworkError> {
         links
             .iter()
-            .map(|link| self.shared.gate(*link).ok_or(NetworkError::NoLink(*link)))
+            .map(|link| self.shared.link_state(*link).ok_or(NetworkError::NoLink(*link)))
             .collect()
     }
 }

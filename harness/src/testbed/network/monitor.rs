@@ -1,10 +1,10 @@
-//! Watches the kernel's socket tables for nodes that talk to each other past the proxies.
+//! Detects nodes that communicate without passing through the proxies.
 //!
-//! Without privileges the kernel reports no events with a process, so a thread samples the tables
-//! ([`diag`](super::diag)) and finds the owners of sockets in `/proc/<pid>/fd`. A connection that lasts
-//! is always found. Short ones are found if a sample meets them, or by the TIME_WAIT entry that they leave at a
-//! node's peer address. Connections within one node, and those of the harness, its commands and its
-//! driver, are not reported.
+//! Without privileges the kernel reports no per-process socket events. A thread therefore samples
+//! the socket tables ([`diag`](super::diag)), and finds the owners of sockets in `/proc/<pid>/fd`.
+//! A long-lived connection is always found. A short one is found if a sample catches it, or by the
+//! TIME_WAIT entry that it leaves at a node's peer address. Connections within one node, and those
+//! of the harness, its commands and its driver, are ignored.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
@@ -24,24 +24,24 @@ use crate::testbed::host::local::address::ephemeral_range;
 use crate::testbed::host::local::namespace::SocketKind;
 use crate::testbed::host::local::process_table::{self, ProcessTable};
 
-/// Time between two surveys of all processes and listeners, which cost some milliseconds each.
+/// The interval between surveys of all processes and listeners, which cost milliseconds each.
 const SURVEY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The shortest time between two samples of the connections.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(3);
 
-/// After a sample the thread sleeps this many times the processor time that it took: 10 % of a
-/// processor during [`EAGER`], and 2 % in the rest of a long run.
+/// After a sample, the thread sleeps for this multiple of the CPU time that the sample took. That
+/// limits it to 10 % of a processor during [`EAGER`], and to 2 % afterwards.
 const SLEEP_FACTORS: [u32; 2] = [9, 49];
 const EAGER: Duration = Duration::from_secs(10);
 
-/// How many connections without a known process are reported. A single one may be a port scan.
+/// The number of connections from unknown processes that is reported. Fewer may be a port scan.
 const UNIDENTIFIED_MIN: u32 = 3;
 
-/// The two ends of a TCP connection: the caller's address, and the one that it dialled.
-pub(super) type Ends = (SocketAddr, SocketAddr);
+/// The source and destination addresses of a TCP connection.
+pub(super) type Endpoints = (SocketAddr, SocketAddr);
 
-/// The watching thread. It ends when this is dropped.
+/// A handle to the monitor thread, which ends when the handle is dropped.
 pub struct Monitor {
     end: mpsc::Sender<()>,
     thread: JoinHandle<io::Result<Vec<Bypass>>>,
@@ -50,15 +50,15 @@ pub struct Monitor {
 impl Monitor {
     pub(super) fn start(shared: Arc<Shared>) -> io::Result<Monitor> {
         let (end, ended) = mpsc::channel();
-        let watch = move || Watcher::new(shared)?.run(&ended);
+        let watch = move || Sampler::new(shared)?.run(&ended);
         Ok(Monitor { end, thread: thread::Builder::new().name("monitor".into()).spawn(watch)? })
     }
 
-    /// Ends the watch, and returns at most one finding for each pair of parties.
+    /// Stops the monitor, and returns at most one finding for each pair of parties.
     ///
     /// # Errors
     ///
-    /// When the kernel's tables could not be read, so that nothing is known.
+    /// If the socket tables could not be read, in which case nothing is known.
     pub async fn finish(self) -> io::Result<Vec<Bypass>> {
         let Monitor { end, thread } = self;
         drop(end);
@@ -67,45 +67,45 @@ impl Monitor {
     }
 }
 
-struct Watcher {
+struct Sampler {
     shared: Arc<Shared>,
     diag: Diag,
-    /// The namespaces of nodes. Only Unix sockets with a path lead out of them.
+    /// The network namespaces of nodes. Only Unix sockets with a path can cross them.
     inside: Vec<Diag>,
-    owners: Owners,
-    /// What nodes listen at, as of the last survey.
+    owners: SocketOwners,
+    /// The listening addresses of nodes, as of the last survey.
     listeners: Listeners,
     unix_names: HashSet<String>,
-    /// The bytes of each connection between nodes that was open at the first survey. One that is left
-    /// over from the set-up and stays idle is no traffic.
+    /// The byte counts of connections that were open at the first survey, by inode. A connection
+    /// that is left over from the set-up and stays idle does not count as traffic.
     idle: HashMap<u32, u64>,
-    /// Connections to a peer address that need no more attention.
-    accounted: HashSet<Ends>,
-    /// How many others there were for each node.
+    /// Connections to a peer address that are already explained or counted.
+    accounted: HashSet<Endpoints>,
+    /// The number of unexplained connections to each node.
     unidentified: BTreeMap<NodeId, u32>,
-    /// Nodes that call their own peer address, which explains short connections there.
+    /// Nodes that connect to their own peer address, which explains short connections to it.
     self_callers: HashSet<NodeId>,
     /// The UDP listeners of nodes.
     udp: BTreeMap<NodeId, SocketAddr>,
     found: BTreeMap<(NodeId, NodeId), Bypass>,
 }
 
-/// Which node holds which socket.
+/// Maps sockets to the nodes that hold them.
 #[derive(Default)]
-struct Owners {
+struct SocketOwners {
     processes: Vec<(NodeId, u32)>,
-    /// By inode; `None` for a socket that was looked for in vain since the last survey.
+    /// By inode. `None` for a socket that no node held when it was last searched for.
     sockets: HashMap<u32, Option<NodeId>>,
 }
 
-impl Owners {
+impl SocketOwners {
     fn survey(&mut self, shared: &Shared) {
-        let (census, roots) = (ProcessTable::read(), shared.diallers.known());
+        let (processes, roots) = (ProcessTable::read(), shared.peers.known());
         let started: Vec<u32> = roots.iter().map(|(_, root)| root.pid).collect();
         self.processes.clear();
         for (party, root) in &roots {
             if let Party::Node(node) = *party {
-                let all = census.node(root, &started);
+                let all = processes.node(root, &started);
                 self.processes.extend(all.iter().map(|process| (node, process.pid)));
             }
         }
@@ -119,7 +119,7 @@ impl Owners {
         }
     }
 
-    /// Looks for those of these sockets that are new.
+    /// Searches for the owners of any of `inodes` that are not yet known.
     fn learn(&mut self, inodes: impl Iterator<Item = u32>) {
         let known = self.sockets.len();
         inodes.for_each(|inode| _ = self.sockets.entry(inode).or_default());
@@ -138,12 +138,12 @@ impl Owners {
 struct Listeners(Vec<(SocketAddr, NodeId)>);
 
 impl Listeners {
-    fn of(sockets: &[InetSocket], owners: &Owners) -> Listeners {
+    fn of(sockets: &[InetSocket], owners: &SocketOwners) -> Listeners {
         let owned = |socket: &InetSocket| Some((socket.local, owners.of(socket.inode)?));
         Listeners(sockets.iter().filter_map(owned).collect())
     }
 
-    /// The node at the other end of a socket.
+    /// Returns the node at the remote end of `socket`.
     fn reached_by(&self, socket: &InetSocket) -> Option<NodeId> {
         let to = socket.remote;
         let is_local = || to.ip().is_loopback() || to.ip() == socket.local.ip();
@@ -154,15 +154,15 @@ impl Listeners {
     }
 }
 
-impl Watcher {
-    fn new(shared: Arc<Shared>) -> io::Result<Watcher> {
+impl Sampler {
+    fn new(shared: Arc<Shared>) -> io::Result<Sampler> {
         let namespaces: Vec<_> = shared.table().namespaces.values().cloned().collect();
         let inside = namespaces.iter().map(|inside| Diag::over(inside.socket(SocketKind::Diag)?));
-        Ok(Watcher {
+        Ok(Sampler {
             shared,
             diag: Diag::open()?,
             inside: inside.collect::<io::Result<_>>()?,
-            owners: Owners::default(),
+            owners: SocketOwners::default(),
             listeners: Listeners::default(),
             unix_names: HashSet::new(),
             idle: HashMap::new(),
@@ -189,9 +189,9 @@ impl Watcher {
                 self.survey()?;
                 surveyed = Instant::now();
             }
-            let before = processor_time()?;
+            let before = cpu_time()?;
             self.sample()?;
-            sleep = ((processor_time()? - before) * factor).clamp(SAMPLE_INTERVAL, SURVEY_INTERVAL);
+            sleep = ((cpu_time()? - before) * factor).clamp(SAMPLE_INTERVAL, SURVEY_INTERVAL);
         }
         self.survey()?;
         self.sample()?;
@@ -213,7 +213,7 @@ impl Watcher {
         all
     }
 
-    /// Finds the processes and listeners of all nodes, and what closed connections have left.
+    /// Finds the processes and listeners of all nodes, and counts recently closed connections.
     fn survey(&mut self) -> io::Result<()> {
         self.owners.survey(&self.shared);
         let unix = self.unix_sockets()?.into_iter();
@@ -227,7 +227,7 @@ impl Watcher {
         let peers = self.shared.peer_addresses();
         let mut waiting = HashSet::new();
         for socket in self.diag.tcp(TIME_WAIT)? {
-            // The end that closed first waits, and that may be either.
+            // TIME_WAIT stays with the end that closed first, which may be either.
             for ends in [(socket.local, socket.remote), (socket.remote, socket.local)] {
                 let Some(to) = peers.get(&ends.1) else { continue };
                 if waiting.insert(ends) && !self.accounted.contains(&ends) && !self.is_proxy(ends) {
@@ -246,7 +246,7 @@ impl Watcher {
         for socket in &all {
             let Some(node) = self.owners.of(socket.inode) else { continue };
             let local = socket.local;
-            // A socket that only sends, such as one for metrics, is bound by the kernel.
+            // A socket that only sends, such as one for metrics, is bound automatically.
             let is_autobound = local.ip().is_unspecified() && ephemeral.contains(&local.port());
             if let Some(to) = bound.reached_by(socket) {
                 self.note(node, to, || format!("UDP, {}", socket.remote));
@@ -257,7 +257,7 @@ impl Watcher {
         Ok(())
     }
 
-    /// Looks at the connections that are open at this moment.
+    /// Examines the connections that are currently open.
     fn sample(&mut self) -> io::Result<()> {
         if self.inside.is_empty() {
             self.sample_tcp()?;
@@ -314,7 +314,7 @@ impl Watcher {
         Ok(self.inside.iter_mut().map(Diag::unix).collect::<io::Result<Vec<_>>>()?.concat())
     }
 
-    fn is_proxy(&self, ends: Ends) -> bool {
+    fn is_proxy(&self, ends: Endpoints) -> bool {
         self.shared.dialled.lock().unwrap_or_else(PoisonError::into_inner).contains(&ends)
     }
 
@@ -326,12 +326,12 @@ impl Watcher {
     }
 }
 
-fn processor_time() -> io::Result<Duration> {
+fn cpu_time() -> io::Result<Duration> {
     Ok(ClockId::CLOCK_THREAD_CPUTIME_ID.now()?.into())
 }
 
-/// How many datagrams the kernel has delivered to any process, over IPv4 and IPv6 (RFC 4113). It
-/// counts none for a single socket.
+/// Returns how many datagrams the kernel has delivered to all processes, over IPv4 and IPv6 (RFC
+/// 4113). There is no such counter per socket.
 fn datagrams_delivered() -> Option<u64> {
     let counter = |file: &str, name: &str| {
         let text = std::fs::read_to_string(file).ok()?;

@@ -1,11 +1,9 @@
-//! Who dialled? TCP does not say, so the kernel is asked.
+//! Identifies the process that opened a TCP connection.
 //!
-//! `sock_diag` (sock_diag(7), one exact lookup, no dump) names the inode of the caller's socket;
-//! the links in `/proc/<pid>/fd` name the process that holds it. Needs no privilege for processes
-//! of one's own user. It takes some hundred microseconds once per connection, blocks, and is
-//! therefore called off the async threads by [`proxy`](super::proxy). The harness's own sockets,
-//! which are those of the clients, are known without that: it asks its descriptors for their ends.
-//! Nothing is ever guessed: a caller that is none of the known processes is a stranger.
+//! An exact sock_diag(7) lookup yields the inode of the source socket, and the links in
+//! `/proc/<pid>/fd` yield the process that holds it. This needs no privileges for processes of the
+//! same user. It blocks for some hundred microseconds per connection, so it runs outside the async
+//! threads. A source that is none of the known processes is reported, never guessed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,109 +21,104 @@ use splitbrain_reports::record::Party;
 use super::diag::Diag;
 use crate::testbed::host::local::process_table::{ProcessTable, Root, holds};
 
-/// The answer to who dialled.
+/// The source of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PeerIdentity {
     /// A process of this party.
     Known(Party),
-    /// Nobody any more: the caller closed its socket or died.
+    /// The source has closed its socket or exited.
     Gone,
-    /// A process that is none of ours, in words.
-    UnknownPeer(String),
+    /// A process that is not part of the run, described for the report.
+    Unknown(String),
 }
 
-/// The processes of each node, and the way from a connection to one of them.
+/// Maps connections to the nodes or clients whose processes opened them.
 #[derive(Debug, Default)]
 pub(crate) struct PeerIdentifier {
     roots: Mutex<BTreeMap<Party, Vec<Root>>>,
-    /// Whether processes of others count as clients.
+    /// Whether unknown processes count as clients.
     open: AtomicBool,
 }
 
 impl PeerIdentifier {
-    /// States the first processes of a party; what they started is found when needed.
+    /// Registers the root processes of a party. Their descendants are looked up when needed.
     pub(crate) fn set(&self, party: Party, roots: &[Root]) {
         let mut table = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
         table.insert(party, roots.to_vec());
     }
 
-    /// From now on whoever is unknown is a client.
+    /// Treats unknown processes as clients from now on.
     pub(crate) fn open(&self) {
         self.open.store(true, Ordering::Relaxed);
     }
 
-    /// Finds who holds the socket `local` that is connected to `remote`, both as the caller sees
-    /// them. `likely` is looked at first. Blocks for some hundred microseconds, for a stranger
-    /// some milliseconds.
+    /// Finds the owner of the socket from `local` to `remote`, as the source sees them. `likely` is
+    /// checked first. Blocks for some hundred microseconds, or milliseconds for an unknown process.
     pub(crate) fn identify(
         &self,
         local: SocketAddrV4,
         remote: SocketAddrV4,
         likely: Option<Party>,
     ) -> io::Result<PeerIdentity> {
-        let Some(found) = look_up(local, remote)? else { return Ok(PeerIdentity::Gone) };
+        let Some(socket) = look_up(local, remote)? else { return Ok(PeerIdentity::Gone) };
         let mut known = self.known();
         known.sort_by_key(|(party, _)| Some(*party) != likely);
         for (party, root) in &known {
-            if holds(root.pid, found.inode) {
+            if holds(root.pid, socket.inode) {
                 return Ok(PeerIdentity::Known(*party));
             }
         }
-        // Not a first process of a node: perhaps one that it started.
-        let census = ProcessTable::read();
+        // It is not a root process, so check their descendants.
+        let processes = ProcessTable::read();
         let started: Vec<u32> = known.iter().map(|(_, root)| root.pid).collect();
         for (party, root) in known.iter().filter(|(_, root)| root.pid != std::process::id()) {
-            for member in census.node(root, &started) {
-                if member.pid != root.pid && holds(member.pid, found.inode) {
+            for member in processes.node(root, &started) {
+                if member.pid != root.pid && holds(member.pid, socket.inode) {
                     return Ok(PeerIdentity::Known(*party));
                 }
             }
         }
-        // It may have died while we looked, and then nobody holds it.
-        if look_up(local, remote)? != Some(found) {
+        // The process may have exited during the search.
+        if look_up(local, remote)? != Some(socket) {
             return Ok(PeerIdentity::Gone);
         }
         if self.open.load(Ordering::Relaxed) {
             return Ok(PeerIdentity::Known(Party::Clients));
         }
-        let holder = holder(found);
+        let holder = holder(socket);
         if holder.is_none() {
-            // A process that ends first hides its descriptors, and then closes them.
-            std::thread::sleep(CLOSING);
-            if look_up(local, remote)? != Some(found) {
+            // An exiting process hides its descriptors shortly before it closes them.
+            std::thread::sleep(EXIT_GRACE);
+            if look_up(local, remote)? != Some(socket) {
                 return Ok(PeerIdentity::Gone);
             }
         }
-        Ok(PeerIdentity::UnknownPeer(describe(found, holder)))
+        Ok(PeerIdentity::Unknown(describe(socket, holder)))
     }
 
-    /// All known first processes; the harness itself is the clients.
+    /// Returns all root processes. The harness itself counts as a client.
     pub(super) fn known(&self) -> Vec<(Party, Root)> {
         let table = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
         let mut known = Vec::new();
         for (party, roots) in table.iter() {
             known.extend(roots.iter().map(|root| (*party, root.clone())));
         }
-        // Last, as it has the most descriptors to look through.
+        // Last, because it has the most descriptors to search.
         known.push((Party::Clients, Root::alone(std::process::id())));
         known
     }
 }
 
-/// Makes sure that the kernel knows who holds a connection. Without its module `tcp_diag` it says of each that
-/// there is none, and no node could reach another one.
-///
-/// # Errors
-///
-/// When it does not know, or when there can be no connection.
+/// Verifies that the kernel can look up TCP sockets. Without the module `tcp_diag` every lookup
+/// finds nothing, and the proxies would drop all connections between nodes.
 pub(crate) fn check() -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let ours = TcpStream::connect(listener.local_addr()?)?;
-    let found = match (ours.local_addr()?, ours.peer_addr()?) {
+    let socket = match (ours.local_addr()?, ours.peer_addr()?) {
         (SocketAddr::V4(local), SocketAddr::V4(remote)) => look_up(local, remote)?,
         _ => None,
     };
-    found.map(drop).ok_or_else(|| {
+    socket.map(drop).ok_or_else(|| {
         io::Error::other(
             "the kernel does not say which process holds a TCP connection\n  = help: load its module: \
              modprobe tcp_diag",
@@ -133,22 +126,22 @@ pub(crate) fn check() -> io::Result<()> {
     })
 }
 
-/// How long a process that ends may take from hiding its descriptors to closing them.
-const CLOSING: Duration = Duration::from_millis(20);
+/// How long an exiting process may take between hiding its descriptors and closing them.
+const EXIT_GRACE: Duration = Duration::from_millis(20);
 
-/// Descriptor numbers in a row that are not in use before the end of the table is believed to be
-/// reached. The kernel gives away the lowest free one, so that gaps are short.
-const GAP: RawFd = 128;
+/// The number of consecutive unused descriptors that is taken as the end of the table. The kernel
+/// allocates the lowest free descriptor, so gaps are short.
+const MAX_GAP: RawFd = 128;
 
-/// Whether a descriptor of this process is the socket with exactly these two ends, which is then a
-/// client's; `false` says nothing, for it may overlook one behind a gap. Takes some ten microseconds.
-pub(crate) fn we_hold(local: SocketAddrV4, remote: SocketAddrV4) -> bool {
+/// Returns true if this process holds the socket from `local` to `remote`, which makes it a
+/// client's. This fast path takes tens of microseconds, but may miss a descriptor behind a gap.
+pub(crate) fn is_own_socket(local: SocketAddrV4, remote: SocketAddrV4) -> bool {
     let mut closed = 0;
     for descriptor in 0.. {
         match getsockname::<SockaddrIn>(descriptor) {
             Err(Errno::EBADF) => {
                 closed += 1;
-                if closed == GAP {
+                if closed == MAX_GAP {
                     break;
                 }
             }
@@ -165,38 +158,37 @@ pub(crate) fn we_hold(local: SocketAddrV4, remote: SocketAddrV4) -> bool {
     false
 }
 
-/// A socket as the kernel knows it.
+/// The inode and the owner of a socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Found {
+struct SocketOwner {
     inode: u32,
     uid: u32,
 }
 
-/// Who holds a socket that nobody of ours holds, among all processes that can be looked at.
-fn holder(found: Found) -> Option<u32> {
+/// Searches all visible processes for the one that holds `socket`.
+fn holder(socket: SocketOwner) -> Option<u32> {
     fs::read_dir("/proc")
         .into_iter()
         .flatten()
         .flatten()
         .filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok())
-        .find(|pid| holds(*pid, found.inode))
+        .find(|pid| holds(*pid, socket.inode))
 }
 
-fn describe(found: Found, holder: Option<u32>) -> String {
+fn describe(socket: SocketOwner, holder: Option<u32>) -> String {
     match holder {
         Some(pid) => {
             let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-            format!("process {pid} ({}) of user {}", name.trim_end(), found.uid)
+            format!("process {pid} ({}) of user {}", name.trim_end(), socket.uid)
         }
-        None => format!("a process of user {} that cannot be looked at", found.uid),
+        None => format!("a process of user {} that cannot be inspected", socket.uid),
     }
 }
 
-/// Asks the kernel for the socket with exactly these two ends. `None` if there is none, or if it
-/// belongs to no process any more.
-fn look_up(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<Option<Found>> {
+/// Looks up the socket from `local` to `remote`. Returns `None` if no process holds one.
+fn look_up(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<Option<SocketOwner>> {
     let socket = Diag::open()?.look_up(local, remote)?;
-    Ok(socket.and_then(|socket| Some(Found { inode: socket.inode?, uid: socket.uid })))
+    Ok(socket.and_then(|socket| Some(SocketOwner { inode: socket.inode?, uid: socket.uid })))
 }
 
 #[cfg(test)]
@@ -217,14 +209,14 @@ mod tests {
         let (_accepted, _) = listener.accept().unwrap();
         let (local, remote) = (v4(ours.local_addr().unwrap()), v4(ours.peer_addr().unwrap()));
         check().unwrap();
-        let diallers = PeerIdentifier::default();
-        let caller = diallers.identify(local, remote, None).unwrap();
+        let peers = PeerIdentifier::default();
+        let caller = peers.identify(local, remote, None).unwrap();
         assert_eq!(caller, PeerIdentity::Known(Party::Clients));
-        assert!(we_hold(local, remote));
-        assert!(!we_hold(remote, remote), "both ends count");
+        assert!(is_own_socket(local, remote));
+        assert!(!is_own_socket(remote, remote), "both ends count");
         drop(ours);
-        assert!(!we_hold(local, remote));
-        // A process that another test starts holds a copy until it runs its program.
-        while diallers.identify(local, remote, None).unwrap() != PeerIdentity::Gone {}
+        assert!(!is_own_socket(local, remote));
+        // A process forked by another test holds a copy of the socket until it calls exec.
+        while peers.identify(local, remote, None).unwrap() != PeerIdentity::Gone {}
     }
 }

@@ -1,8 +1,7 @@
-//! A listener in front of a node: accepts, asks who dialled, and lets the connection be carried.
+//! A listener in front of a node: accepts connections, identifies their source, and forwards them.
 //!
-//! One task per listener owns its connections, so that they can be ended for certain. A caller
-//! that is not who must be calling here is dropped and reported. Opened by
-//! [`Network`](super::Network).
+//! One task per listener owns all its connections, so that it can end them reliably. A connection
+//! from an unexpected source is dropped and reported.
 
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4};
@@ -19,47 +18,46 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use super::link_state::LinkState;
-use super::peer_identity::{PeerIdentity, we_hold};
+use super::peer_identity::{PeerIdentity, is_own_socket};
 use super::pump::{self, LinkPair, Upstream};
 use super::{Shared, UnknownPeer};
 use crate::testbed::host::local::namespace::{Namespace, SocketKind};
 
-/// Open connections per listener. A node dials another a few times; a hundred times that is a leak
-/// in the target, which would otherwise take all descriptors of the harness.
-const CONNECTIONS: usize = 1024;
+/// The limit on open connections per listener. A node needs a few; far more indicates a leak in the
+/// target, which would otherwise exhaust the harness's file descriptors.
+const MAX_CONNECTIONS: usize = 1024;
 
-/// What a listener stands in front of, and for whom.
+/// The source and the destination of a listener.
 #[derive(Clone, Debug)]
 pub(crate) struct ListenerConfig {
-    /// Who must be calling; `None` when any node may, and the kernel says which.
+    /// The only allowed source, or `None` if any node may connect.
     pub(crate) dialler: Option<Party>,
-    /// Whose port is behind it.
+    /// The node behind the listener.
     pub(crate) acceptor: NodeId,
-    /// That port.
+    /// The real address of that node.
     pub(crate) upstream: SocketAddr,
-    /// Where the listener stands.
-    pub(crate) place: ListenerKind,
+    pub(crate) kind: ListenerKind,
 }
 
-/// Where a listener stands, which tells who can call there.
+/// The location of a listener, which determines who can connect to it.
 #[derive(Clone, Debug)]
 pub(crate) enum ListenerKind {
-    /// Among all processes of this machine, so the kernel is asked who calls.
-    Shared,
-    /// In the network of the dialler, where nobody else is.
+    /// On the host, where any process can connect, so the source must be identified.
+    Host,
+    /// Inside the dialler's network namespace, where no other process can connect.
     Inside(Namespace),
-    /// In front of a node that has a network of its own, for whoever looks at it from outside. No fault
-    /// is for this way.
-    Door,
+    /// On the host, in front of a node with its own namespace, for status requests and commands.
+    /// Faults do not affect it.
+    Bypass,
 }
 
 impl ListenerKind {
-    /// A non-blocking UDP socket at the address of a listener that nodes dial.
+    /// Binds a non-blocking UDP socket to the address of a listener that nodes dial.
     pub(crate) fn udp_sink(&self, address: SocketAddr) -> Option<std::net::UdpSocket> {
         let socket = match self {
-            ListenerKind::Shared => SocketKind::Udp.open(),
+            ListenerKind::Host => SocketKind::Udp.open(),
             ListenerKind::Inside(namespace) => namespace.socket(SocketKind::Udp),
-            ListenerKind::Door => return None,
+            ListenerKind::Bypass => return None,
         };
         let socket = std::net::UdpSocket::from(socket.ok()?);
         rustix::net::bind(&socket, &address).ok()?;
@@ -76,7 +74,7 @@ impl ListenerKind {
 }
 
 impl ListenerConfig {
-    /// The name of the entrance, as far as it can be known before somebody calls.
+    /// Returns the name of the listener's link, with `*` for an unknown source.
     pub(crate) fn name(&self) -> String {
         match self.dialler {
             Some(dialler) => Link { from: dialler, to: Party::Node(self.acceptor) }.to_string(),
@@ -85,7 +83,7 @@ impl ListenerConfig {
     }
 }
 
-/// A listener at work. The task ends when the last handle is dropped.
+/// A handle to a running listener. Its task ends when the last handle is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Proxy {
     pub(crate) address: SocketAddr,
@@ -94,30 +92,29 @@ pub(crate) struct Proxy {
 
 #[derive(Debug)]
 enum Command {
-    /// End all connections, also those not accepted yet, and listen again.
+    /// Reset all connections, including those not yet accepted, and listen again.
     Abandon(oneshot::Sender<io::Result<()>>),
-    /// End all connections and the listener, then the task.
+    /// Reset all connections, close the listener, and end the task.
     Close,
 }
 
 impl Proxy {
-    /// Listens at an address.
+    /// Starts a listener at `address`.
     pub(crate) async fn open(
         shared: Arc<Shared>,
-        entrance: ListenerConfig,
+        config: ListenerConfig,
         forwarded: Arc<AtomicU64>,
         address: SocketAddr,
     ) -> io::Result<Proxy> {
-        let listener = entrance.place.listen(address).await?;
+        let listener = config.kind.listen(address).await?;
         let (commands, inbox) = mpsc::channel(4);
-        let doorman = Listener { shared, entrance: Arc::new(entrance), forwarded };
-        tokio::spawn(doorman.serve(listener, inbox));
+        let task = Listener { shared, config: Arc::new(config), forwarded };
+        tokio::spawn(task.serve(listener, inbox));
         Ok(Proxy { address, commands })
     }
 
-    /// Ends all connections at once. When it returns, no byte of theirs reaches the node any more,
-    /// not even of those that had connected and were not accepted yet. New connections are served
-    /// as before.
+    /// Resets all connections, including those not yet accepted. Afterwards none of their bytes
+    /// reaches the node. New connections are served as before.
     pub(crate) async fn abandon(&self) -> io::Result<()> {
         let closed = || io::Error::new(io::ErrorKind::NotConnected, "the proxy is closed");
         let (done, answer) = oneshot::channel();
@@ -125,15 +122,15 @@ impl Proxy {
         answer.await.map_err(|_| closed())?
     }
 
-    /// Ends all connections and listens no more.
+    /// Resets all connections and stops listening.
     pub(crate) async fn close(&self) {
-        // It may have been closed before.
+        // The proxy may already be closed.
         let _ = self.commands.send(Command::Close).await;
         self.commands.closed().await;
     }
 }
 
-/// The next connection; never, without a listener.
+/// Accepts the next connection, or waits forever without a listener.
 async fn accept(listener: Option<&TcpListener>) -> io::Result<(TcpStream, SocketAddr)> {
     match listener {
         Some(listener) => listener.accept().await,
@@ -141,35 +138,34 @@ async fn accept(listener: Option<&TcpListener>) -> io::Result<(TcpStream, Socket
     }
 }
 
-/// Connections that the kernel may complete before we accept them: as many as there may be open.
-const BACKLOG: i32 = CONNECTIONS as i32;
+/// The listen backlog.
+const BACKLOG: i32 = MAX_CONNECTIONS as i32;
 
-/// Ends a listener and every connection in its queue, which were never accepted and cannot be found
-/// otherwise; its port stays ours.
+/// Stops listening but keeps the port. This resets the connections in the backlog, which cannot be
+/// reached otherwise.
 ///
-/// It is shut down and not closed: closing a descriptor ends the socket only if nobody else holds
-/// the file, and whoever reads `/proc/<pid>/fd`, as [`dialler`](super::peer_identity) does, holds each
-/// file for a moment. On a busy machine that moment is long enough for a bind of the same port to
-/// find it taken.
-fn silence(listener: TcpListener) -> io::Result<std::net::TcpListener> {
-    // Leaves the runtime, which would believe for ever that there is something to accept.
+/// It uses shutdown(2) instead of close(2). A close only ends the socket once no other reference to
+/// it exists, and a reader of `/proc/<pid>/fd` briefly holds one. On a busy machine that is long
+/// enough to make the next bind of the port fail.
+fn stop_listening(listener: TcpListener) -> io::Result<std::net::TcpListener> {
+    // Deregister from the runtime, which would consider the socket readable forever.
     let listener = listener.into_std()?;
     shutdown(listener.as_raw_fd(), Shutdown::Read)?;
     Ok(listener)
 }
 
-/// Listens again on a socket that [`silence`] has ended.
+/// Listens again on a socket that [`stop_listening`] has shut down.
 fn listen_again(listener: std::net::TcpListener) -> io::Result<TcpListener> {
     listen(&listener, Backlog::new(BACKLOG)?)?;
     TcpListener::from_std(listener)
 }
 
-/// What the task of a listener knows.
+/// The state of a listener's task.
 #[derive(Clone)]
 struct Listener {
     shared: Arc<Shared>,
-    entrance: Arc<ListenerConfig>,
-    /// Bytes handed on from diallers to the acceptor.
+    config: Arc<ListenerConfig>,
+    /// The bytes forwarded from diallers to the acceptor.
     forwarded: Arc<AtomicU64>,
 }
 
@@ -187,28 +183,28 @@ impl Listener {
                             Err(error) => (Err(error), None),
                         };
                         listener = open;
-                        // Who asked may have stopped waiting.
+                        // The caller may have stopped waiting.
                         let _ = done.send(answer);
                     }
                     Some(Command::Close) => {
-                        // Only a socket that does not listen refuses, and there is none.
-                        let _ = listener.map(silence);
+                        // This cannot fail for a listening socket.
+                        let _ = listener.map(stop_listening);
                         connections.shutdown().await;
                         return;
                     }
                     None => return,
                 },
                 accepted = accept(listener.as_ref()) => match accepted {
-                    Ok((stream, _)) if connections.len() < CONNECTIONS => {
-                        connections.spawn(self.clone().carry(stream));
+                    Ok((stream, _)) if connections.len() < MAX_CONNECTIONS => {
+                        connections.spawn(self.clone().forward(stream));
                     }
                     Ok((stream, _)) => {
-                        self.report(format!("a connection beyond the limit of {CONNECTIONS}"));
+                        self.report(format!("a connection beyond the limit of {MAX_CONNECTIONS}"));
                         let _ = stream.set_zero_linger();
                     }
                     Err(error) => {
-                        self.shared.note_failure(&self.entrance.name(), &error);
-                        // Out of descriptors: those who wait keep waiting, and so do we.
+                        self.shared.note_failure(&self.config.name(), &error);
+                        // Probably out of file descriptors. The connections stay in the backlog.
                         tokio::time::sleep(Duration::from_millis(10)).await;
                     }
                 },
@@ -217,7 +213,7 @@ impl Listener {
         }
     }
 
-    /// Canceled connections have ended when `shutdown` returns, since their writes never block.
+    /// Canceled connections have ended when `shutdown` returns, because their writes never block.
     async fn abandon(
         &self,
         listener: Option<TcpListener>,
@@ -226,54 +222,54 @@ impl Listener {
         let listener = listener.ok_or_else(|| {
             io::Error::new(io::ErrorKind::NotConnected, "the proxy could not listen again before")
         })?;
-        let silent = silence(listener);
+        let stopped = stop_listening(listener);
         connections.shutdown().await;
-        silent.and_then(listen_again).inspect_err(|error| {
-            tracing::warn!(entrance = self.entrance.name(), %error, "cannot listen again");
+        stopped.and_then(listen_again).inspect_err(|error| {
+            tracing::warn!(config = self.config.name(), %error, "cannot listen again");
         })
     }
 
-    async fn carry(self, stream: TcpStream) {
+    async fn forward(self, stream: TcpStream) {
         if stream.set_nodelay(true).is_err() {
             return;
         }
-        let acceptor = self.entrance.acceptor;
-        let way = if let ListenerKind::Door = self.entrance.place {
-            let gates = [Link::to_node(acceptor), Link::to_clients(acceptor)].map(LinkState::new);
-            let [there, back] = gates.map(Arc::new);
-            LinkPair { there, back }
+        let acceptor = self.config.acceptor;
+        let links = if let ListenerKind::Bypass = self.config.kind {
+            let states = [Link::to_node(acceptor), Link::to_clients(acceptor)].map(LinkState::new);
+            let [outbound, inbound] = states.map(Arc::new);
+            LinkPair { outbound, inbound }
         } else {
             let Some(dialler) = self.admit(&stream).await else {
                 let _ = stream.set_zero_linger();
                 return;
             };
             let link = Link { from: dialler, to: Party::Node(acceptor) };
-            let gates = (self.shared.gate(link), self.shared.gate(link.reverse()));
-            let (Some(there), Some(back)) = gates else {
+            let states = (self.shared.link_state(link), self.shared.link_state(link.reverse()));
+            let (Some(outbound), Some(inbound)) = states else {
                 self.report(format!("{dialler}, which has no such link"));
                 return;
             };
-            LinkPair { there, back }
+            LinkPair { outbound, inbound }
         };
         let upstream = Upstream {
             shared: self.shared.clone(),
-            address: self.entrance.upstream,
+            address: self.config.upstream,
             namespace: self.shared.namespace(acceptor),
-            caller: match &self.entrance.place {
+            caller: match &self.config.kind {
                 ListenerKind::Inside(namespace) => Some(namespace.address().ip()),
-                ListenerKind::Shared | ListenerKind::Door => None,
+                ListenerKind::Host | ListenerKind::Bypass => None,
             },
         };
-        let carried = pump::carry(stream, &upstream, way, &self.forwarded).await;
-        if let Err(error) = carried {
-            self.shared.note_failure(&self.entrance.name(), &error);
+        let forwarded = pump::forward(stream, &upstream, links, &self.forwarded).await;
+        if let Err(error) = forwarded {
+            self.shared.note_failure(&self.config.name(), &error);
         }
     }
 
-    /// Whose connection it is, if it is one that may be carried.
+    /// Returns the source of a connection if it may use this listener, and reports it otherwise.
     async fn admit(&self, stream: &TcpStream) -> Option<Party> {
-        if let ListenerKind::Inside(_) = self.entrance.place {
-            return self.entrance.dialler;
+        if let ListenerKind::Inside(_) = self.config.kind {
+            return self.config.dialler;
         }
         let (Ok(SocketAddr::V4(caller)), Ok(SocketAddr::V4(here))) =
             (stream.peer_addr(), stream.local_addr())
@@ -282,7 +278,7 @@ impl Listener {
         };
         match self.identify(caller, here).await {
             Ok(PeerIdentity::Gone) => None,
-            Ok(PeerIdentity::Known(party)) => match self.entrance.dialler {
+            Ok(PeerIdentity::Known(party)) => match self.config.dialler {
                 Some(expected) if expected != party => {
                     self.report(format!("{party}, which has an address of its own to dial"));
                     None
@@ -293,12 +289,12 @@ impl Listener {
                 }
                 _ => Some(party),
             },
-            Ok(PeerIdentity::UnknownPeer(who)) => {
-                self.report(who);
+            Ok(PeerIdentity::Unknown(process)) => {
+                self.report(process);
                 None
             }
             Err(error) => {
-                self.shared.note_failure(&self.entrance.name(), &error);
+                self.shared.note_failure(&self.config.name(), &error);
                 self.report(format!("a caller that could not be identified: {error}"));
                 None
             }
@@ -306,17 +302,17 @@ impl Listener {
     }
 
     async fn identify(&self, caller: SocketAddrV4, here: SocketAddrV4) -> io::Result<PeerIdentity> {
-        let likely = self.entrance.dialler;
-        if likely == Some(Party::Clients) && we_hold(caller, here) {
+        let likely = self.config.dialler;
+        if likely == Some(Party::Clients) && is_own_socket(caller, here) {
             return Ok(PeerIdentity::Known(Party::Clients));
         }
         let shared = Arc::clone(&self.shared);
-        tokio::task::spawn_blocking(move || shared.diallers.identify(caller, here, likely))
+        tokio::task::spawn_blocking(move || shared.peers.identify(caller, here, likely))
             .await
             .map_err(io::Error::other)?
     }
 
     fn report(&self, caller: String) {
-        self.shared.report(UnknownPeer { link: self.entrance.name(), caller });
+        self.shared.report(UnknownPeer { link: self.config.name(), caller });
     }
 }

@@ -1,13 +1,12 @@
-//! The bytes of one connection, both ways, each way obeying its own link.
+//! Forwards the bytes of one connection. Each direction obeys the state of its own link.
 //!
-//! A cut holds: what the sender offers is read into a bounded buffer and forwarded after the heal,
-//! in order. Nothing is ever dropped inside a stream that then goes on. When the sender ends
-//! meanwhile its held bytes die with it, and the other side is told by a reset, after the heal.
-//! News travels on links too: the end of a party reaches the other only where its link is open.
-//! Holding happens above TCP: the kernel has acknowledged the bytes to the sender all the same.
+//! While a link is cut, the sender's bytes are read into a bounded buffer, and forwarded in order
+//! after the heal. A stream that continues never has a gap. If the sender closes during the cut,
+//! its held bytes are discarded and the receiver is reset after the heal. A close or reset only
+//! reaches the other end once its link is open.
 //!
-//! A link that is slow queues chunks, each with the instant when it is due, and reads on: a sleep
-//! in the pump would stretch a delay by the number of chunks. Called by [`proxy`](super::proxy).
+//! A slow link queues each chunk with its due time and keeps reading. Sleeping per chunk would
+//! multiply the delay by the number of chunks.
 
 use std::collections::VecDeque;
 use std::io;
@@ -27,49 +26,49 @@ use tokio::time::timeout;
 
 use super::Shared;
 use super::link_profile::Due;
-use super::link_state::{Ending, LinkState};
+use super::link_state::{Disconnect, LinkState};
 use super::splice::SplicePipe;
 use super::timer;
 use crate::testbed::host::local::namespace::Namespace;
 
-/// Bytes read at once: as much as a socket buffer gives in one go, so that a flood costs few calls.
+/// The size of one read: about what a socket buffer yields at once.
 const CHUNK: usize = 64 << 10;
 
-/// Bytes held or queued per connection and direction before the proxy stops reading and TCP makes the sender
-/// wait. Heartbeats and requests of a minute fit; a flood over hundreds of connections does not
-/// fill the memory.
-const HOLD: usize = 1 << 20;
+/// The limit on held or queued bytes per connection and direction. Beyond it the proxy stops
+/// reading, and TCP slows the sender down. A minute of heartbeats and requests fits, while hundreds
+/// of busy connections cannot exhaust the memory.
+const HOLD_LIMIT: usize = 1 << 20;
 
-/// How long the acceptor's kernel may take to accept a connection. On loopback that is immediate
-/// unless its queue is full, because it is paused.
-const CONNECT: Duration = Duration::from_secs(10);
+/// How long the acceptor's kernel may take to accept a connection. On loopback that is immediate,
+/// unless the acceptor is paused and its backlog is full.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A direction cannot go on, and what it had is lost: in the end both sockets are to be reset.
+/// The end that failed in one direction. Its pending bytes are lost, and both sockets are reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Gone {
-    /// The source ended without a good end, and its link is open for the news.
+enum FailedEnd {
+    /// The source failed, and its link is open, so the sink may learn of it.
     Source,
-    /// The sink takes no more. What it said before may still be on its way back, and so is the
-    /// news of its end.
+    /// The sink accepts no more bytes. Its earlier bytes and its close may still be on their way in
+    /// the other direction.
     Sink,
 }
 
-/// The links of a connection, as seen from its dialler.
+/// The two links of a connection.
 pub(crate) struct LinkPair {
     /// From the dialler to the acceptor.
-    pub(crate) there: Arc<LinkState>,
+    pub(crate) outbound: Arc<LinkState>,
     /// From the acceptor to the dialler.
-    pub(crate) back: Arc<LinkState>,
+    pub(crate) inbound: Arc<LinkState>,
 }
 
-/// Where an acceptor listens.
+/// The real address of an acceptor.
 pub(crate) struct Upstream {
     pub(crate) shared: Arc<Shared>,
     pub(crate) address: SocketAddr,
-    /// The network in which that is, if it is not ours.
+    /// The network namespace of `address`, if it is not ours.
     pub(crate) namespace: Option<Namespace>,
-    /// The address of the node that dials, if it has one of its own. Some stores take the others to be
-    /// where their connections come from.
+    /// The address of the dialling node, if it has its own. Some stores identify their peers by the
+    /// source address of a connection.
     pub(crate) caller: Option<Ipv4Addr>,
 }
 
@@ -89,57 +88,57 @@ impl Upstream {
     }
 }
 
-/// Carries one accepted connection to its end, or until a fault ends it. While either link is
-/// cut the acceptor is not dialled, since a handshake needs both. Canceling it resets both ends at
-/// once; what was held, queued or not yet taken by the acceptor's kernel never arrives.
+/// Forwards one accepted connection until it ends or a fault ends it. While either link is cut the
+/// acceptor is not dialled, because a handshake needs both directions. Canceling the future resets
+/// both ends, and discards all pending bytes.
 ///
 /// # Errors
 ///
-/// When the acceptor could not be dialled, and did not refuse.
-pub(crate) async fn carry(
+/// If dialling the acceptor failed for a reason other than a refusal.
+pub(crate) async fn forward(
     dialler: TcpStream,
     upstream: &Upstream,
-    way: LinkPair,
+    links: LinkPair,
     forwarded: &AtomicU64,
 ) -> io::Result<()> {
-    let (mut there, mut back) = (way.there.endings(), way.back.endings());
+    let (mut outbound, mut inbound) = (links.outbound.disconnects(), links.inbound.disconnects());
     let acceptor = OnceLock::new();
-    let told = tokio::select! {
+    let disconnect = tokio::select! {
         biased;
-        ended = carry_to_its_end(&dialler, &acceptor, upstream, &way, forwarded) => return ended,
-        _ = there.changed() => there.borrow().clone(),
-        _ = back.changed() => back.borrow().clone(),
+        ended = forward_until_closed(&dialler, &acceptor, upstream, &links, forwarded) => return ended,
+        _ = outbound.changed() => outbound.borrow().clone(),
+        _ = inbound.changed() => inbound.borrow().clone(),
     };
-    // Whichever end is dropped from here on is reset.
+    // From here on, dropping either end resets it.
     let acceptor = acceptor.into_inner();
     for stream in [Some(&dialler), acceptor.as_ref()].into_iter().flatten() {
         let _ = stream.set_zero_linger();
     }
-    let Some(Ending::HalfOpen { by, healed }) = told else {
+    let Some(Disconnect::HalfOpen { by, healed }) = disconnect else {
         drop((dialler, acceptor));
-        way.there.count(|seen| seen.connections_reset += 1);
-        way.back.count(|seen| seen.connections_reset += 1);
-        // Only now: their end tells that this connection has ended and was counted.
-        drop((there, back));
+        links.outbound.count(|counters| counters.connections_reset += 1);
+        links.inbound.count(|counters| counters.connections_reset += 1);
+        // Drop the receivers last: that signals that the connection has ended and was counted.
+        drop((outbound, inbound));
         return Ok(());
     };
-    let (gone, silent, sends) = match way.there.link().from == by {
-        true => (Some(dialler), acceptor, &way.back),
-        false => (acceptor, Some(dialler), &way.there),
+    let (gone, silent, link) = match links.outbound.link().from == by {
+        true => (Some(dialler), acceptor, &links.inbound),
+        false => (acceptor, Some(dialler), &links.outbound),
     };
     drop(gone);
-    way.there.count(|seen| seen.connections_half_open += 1);
-    way.back.count(|seen| seen.connections_half_open += 1);
-    drop((there, back));
+    links.outbound.count(|counters| counters.connections_half_open += 1);
+    links.inbound.count(|counters| counters.connections_half_open += 1);
+    drop((outbound, inbound));
     if let Some(silent) = silent {
-        stay_silent(&silent, sends, healed).await;
+        stay_silent(&silent, link, healed).await;
     }
     Ok(())
 }
 
-/// Keeps one end of a connection whose other end is gone, without a word, until the heal or until
-/// whoever holds it gives up. What it sends leads nowhere.
-async fn stay_silent(stream: &TcpStream, sends: &LinkState, mut healed: watch::Receiver<()>) {
+/// Keeps the surviving end of a half-open connection open, and discards what it sends, until the
+/// heal or until its owner closes it.
+async fn stay_silent(stream: &TcpStream, link: &LinkState, mut healed: watch::Receiver<()>) {
     let mut chunk = vec![0; CHUNK];
     loop {
         tokio::select! {
@@ -148,88 +147,89 @@ async fn stay_silent(stream: &TcpStream, sends: &LinkState, mut healed: watch::R
         }
         match stream.try_read(&mut chunk) {
             Ok(0) => return,
-            Ok(bytes) => sends.count(|seen| seen.into_silence += bytes as u64),
+            Ok(bytes) => link.count(|counters| counters.into_silence += bytes as u64),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(_) => return,
         }
     }
 }
 
-async fn carry_to_its_end(
+async fn forward_until_closed(
     dialler: &TcpStream,
     acceptor: &OnceLock<TcpStream>,
     upstream: &Upstream,
-    way: &LinkPair,
+    links: &LinkPair,
     forwarded: &AtomicU64,
 ) -> io::Result<()> {
     let mut held = Vec::new();
-    if way.there.is_cut() || way.back.is_cut() {
-        let cut = if way.there.is_cut() { &way.there } else { &way.back };
-        if way.there.refuses() || way.back.refuses() {
-            cut.count(|seen| seen.dials_turned_away += 1);
+    if links.outbound.is_cut() || links.inbound.is_cut() {
+        let cut = if links.outbound.is_cut() { &links.outbound } else { &links.inbound };
+        if links.outbound.refuses() || links.inbound.refuses() {
+            cut.count(|counters| counters.dials_turned_away += 1);
             let _ = dialler.set_zero_linger();
             return Ok(());
         }
-        cut.count(|seen| seen.dials_held += 1);
-        match hold_dial(dialler, way).await {
+        cut.count(|counters| counters.dials_held += 1);
+        match hold_dial(dialler, links).await {
             Ok(bytes) => held = bytes,
             Err(_) => return Ok(()),
         }
     }
-    // The kernel has completed the dialler's handshake already. What that takes between regions is
-    // made up for here.
-    let handshake = way.there.distance() + way.back.distance();
+    // The kernel has already completed the dialler's handshake, so simulate the round trip between
+    // regions here.
+    let handshake = links.outbound.distance() + links.inbound.distance();
     if !handshake.is_zero() {
         tokio::time::sleep(handshake).await;
     }
-    let connected = match timeout(CONNECT, upstream.connect()).await {
+    let connected = match timeout(CONNECT_TIMEOUT, upstream.connect()).await {
         Ok(Ok(connected)) if !is_self_connected(&connected) => connected,
         Ok(Err(error)) if error.kind() != io::ErrorKind::ConnectionRefused => return Err(error),
         Err(_) => return Ok(()),
         Ok(_) => {
-            way.there.count(|seen| seen.dials_refused += 1);
-            // Counted before the dialler is told, so that it can find out. The refusal is news
-            // from the acceptor, which a cut since then holds too.
-            is_open(&mut way.back.watch()).await;
+            links.outbound.count(|counters| counters.dials_refused += 1);
+            // Count the refusal before the dialler can observe it. It travels on the reverse link,
+            // so a cut that started meanwhile holds it back.
+            await_open(&mut links.inbound.watch()).await;
             let _ = dialler.set_zero_linger();
             return Ok(());
         }
     };
-    way.there.count(|seen| seen.dials_passed += 1);
+    links.outbound.count(|counters| counters.dials_passed += 1);
     let acceptor = acceptor.get_or_init(|| connected);
-    let mut ends = Ends { dialler, acceptor, graceful: false };
+    let mut ends = ResetOnDrop { dialler, acceptor, graceful: false };
     if acceptor.set_nodelay(true).is_err() {
         return Ok(());
     }
-    let there = Pump::new(dialler, acceptor, &way.there, Some(forwarded));
-    let back = Pump::new(acceptor, dialler, &way.back, None);
-    let (there, back) = (pin!(there.run(held)), pin!(back.run(Vec::new())));
-    let graceful = match select(there, back).await {
-        Either::Left((ended, other)) => both_end_well(ended, other).await,
-        Either::Right((ended, other)) => both_end_well(ended, other).await,
+    let outbound = Pump::new(dialler, acceptor, &links.outbound, Some(forwarded));
+    let inbound = Pump::new(acceptor, dialler, &links.inbound, None);
+    let (outbound, inbound) = (pin!(outbound.run(held)), pin!(inbound.run(Vec::new())));
+    let graceful = match select(outbound, inbound).await {
+        Either::Left((ended, other)) => both_close_gracefully(ended, other).await,
+        Either::Right((ended, other)) => both_close_gracefully(ended, other).await,
     };
     ends.graceful = graceful;
     Ok(())
 }
 
-/// Waits for the other direction, unless its sink, the gone source, could not take its bytes.
-async fn both_end_well(
-    ended: Result<(), Gone>,
-    other: impl Future<Output = Result<(), Gone>>,
+/// Returns whether both directions closed gracefully. Does not wait for the other direction if this
+/// one's source failed, because that source is the other's sink.
+async fn both_close_gracefully(
+    ended: Result<(), FailedEnd>,
+    other: impl Future<Output = Result<(), FailedEnd>>,
 ) -> bool {
     match ended {
         Ok(()) => other.await.is_ok(),
-        Err(Gone::Source) => false,
-        Err(Gone::Sink) => {
-            // It reads from the sink that is gone, so it comes to an end by itself.
+        Err(FailedEnd::Source) => false,
+        Err(FailedEnd::Sink) => {
+            // The other direction reads from the failed socket, so it ends by itself.
             let _ = other.await;
             false
         }
     }
 }
 
-/// The kernel connects a socket to itself when a dialled port of one's own address is picked as
-/// the source port; nobody listens there.
+/// Detects a TCP self-connection: if nothing listens on a local port and the kernel picks that port
+/// as the source port, the socket connects to itself.
 fn is_self_connected(stream: &TcpStream) -> bool {
     match (stream.local_addr(), stream.peer_addr()) {
         (Ok(local), Ok(peer)) => local == peer,
@@ -237,82 +237,83 @@ fn is_self_connected(stream: &TcpStream) -> bool {
     }
 }
 
-/// Both sockets of a connection. Unless both directions ended well, dropping them resets them, so
-/// that no kernel delivers later what was written before.
-struct Ends<'a> {
+/// Both sockets of a connection. Unless both directions closed gracefully, dropping this makes them
+/// reset, so that the kernel delivers no buffered bytes later.
+struct ResetOnDrop<'a> {
     dialler: &'a TcpStream,
     acceptor: &'a TcpStream,
     graceful: bool,
 }
 
-impl Drop for Ends<'_> {
+impl Drop for ResetOnDrop<'_> {
     fn drop(&mut self) {
         if !self.graceful {
-            // Only an already dead socket refuses.
+            // This fails only if the socket is already dead.
             let _ = self.dialler.set_zero_linger();
             let _ = self.acceptor.set_zero_linger();
         }
     }
 }
 
-/// Waits until both links are open, taking what the dialler sends meanwhile.
-async fn hold_dial(dialler: &TcpStream, way: &LinkPair) -> Result<Vec<u8>, Gone> {
-    let mut hold = Hold { source: dialler, gate: &way.there, bytes: Vec::new() };
-    let (mut there, mut back) = (way.there.watch(), way.back.watch());
+/// Waits until both links are open, and returns the bytes that the dialler sent meanwhile.
+async fn hold_dial(dialler: &TcpStream, links: &LinkPair) -> Result<Vec<u8>, FailedEnd> {
+    let mut hold = HoldBuffer { source: dialler, state: &links.outbound, bytes: Vec::new() };
+    let (mut outbound, mut inbound) = (links.outbound.watch(), links.inbound.watch());
     loop {
-        if *there.borrow_and_update() && *back.borrow_and_update() {
-            hold.last_look()?;
+        if *outbound.borrow_and_update() && *inbound.borrow_and_update() {
+            hold.check_source()?;
             return Ok(hold.bytes);
         }
         tokio::select! {
-            _ = there.changed() => {}
-            _ = back.changed() => {}
+            _ = outbound.changed() => {}
+            _ = inbound.changed() => {}
             read = hold.read() => read?,
         }
     }
 }
 
-/// Bytes that wait for a heal.
-struct Hold<'a> {
+/// A buffer of bytes that wait for a heal.
+struct HoldBuffer<'a> {
     source: &'a TcpStream,
-    gate: &'a LinkState,
+    state: &'a LinkState,
     bytes: Vec<u8>,
 }
 
-impl Hold<'_> {
-    /// Takes what the source has; waits for ever when full. An end of the source breaks the
-    /// connection: what it had offered died with it.
-    async fn read(&mut self) -> Result<(), Gone> {
-        if self.bytes.len() >= HOLD {
+impl HoldBuffer<'_> {
+    /// Reads once from the source, or waits forever if the buffer is full. A close of the source is
+    /// an error, because its held bytes are discarded.
+    async fn read(&mut self) -> Result<(), FailedEnd> {
+        if self.bytes.len() >= HOLD_LIMIT {
             return std::future::pending().await;
         }
-        self.source.readable().await.map_err(|_| Gone::Source)?;
-        match take(&mut self.bytes, |chunk| self.source.try_read(chunk)) {
-            Ok(0) => Err(Gone::Source),
+        self.source.readable().await.map_err(|_| FailedEnd::Source)?;
+        match read_into(&mut self.bytes, |chunk| self.source.try_read(chunk)) {
+            Ok(0) => Err(FailedEnd::Source),
             Ok(bytes) => {
-                if self.gate.is_cut() {
-                    self.gate.count(|seen| seen.offered_while_cut += bytes as u64);
+                if self.state.is_cut() {
+                    self.state.count(|counters| counters.offered_while_cut += bytes as u64);
                 }
                 Ok(())
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
-            Err(_) => Err(Gone::Source),
+            Err(_) => Err(FailedEnd::Source),
         }
     }
 
-    /// Asks the kernel, not the runtime, whether the source has ended by now: its end may stand
-    /// behind bytes that nobody has read yet. Takes those; they are no more than its socket
-    /// buffer.
-    fn last_look(&mut self) -> Result<(), Gone> {
+    /// Checks whether the source has closed, asking the kernel directly because the runtime's
+    /// readiness may be stale. The close may be queued behind unread bytes, so this reads all of
+    /// them, which is at most one socket buffer.
+    fn check_source(&mut self) -> Result<(), FailedEnd> {
         let fd = self.source.as_raw_fd();
         loop {
-            let read = take(&mut self.bytes, |chunk| Ok(recv(fd, chunk, MsgFlags::MSG_DONTWAIT)?));
+            let read =
+                read_into(&mut self.bytes, |chunk| Ok(recv(fd, chunk, MsgFlags::MSG_DONTWAIT)?));
             match read {
-                Ok(0) => return Err(Gone::Source),
+                Ok(0) => return Err(FailedEnd::Source),
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
                 Err(error) if error.raw_os_error() == Some(Errno::EINTR as i32) => {}
-                Err(_) => return Err(Gone::Source),
+                Err(_) => return Err(FailedEnd::Source),
             }
         }
     }
@@ -322,26 +323,26 @@ impl Hold<'_> {
 struct Pump<'a> {
     source: &'a TcpStream,
     sink: &'a TcpStream,
-    gate: &'a LinkState,
+    state: &'a LinkState,
     open: watch::Receiver<bool>,
-    /// Where a client lane counts what was handed on.
+    /// The byte counter of a client proxy.
     forwarded: Option<&'a AtomicU64>,
-    /// Once it was needed.
-    flood: Option<SplicePipe>,
+    /// Created on first use.
+    pipe: Option<SplicePipe>,
 }
 
 impl<'a> Pump<'a> {
     fn new(
         source: &'a TcpStream,
         sink: &'a TcpStream,
-        gate: &'a LinkState,
+        state: &'a LinkState,
         forwarded: Option<&'a AtomicU64>,
     ) -> Pump<'a> {
-        Pump { source, sink, gate, open: gate.watch(), forwarded, flood: None }
+        Pump { source, sink, state, open: state.watch(), forwarded, pipe: None }
     }
 
-    /// Pumps until the source has ended and the sink was told.
-    async fn run(mut self, held: Vec<u8>) -> Result<(), Gone> {
+    /// Forwards bytes until the source has closed and the sink has been shut down.
+    async fn run(mut self, held: Vec<u8>) -> Result<(), FailedEnd> {
         self.pass(&held).await?;
         drop(held);
         let mut chunk = vec![0; CHUNK];
@@ -352,80 +353,81 @@ impl<'a> Pump<'a> {
             };
             let first = match read {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
-                read if self.gate.is_slow() => match read {
+                read if self.state.is_slow() => match read {
                     Ok(0) => Item::End,
                     Ok(bytes) => Item::Bytes(chunk[..bytes].to_vec()),
-                    Err(_) => Item::Gone,
+                    Err(_) => Item::Failure,
                 },
                 Ok(0) => break,
                 Ok(bytes) => {
                     self.pass(&chunk[..bytes]).await?;
-                    // As much as was asked for: there is more where that came from.
-                    if bytes == CHUNK && !self.gate.is_cut() {
-                        self.flood().await?;
+                    // A full buffer suggests a bulk transfer.
+                    if bytes == CHUNK && !self.state.is_cut() {
+                        self.splice_bulk().await?;
                     }
                     continue;
                 }
-                Err(_) => return self.source_is_gone().await,
+                Err(_) => return self.report_source_failure().await,
             };
             match self.run_slow(first).await? {
-                Slow::Over => {}
-                Slow::End => break,
+                SlowPathExit::QueueEmpty => {}
+                SlowPathExit::End => break,
             }
         }
-        // Half-close: the other direction may go on.
-        is_open(&mut self.open).await;
-        shutdown(self.sink.as_raw_fd(), Shutdown::Write).map_err(|_| Gone::Sink)
+        // Half-close: the other direction may continue.
+        await_open(&mut self.open).await;
+        shutdown(self.sink.as_raw_fd(), Shutdown::Write).map_err(|_| FailedEnd::Sink)
     }
 
-    /// Pumps while the link is slow, each chunk at its time, and until all that was queued meanwhile
-    /// has been handed on.
-    async fn run_slow(&mut self, first: Item) -> Result<Slow, Gone> {
+    /// Forwards each chunk at its due time, until the queue is empty.
+    async fn run_slow(&mut self, first: Item) -> Result<SlowPathExit, FailedEnd> {
         let mut queue = Queue::default();
-        queue.push(self.gate, first);
+        queue.push(self.state, first);
         let mut blocked = false;
         loop {
-            let reads_on = !queue.ends && queue.bytes < HOLD;
-            let Some(alarm) = queue.alarm() else { return Ok(Slow::Over) };
+            let can_read = !queue.ends && queue.bytes < HOLD_LIMIT;
+            let Some(alarm) = queue.alarm() else { return Ok(SlowPathExit::QueueEmpty) };
             tokio::select! {
                 biased;
                 _ = alarm, if !blocked => {}
                 ready = self.sink.writable(), if blocked => {
-                    ready.map_err(|_| Gone::Sink)?;
+                    ready.map_err(|_| FailedEnd::Sink)?;
                     blocked = false;
                 }
-                ready = self.source.readable(), if reads_on => {
+                ready = self.source.readable(), if can_read => {
                     match ready.and_then(|()| self.read_slow()) {
-                        Ok(bytes) if bytes.is_empty() => queue.push(self.gate, Item::End),
-                        Ok(bytes) => queue.push(self.gate, Item::Bytes(bytes)),
+                        Ok(bytes) if bytes.is_empty() => queue.push(self.state, Item::End),
+                        Ok(bytes) => queue.push(self.state, Item::Bytes(bytes)),
                         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                        Err(_) => queue.push(self.gate, Item::Gone),
+                        Err(_) => queue.push(self.state, Item::Failure),
                     }
                     continue;
                 }
             }
             match queue.front() {
                 Some(Item::End) => {
-                    queue.count_end(self.gate);
-                    return Ok(Slow::End);
+                    queue.count_end(self.state);
+                    return Ok(SlowPathExit::End);
                 }
-                Some(Item::Gone) => {
-                    queue.count_end(self.gate);
-                    return self.source_is_gone().await.map(|()| Slow::End);
+                Some(Item::Failure) => {
+                    queue.count_end(self.state);
+                    return self.report_source_failure().await.map(|()| SlowPathExit::End);
                 }
                 Some(Item::Bytes(bytes)) => match self.try_pass(&bytes[queue.from..]) {
-                    Some(Ok(written)) => queue.passed(self.gate, written),
+                    Some(Ok(written)) => queue.passed(self.state, written),
                     Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => blocked = true,
-                    Some(Err(_)) => return Err(Gone::Sink),
+                    Some(Err(_)) => return Err(FailedEnd::Sink),
                     None => {
                         let (offered, ends) = queue.into_bytes();
                         if ends {
-                            // It ended with bytes on the way, which now died with it.
-                            self.gate.count(|seen| seen.offered_while_cut += offered.len() as u64);
-                            return self.source_is_gone().await.map(|()| Slow::End);
+                            // The source closed with bytes still queued, so they are discarded.
+                            self.state.count(|counters| {
+                                counters.offered_while_cut += offered.len() as u64
+                            });
+                            return self.report_source_failure().await.map(|()| SlowPathExit::End);
                         }
                         self.hold(offered).await?;
-                        return Ok(Slow::Over);
+                        return Ok(SlowPathExit::QueueEmpty);
                     }
                 },
                 None => {}
@@ -433,60 +435,60 @@ impl<'a> Pump<'a> {
         }
     }
 
-    /// Passes on whatever comes, without looking at it, until nothing more is there, or until the
-    /// link is cut or slow. The end of the source is left for whoever reads next.
-    async fn flood(&mut self) -> Result<(), Gone> {
-        let mut flood = match self.flood.take() {
-            Some(flood) => flood,
+    /// Forwards with splice(2) until the source has no more bytes, or the link is cut or slow. A
+    /// close of the source is left for the next read to find.
+    async fn splice_bulk(&mut self) -> Result<(), FailedEnd> {
+        let mut pipe = match self.pipe.take() {
+            Some(pipe) => pipe,
             None => match SplicePipe::new() {
-                Ok(flood) => flood,
-                // Without a descriptor to spare the bytes are copied.
+                Ok(pipe) => pipe,
+                // Without spare file descriptors, fall back to copying.
                 Err(_) => return Ok(()),
             },
         };
-        let done = self.pour(&mut flood).await;
-        // Empty again, or the connection is over.
-        self.flood = Some(flood);
+        let done = self.splice_through(&mut pipe).await;
+        // The pipe is empty again, unless the connection has failed.
+        self.pipe = Some(pipe);
         done
     }
 
-    async fn pour(&mut self, flood: &mut SplicePipe) -> Result<(), Gone> {
+    async fn splice_through(&mut self, pipe: &mut SplicePipe) -> Result<(), FailedEnd> {
         loop {
-            // At its end the source stays readable, and is read once more by the caller.
-            match flood.fill(self.source) {
+            // A closed source stays readable, so the caller's next read finds the close.
+            match pipe.fill(self.source) {
                 Ok(0) | Err(_) => return Ok(()),
                 Ok(_) => {}
             }
-            while !flood.is_empty() {
-                match self.count(self.gate.pass(|| flood.pour(self.sink))) {
-                    Some(Ok(poured)) => flood.poured(poured),
+            while !pipe.is_empty() {
+                match self.count(self.state.pass(|| pipe.splice_to(self.sink))) {
+                    Some(Ok(consume)) => pipe.consume(consume),
                     Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {
-                        self.sink_or_link().await?;
+                        self.await_sink_or_link().await?;
                     }
-                    Some(Err(_)) => return Err(Gone::Sink),
+                    Some(Err(_)) => return Err(FailedEnd::Sink),
                     None => {
-                        let offered = flood.drain().map_err(|_| Gone::Source)?;
+                        let offered = pipe.drain().map_err(|_| FailedEnd::Source)?;
                         return self.hold(offered).await;
                     }
                 }
             }
-            if self.gate.is_slow() {
+            if self.state.is_slow() {
                 return Ok(());
             }
-            // Others on this thread get their turn, as after a read of the runtime's.
+            // Yield to other tasks, as the runtime's own reads do.
             tokio::task::coop::consume_budget().await;
         }
     }
 
     fn read_slow(&self) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; self.gate.chunk()];
+        let mut bytes = vec![0; self.state.chunk()];
         let read = self.source.try_read(&mut bytes)?;
         bytes.truncate(read);
         Ok(bytes)
     }
 
-    /// Passes bytes on, now or after the heal; returns when the sink's kernel has all of them.
-    async fn pass(&mut self, bytes: &[u8]) -> Result<(), Gone> {
+    /// Forwards `bytes`, now or after the heal. Returns once the sink's kernel has all of them.
+    async fn pass(&mut self, bytes: &[u8]) -> Result<(), FailedEnd> {
         let passed = self.pass_until_cut(bytes).await?;
         match bytes.len() - passed {
             0 => Ok(()),
@@ -494,36 +496,36 @@ impl<'a> Pump<'a> {
         }
     }
 
-    /// Passes bytes on while the link is open; returns how many the sink's kernel has.
-    async fn pass_until_cut(&mut self, bytes: &[u8]) -> Result<usize, Gone> {
+    /// Forwards `bytes` while the link is open. Returns how many were written.
+    async fn pass_until_cut(&mut self, bytes: &[u8]) -> Result<usize, FailedEnd> {
         let mut passed = 0;
         while passed < bytes.len() {
             match self.try_pass(&bytes[passed..]) {
                 Some(Ok(written)) => passed += written,
                 Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {
-                    self.sink_or_link().await?;
+                    self.await_sink_or_link().await?;
                 }
-                Some(Err(_)) => return Err(Gone::Sink),
+                Some(Err(_)) => return Err(FailedEnd::Sink),
                 None => break,
             }
         }
         Ok(passed)
     }
 
-    /// Waits until the sink takes more, or something has happened to the link.
-    async fn sink_or_link(&mut self) -> Result<(), Gone> {
+    /// Waits until the sink is writable, or the link is cut or healed.
+    async fn await_sink_or_link(&mut self) -> Result<(), FailedEnd> {
         tokio::select! {
-            ready = self.sink.writable() => ready.map_err(|_| Gone::Sink),
+            ready = self.sink.writable() => ready.map_err(|_| FailedEnd::Sink),
             _ = self.open.changed() => Ok(()),
         }
     }
 
-    /// Holds bytes, and all that the source adds to them, until they are delivered.
-    async fn hold(&mut self, offered: Vec<u8>) -> Result<(), Gone> {
-        self.gate.count(|seen| seen.offered_while_cut += offered.len() as u64);
-        let mut hold = Hold { source: self.source, gate: self.gate, bytes: offered };
+    /// Holds `offered` and all further bytes of the source until they have been delivered.
+    async fn hold(&mut self, offered: Vec<u8>) -> Result<(), FailedEnd> {
+        self.state.count(|counters| counters.offered_while_cut += offered.len() as u64);
+        let mut hold = HoldBuffer { source: self.source, state: self.state, bytes: offered };
         loop {
-            // Cut: take what comes, until the heal.
+            // While the link is cut, keep reading.
             while !*self.open.borrow_and_update() {
                 let read = tokio::select! {
                     _ = self.open.changed() => Ok(()),
@@ -531,11 +533,11 @@ impl<'a> Pump<'a> {
                 };
                 if read.is_err() {
                     drop(hold);
-                    return self.source_is_gone().await;
+                    return self.report_source_failure().await;
                 }
             }
-            hold.last_look()?;
-            // Open: hand on, until done or cut again.
+            hold.check_source()?;
+            // Forward until the buffer is empty or the link is cut again.
             let passed = self.pass_until_cut(&hold.bytes).await?;
             hold.bytes.drain(..passed);
             if hold.bytes.is_empty() {
@@ -545,10 +547,10 @@ impl<'a> Pump<'a> {
     }
 
     fn try_pass(&self, bytes: &[u8]) -> Option<io::Result<usize>> {
-        self.count(self.gate.pass(|| self.sink.try_write(bytes)))
+        self.count(self.state.pass(|| self.sink.try_write(bytes)))
     }
 
-    /// Counts for the lane what was handed on.
+    /// Adds the written bytes to the counter of the client proxy.
     fn count(&self, passed: Option<io::Result<usize>>) -> Option<io::Result<usize>> {
         if let (Some(Ok(written)), Some(forwarded)) = (&passed, self.forwarded) {
             forwarded.fetch_add(*written as u64, Ordering::SeqCst);
@@ -556,50 +558,50 @@ impl<'a> Pump<'a> {
         passed
     }
 
-    /// The sink learns that the source is gone as soon as their link is open.
-    async fn source_is_gone(&mut self) -> Result<(), Gone> {
-        is_open(&mut self.open).await;
-        Err(Gone::Source)
+    /// Reports the failure of the source as soon as the link is open.
+    async fn report_source_failure(&mut self) -> Result<(), FailedEnd> {
+        await_open(&mut self.open).await;
+        Err(FailedEnd::Source)
     }
 }
 
-/// Why a pump is no longer slow.
-enum Slow {
-    /// The link is as fast as before.
-    Over,
-    /// The source ended well.
+/// The reason why a pump left its slow path.
+enum SlowPathExit {
+    /// The queue is empty.
+    QueueEmpty,
+    /// The source closed gracefully.
     End,
 }
 
-/// What is on its way over a slow link.
+/// An entry in the queue of a slow link.
 enum Item {
     Bytes(Vec<u8>),
-    /// The good end of the source.
+    /// A graceful close of the source.
     End,
-    /// Its bad end.
-    Gone,
+    /// A failure of the source.
+    Failure,
 }
 
-/// Chunks of one direction of a connection, each with the instant when it is due.
+/// The chunks of one direction of a connection, each with its read time and its due time.
 #[derive(Default)]
 struct Queue {
     items: VecDeque<(Instant, Due, Item)>,
-    /// The bytes of all items, and how many of the first were handed on already.
+    /// The total bytes of all items, and the bytes of the first item that were already written.
     bytes: usize,
     from: usize,
-    /// Whether the source has ended.
+    /// Whether the source has closed or failed.
     ends: bool,
-    /// Rings when the first item is due.
+    /// Fires when the first item is due.
     alarm: Option<oneshot::Receiver<()>>,
 }
 
 impl Queue {
-    /// Adds what was read now. It is due no earlier than what was read before.
-    fn push(&mut self, gate: &LinkState, item: Item) {
+    /// Adds an item that was just read. It is never due before the previous item.
+    fn push(&mut self, state: &LinkState, item: Item) {
         let now = Instant::now();
         let (bytes, mut due) = match &item {
-            Item::Bytes(bytes) => (bytes.len(), gate.due(bytes.len(), now)),
-            Item::End | Item::Gone => (0, gate.end_due(now)),
+            Item::Bytes(bytes) => (bytes.len(), state.due(bytes.len(), now)),
+            Item::End | Item::Failure => (0, state.end_due(now)),
         };
         self.ends |= bytes == 0;
         if let Some((_, before, _)) = self.items.back() {
@@ -609,7 +611,7 @@ impl Queue {
         self.items.push_back((now, due, item));
     }
 
-    /// Rings when the first item is due; `None` when there is none.
+    /// Returns a future that completes when the first item is due, or `None` if the queue is empty.
     fn alarm(&mut self) -> Option<impl Future<Output = ()>> {
         let (_, due, _) = self.items.front()?;
         if self.alarm.is_none() && due.at > Instant::now() {
@@ -617,17 +619,17 @@ impl Queue {
         }
         let alarm = &mut self.alarm;
         Some(async move {
-            if let Some(rings) = alarm {
-                let _ = rings.await;
+            if let Some(timer) = alarm {
+                let _ = timer.await;
                 *alarm = None;
             }
         })
     }
 
-    /// Counts the end of the source, which is first in the queue and handed on now.
-    fn count_end(&self, gate: &LinkState) {
-        if let Some((seen, due, _)) = self.items.front() {
-            gate.count_end(*seen, *due);
+    /// Counts the close at the front of the queue as delivered.
+    fn count_end(&self, state: &LinkState) {
+        if let Some((read, due, _)) = self.items.front() {
+            state.count_end(*read, *due);
         }
     }
 
@@ -635,18 +637,18 @@ impl Queue {
         self.items.front().map(|(_, _, item)| item)
     }
 
-    fn passed(&mut self, gate: &LinkState, written: usize) {
+    fn passed(&mut self, state: &LinkState, written: usize) {
         self.from += written;
         let Some((read, due, Item::Bytes(bytes))) = self.items.front() else { return };
         if self.from == bytes.len() {
-            gate.count_slowed(bytes.len(), *read, *due);
+            state.count_slowed(bytes.len(), *read, *due);
             self.bytes -= self.from;
             self.from = 0;
             self.items.pop_front();
         }
     }
 
-    /// All bytes that were not handed on, and whether the source has ended.
+    /// Returns all unwritten bytes, and whether the source has closed or failed.
     fn into_bytes(self) -> (Vec<u8>, bool) {
         let mut all = Vec::with_capacity(self.bytes);
         for (_, _, item) in self.items {
@@ -659,13 +661,13 @@ impl Queue {
     }
 }
 
-async fn is_open(link: &mut watch::Receiver<bool>) {
-    // The gate outlives its pumps, so there is no other way to end the wait.
+async fn await_open(link: &mut watch::Receiver<bool>) {
+    // The link state outlives its pumps, so this cannot fail.
     let _ = link.wait_for(|open| *open).await;
 }
 
-/// Reads once, at the end of a buffer.
-fn take(
+/// Appends the result of one read to `buffer`.
+fn read_into(
     buffer: &mut Vec<u8>,
     read: impl FnOnce(&mut [u8]) -> io::Result<usize>,
 ) -> io::Result<usize> {

@@ -1,8 +1,8 @@
-//! Many bytes at once, from socket to socket through a pipe: splice(2) moves pages instead of
-//! copying bytes, which the proxy does not look at.
+//! Bulk forwarding from socket to socket through a pipe: splice(2) moves pages instead of copying
+//! bytes.
 //!
-//! A pipe is empty between two rounds, so nothing is ever forgotten in it: what could not be handed
-//! on is taken out again. Used by [`pump`](super::pump) while a link is neither cut nor slow.
+//! It is used only while a link is neither cut nor slow. The pipe is always emptied before the pump
+//! does anything else, so no bytes are left behind in it.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -12,64 +12,63 @@ use nix::unistd::{pipe2, read};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// Bytes under way in a pipe: twice what a socket gives in one go. More would only let the sender
-/// run further ahead of a cut or a limit.
-const ROOM: usize = 128 << 10;
+/// The capacity of a pipe: two socket reads. More would only let the sender run further ahead of a
+/// cut or a limit.
+const CAPACITY: usize = 128 << 10;
 
 /// A pipe between two sockets.
 #[derive(Debug)]
 pub(super) struct SplicePipe {
-    out: OwnedFd,
-    into: OwnedFd,
-    /// Bytes in the pipe.
-    inside: usize,
+    read_end: OwnedFd,
+    write_end: OwnedFd,
+    /// The number of bytes in the pipe.
+    length: usize,
 }
 
 impl SplicePipe {
-    /// An empty pipe.
     pub(super) fn new() -> io::Result<SplicePipe> {
-        let (out, into) = pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)?;
-        // Refused to a user who has many; a smaller one works too.
-        let _ = fcntl(&into, FcntlArg::F_SETPIPE_SZ(ROOM as i32));
-        Ok(SplicePipe { out, into, inside: 0 })
+        let (read_end, write_end) = pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)?;
+        // This fails for a user with many pipes; the default size works too.
+        let _ = fcntl(&write_end, FcntlArg::F_SETPIPE_SZ(CAPACITY as i32));
+        Ok(SplicePipe { read_end, write_end, length: 0 })
     }
 
-    /// Takes what the source has, once, without waiting. Zero is the end of the source.
+    /// Moves bytes from `source` into the pipe without blocking. Returns zero if it has closed.
     pub(super) fn fill(&mut self, source: &TcpStream) -> io::Result<usize> {
         let taken = source.try_io(Interest::READABLE, || {
-            Ok(splice(source, None, &self.into, None, ROOM, flags())?)
+            Ok(splice(source, None, &self.write_end, None, CAPACITY, flags())?)
         })?;
-        self.inside += taken;
+        self.length += taken;
         Ok(taken)
     }
 
-    /// Passes on what is inside, once, without waiting.
-    pub(super) fn pour(&self, sink: &TcpStream) -> io::Result<usize> {
+    /// Moves bytes from the pipe to `sink` without blocking.
+    pub(super) fn splice_to(&self, sink: &TcpStream) -> io::Result<usize> {
         sink.try_io(Interest::WRITABLE, || {
-            Ok(splice(&self.out, None, sink, None, self.inside, flags())?)
+            Ok(splice(&self.read_end, None, sink, None, self.length, flags())?)
         })
     }
 
-    /// So many bytes were handed on.
-    pub(super) fn poured(&mut self, bytes: usize) {
-        self.inside -= bytes.min(self.inside);
+    /// Records that `bytes` were written to the sink.
+    pub(super) fn consume(&mut self, bytes: usize) {
+        self.length -= bytes.min(self.length);
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.inside == 0
+        self.length == 0
     }
 
-    /// Takes out what was not handed on.
+    /// Reads the remaining bytes out of the pipe.
     pub(super) fn drain(&mut self) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; self.inside];
+        let mut bytes = vec![0; self.length];
         let mut taken = 0;
         while taken < bytes.len() {
-            match read(&self.out, &mut bytes[taken..])? {
+            match read(&self.read_end, &mut bytes[taken..])? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 more => taken += more,
             }
         }
-        self.inside = 0;
+        self.length = 0;
         Ok(bytes)
     }
 }

@@ -1,9 +1,8 @@
-//! A clock for delays: wakes at an instant, some ten microseconds late, where the runtime's own
-//! timer rounds up to its next whole millisecond.
+//! A timer for link delays that is precise to tens of microseconds. Tokio's own timer rounds up to
+//! whole milliseconds.
 //!
-//! One thread for the whole process, started with the first delay, sleeps on a condition variable
-//! until the next instant (a futex with a timeout in nanoseconds; prctl(2), `PR_SET_TIMERSLACK`).
-//! Used by [`pump`](super::pump) alone, for bytes that are to be late.
+//! One thread per process, started on first use, waits on a condition variable until the next
+//! deadline (a futex with a timeout in nanoseconds; see `PR_SET_TIMERSLACK` in prctl(2)).
 
 use std::collections::BTreeMap;
 use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
@@ -12,7 +11,7 @@ use std::time::Instant;
 
 use tokio::sync::oneshot;
 
-/// Waits until an instant. Dropping it before costs nothing but an entry until then.
+/// Returns a receiver that completes at `instant`. It may be dropped earlier.
 pub(crate) fn at(instant: Instant) -> oneshot::Receiver<()> {
     static THREAD: Once = Once::new();
     THREAD.call_once(|| {
@@ -22,9 +21,9 @@ pub(crate) fn at(instant: Instant) -> oneshot::Receiver<()> {
     let (wake, woken) = oneshot::channel();
     let mut alarms = alarms();
     alarms.count += 1;
-    let place = (instant, alarms.count);
-    alarms.waiting.insert(place, wake);
-    let is_next = alarms.waiting.keys().next() == Some(&place);
+    let key = (instant, alarms.count);
+    alarms.waiting.insert(key, wake);
+    let is_next = alarms.waiting.keys().next() == Some(&key);
     drop(alarms);
     if is_next {
         CHANGED.notify_one();
@@ -33,15 +32,15 @@ pub(crate) fn at(instant: Instant) -> oneshot::Receiver<()> {
 }
 
 struct Alarms {
-    /// By their instants, and of two for the same instant by their number.
+    /// The pending alarms, by deadline and sequence number.
     waiting: BTreeMap<(Instant, u64), oneshot::Sender<()>>,
-    /// How many there ever were.
+    /// The last sequence number.
     count: u64,
 }
 
 static ALARMS: Mutex<Alarms> = Mutex::new(Alarms { waiting: BTreeMap::new(), count: 0 });
 
-/// Told when another alarm is the next one.
+/// Notified when the earliest deadline changes.
 static CHANGED: Condvar = Condvar::new();
 
 fn alarms() -> MutexGuard<'static, Alarms> {
@@ -49,7 +48,7 @@ fn alarms() -> MutexGuard<'static, Alarms> {
 }
 
 fn serve() {
-    // Fifty microseconds otherwise. Refused only where there is no such thing.
+    // The default slack is 50 microseconds, which is acceptable if this fails.
     let _ = nix::sys::prctl::set_timerslack(1);
     let mut alarms = alarms();
     loop {
@@ -57,7 +56,7 @@ fn serve() {
         while let Some(next) = alarms.waiting.first_entry()
             && next.key().0 <= now
         {
-            // Who waited may have gone.
+            // The receiver may have been dropped.
             let _ = next.remove().send(());
         }
         alarms = match alarms.waiting.keys().next().map(|(instant, _)| *instant - now) {
@@ -77,7 +76,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn alarms_ring_in_the_order_of_their_instants_and_never_early() {
+    async fn alarms_fire_in_order_and_never_early() {
         let now = Instant::now();
         let late = at(now + Duration::from_millis(12));
         let soon = at(now + Duration::from_millis(3));

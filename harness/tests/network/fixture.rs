@@ -1,4 +1,4 @@
-//! Three nodes, whose diallers and acceptors are this test, and a network between them.
+//! The fixture of the network tests.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,28 +14,28 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// Longest wait for anything that must happen.
-pub(crate) const BOUND: Duration = Duration::from_secs(60);
+/// The timeout for anything that must happen.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long nothing must happen: many times what a byte takes from end to end.
+/// How long to wait for something that must not happen: many times the latency of a proxy.
 pub(crate) const QUIET: Duration = Duration::from_millis(100);
 
 pub(crate) const N1: NodeId = NodeId(1);
 pub(crate) const N2: NodeId = NodeId(2);
 pub(crate) const N3: NodeId = NodeId(3);
 
-/// Three nodes, whose listeners and diallers are this test's process.
-pub(crate) struct Rig {
+/// A network of three nodes, all of which are played by the test process.
+pub(crate) struct Fixture {
     pub(crate) network: Network,
-    pub(crate) strangers: mpsc::Receiver<UnknownPeer>,
+    pub(crate) unknown_peers: mpsc::Receiver<UnknownPeer>,
     pub(crate) listeners: Vec<TcpListener>,
     pub(crate) address: Arc<RunAddress>,
 }
 
-impl Rig {
-    pub(crate) async fn new() -> Rig {
+impl Fixture {
+    pub(crate) async fn new() -> Fixture {
         let address = Arc::new(RunAddress::take().unwrap());
-        let (network, strangers) = Network::new(Arc::clone(&address));
+        let (network, unknown_peers) = Network::new(Arc::clone(&address));
         let mut listeners = Vec::new();
         for node in NodeId::first(3) {
             let listener =
@@ -45,10 +45,10 @@ impl Rig {
             network.set_processes(node, &[Root::alone(std::process::id())]);
             listeners.push(listener);
         }
-        Rig { network, strangers, listeners, address }
+        Fixture { network, unknown_peers, listeners, address }
     }
 
-    /// A connection through the proxy, dialler's end first.
+    /// Opens a connection through the proxy. Returns the dialler's end and the acceptor's end.
     pub(crate) async fn connect(
         &self,
         dialler: NodeId,
@@ -68,7 +68,7 @@ impl Rig {
         within(self.listeners[usize::from(node.0) - 1].accept()).await.unwrap().0
     }
 
-    pub(crate) async fn nobody_connects(&self, node: NodeId) {
+    pub(crate) async fn expect_no_connection(&self, node: NodeId) {
         let accept = self.listeners[usize::from(node.0) - 1].accept();
         assert!(timeout(QUIET, accept).await.is_err(), "{node} was connected to");
     }
@@ -88,7 +88,7 @@ impl Rig {
 }
 
 pub(crate) async fn within<T>(what: impl Future<Output = T>) -> T {
-    timeout(BOUND, what).await.expect("in bounded time")
+    timeout(TIMEOUT, what).await.expect("in bounded time")
 }
 
 pub(crate) async fn expect(stream: &mut TcpStream, bytes: &[u8]) {
@@ -105,14 +105,14 @@ pub(crate) async fn expect_nothing(stream: &mut TcpStream) {
     }
 }
 
-/// Reads what is left, to the end or the reset.
+/// Reads until the stream is closed or reset.
 pub(crate) async fn rest(stream: &mut TcpStream) -> Vec<u8> {
     let mut read = Vec::new();
     let _ = within(stream.read_to_end(&mut read)).await;
     read
 }
 
-/// Bytes without a pattern (SplitMix64), so that a shift or a swap shows.
+/// Returns pseudorandom bytes (SplitMix64), in which a shift or a swap is detectable.
 pub(crate) fn noise(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed;
     let words = std::iter::repeat_with(|| {
@@ -124,7 +124,7 @@ pub(crate) fn noise(seed: u64, length: usize) -> Vec<u8> {
     words.flat_map(u64::to_le_bytes).take(length).collect()
 }
 
-/// Writes in chunks of changing sizes from one byte to more than a buffer.
+/// Writes in chunks of varying size, from one byte to more than a buffer.
 pub(crate) async fn write_in_chunks(
     stream: &mut (impl AsyncWriteExt + Unpin),
     bytes: &[u8],
