@@ -1,6 +1,6 @@
 //! Helpers for the names and counts in messages.
 
-/// Defines a field-less enum with `ALL` and `name`, from rows of the form `Variant "name",`.
+/// Defines a field-less enum with `ALL`, `name` and `Display`, from rows of the form `Variant "name",`.
 macro_rules! named_enum {
     ($(#[$meta:meta])* pub enum $enum:ident { $($(#[$doc:meta])* $variant:ident $name:literal,)* }) => {
         $(#[$meta])*
@@ -14,6 +14,12 @@ macro_rules! named_enum {
             /// Returns the name on the command line and in reports.
             pub fn name(self) -> &'static str {
                 match self { $($enum::$variant => $name,)* }
+            }
+        }
+
+        impl std::fmt::Display for $enum {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.pad(self.name())
             }
         }
     };

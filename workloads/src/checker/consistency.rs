@@ -12,9 +12,8 @@ use super::support::elements;
 use super::transactions::{self, Analysis, Holds, STRICT, forbidden_by, forbids, misses_rows};
 use super::truncated;
 use super::{bank, counter, guarded, linearizable, list, queue, rw_register, sessions};
-use crate::history::History;
-use crate::history::Kind;
 use crate::history::level::{self, Bound, LEVELS, Level, LevelSpec, Rule, Scope};
+use crate::history::{History, Kind};
 use crate::operation::{Key, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 

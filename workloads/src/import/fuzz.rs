@@ -9,8 +9,7 @@ use super::jepsen_edn;
 use crate::checker::testing::{Model, file, random};
 use crate::history::HistoryError;
 use crate::history::tests::{FILE, FOREIGN, LOG};
-use crate::import::ParsedHistory;
-use crate::import::{Format, ReadOptions, open};
+use crate::import::{Format, ParsedHistory, ReadOptions, open};
 use crate::seed::{Seed, Stream};
 
 /// Damages and reads one file. Returns whether it was rejected, or an error if the reader

@@ -7,8 +7,7 @@ use std::cell::RefCell;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::import::Format;
-use crate::import::ModelName;
+use crate::import::{Format, ModelName};
 
 /// The caller's knowledge about a file. By default, everything is detected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -13,13 +13,10 @@ use std::io::{BufRead, Read as _};
 
 use rustc_hash::FxHashMap;
 
-use crate::history::Kind;
 use crate::history::{
-    Header, History, HistoryError, Micros, Operation, OperationId, Operations, Stamp,
+    Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Stamp,
 };
-use crate::operation::{
-    ClientId, Key, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value,
-};
+use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Step, StepReply, Value};
 
 /// The transaction ID of all aborted writes.
 const ABORTED: i64 = -1;
@@ -185,7 +182,7 @@ fn operation((transactions, id): (PlumeTransaction, u32)) -> Operation {
         id: OperationId(id),
         client,
         node: None,
-        op: Op::Transaction(Box::new(Transaction { then: steps, ..Transaction::default() })),
+        op: Op::transaction(steps),
         is_final: false,
         waited: Micros(0),
         invoked: stamp(0),

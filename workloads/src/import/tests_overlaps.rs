@@ -4,8 +4,7 @@
 use super::tests_foreign::{all, one_by_one, told};
 use crate::checker::consistency;
 use crate::history::level::Level;
-use crate::import::ParsedHistory;
-use crate::import::{ReadOptions, Remark, open, read};
+use crate::import::{ParsedHistory, ReadOptions, Remark, open, read};
 use crate::verdict::Verdict;
 
 fn event(process: &str, kind: &str, function: &str, value: &str) -> String {

@@ -220,6 +220,11 @@ fn is_linearizable(consistency: &Consistency) -> bool {
 }
 
 impl Op {
+    /// Returns a transaction without conditions.
+    pub fn transaction(steps: Vec<Step>) -> Op {
+        Op::Transaction(Box::new(Transaction { then: steps, ..Transaction::default() }))
+    }
+
     /// Returns the operation's kind, for statistics.
     pub fn kind(&self) -> OpKind {
         match self {
@@ -366,54 +371,31 @@ impl fmt::Display for Op {
     }
 }
 
-/// The kinds of [`Op`], in the order in which reports list them. A read-only transaction is a kind
-/// of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[expect(missing_docs, reason = "named after the variants of `Op`")]
-pub enum OpKind {
-    Read,
-    Write,
-    CompareAndSet,
-    Delete,
-    List,
-    Increment,
-    Append,
-    ReadList,
-    Transaction,
-    ReadTransaction,
-    Enqueue,
-    Dequeue,
-    ReadQueue,
-    Acquire,
-    Renew,
-    Release,
-    WriteGuarded,
-    ReadGuarded,
-}
-
-impl fmt::Display for OpKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            OpKind::Read => "read",
-            OpKind::Write => "write",
-            OpKind::CompareAndSet => "compare-and-set",
-            OpKind::Delete => "delete",
-            OpKind::List => "list",
-            OpKind::Increment => "increment",
-            OpKind::Append => "append",
-            OpKind::ReadList => "read-list",
-            OpKind::Transaction => "transaction",
-            OpKind::ReadTransaction => "read-transaction",
-            OpKind::Enqueue => "enqueue",
-            OpKind::Dequeue => "dequeue",
-            OpKind::ReadQueue => "read-queue",
-            OpKind::Acquire => "acquire",
-            OpKind::Renew => "renew",
-            OpKind::Release => "release",
-            OpKind::WriteGuarded => "write-guarded",
-            OpKind::ReadGuarded => "read-guarded",
-        })
+named_enum! {
+    /// The kinds of [`Op`], in the order in which reports list them. A read-only transaction is a kind
+    /// of its own.
+    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    #[expect(missing_docs, reason = "named after the variants of `Op`")]
+    pub enum OpKind {
+        Read "read",
+        Write "write",
+        CompareAndSet "compare-and-set",
+        Delete "delete",
+        List "list",
+        Increment "increment",
+        Append "append",
+        ReadList "read-list",
+        Transaction "transaction",
+        ReadTransaction "read-transaction",
+        Enqueue "enqueue",
+        Dequeue "dequeue",
+        ReadQueue "read-queue",
+        Acquire "acquire",
+        Renew "renew",
+        Release "release",
+        WriteGuarded "write-guarded",
+        ReadGuarded "read-guarded",
     }
 }
 
@@ -595,51 +577,34 @@ impl fmt::Display for Reason {
     }
 }
 
-/// An optional feature of a target that a workload may need.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Capability {
-    /// [`Op::CompareAndSet`], returning the observed value.
-    CompareAndSet,
-    /// [`Op::Delete`].
-    Delete,
-    /// [`Op::List`] in one snapshot.
-    AtomicList,
-    /// [`Consistency::Local`] reads at a node of the client's choice.
-    LocalRead,
-    /// [`Consistency::Session`] reads.
-    SessionRead,
-    /// [`Consistency::Bounded`] reads.
-    BoundedRead,
-    /// [`Op::Increment`], returning the sum.
-    Increment,
-    /// [`Op::Append`] and [`Op::ReadList`].
-    ListAppend,
-    /// [`Op::Transaction`]; its increments and appends need those capabilities as well.
-    Transaction,
-    /// [`Op::Once`].
-    IdempotencyKey,
-    /// [`Op::Acquire`], [`Op::Renew`] and [`Op::Release`].
-    Lock,
-    /// [`Op::WriteGuarded`] and [`Op::ReadGuarded`].
-    FencingToken,
-}
-
-impl fmt::Display for Capability {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Capability::CompareAndSet => "compare-and-set",
-            Capability::Delete => "delete",
-            Capability::AtomicList => "atomic-list",
-            Capability::LocalRead => "local-read",
-            Capability::SessionRead => "session-read",
-            Capability::BoundedRead => "bounded-read",
-            Capability::Increment => "increment",
-            Capability::ListAppend => "list-append",
-            Capability::Transaction => "transaction",
-            Capability::IdempotencyKey => "idempotency-key",
-            Capability::Lock => "lock",
-            Capability::FencingToken => "fencing-token",
-        })
+named_enum! {
+    /// An optional feature of a target that a workload may need.
+    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum Capability {
+        /// [`Op::CompareAndSet`], returning the observed value.
+        CompareAndSet "compare-and-set",
+        /// [`Op::Delete`].
+        Delete "delete",
+        /// [`Op::List`] in one snapshot.
+        AtomicList "atomic-list",
+        /// [`Consistency::Local`] reads at a node of the client's choice.
+        LocalRead "local-read",
+        /// [`Consistency::Session`] reads.
+        SessionRead "session-read",
+        /// [`Consistency::Bounded`] reads.
+        BoundedRead "bounded-read",
+        /// [`Op::Increment`], returning the sum.
+        Increment "increment",
+        /// [`Op::Append`] and [`Op::ReadList`].
+        ListAppend "list-append",
+        /// [`Op::Transaction`]; its increments and appends need those capabilities as well.
+        Transaction "transaction",
+        /// [`Op::Once`].
+        IdempotencyKey "idempotency-key",
+        /// [`Op::Acquire`], [`Op::Renew`] and [`Op::Release`].
+        Lock "lock",
+        /// [`Op::WriteGuarded`] and [`Op::ReadGuarded`].
+        FencingToken "fencing-token",
     }
 }

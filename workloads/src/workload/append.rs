@@ -8,9 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Generator, Workload};
 use crate::history::level::Level;
 use crate::names::counted;
-use crate::operation::{
-    Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Step, Transaction, Value,
-};
+use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Step, Value};
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `append` workload.
@@ -159,8 +157,7 @@ impl Generator for AppendGenerator {
         }
         let count = self.random.random_range(1..=self.spec.steps);
         let then: Vec<Step> = (0..count).map_while(|_| self.step()).collect();
-        let transaction = Transaction { then, ..Transaction::default() };
-        (!transaction.then.is_empty()).then(|| Op::Transaction(Box::new(transaction)))
+        (!then.is_empty()).then(|| Op::transaction(then))
     }
 
     /// A failed append frees its slot. Otherwise nodes that reject every request would use up the

@@ -77,7 +77,7 @@ impl Workload for BankSpec {
 impl BankSpec {
     fn read_all(&self) -> Op {
         let then = self.keys().map(Step::Read).collect();
-        Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }))
+        Op::transaction(then)
     }
 
     fn keys(&self) -> impl Iterator<Item = Key> + use<> {

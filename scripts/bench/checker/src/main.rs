@@ -18,10 +18,11 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::{TimeVal, TimeValLike};
 use serde::Deserialize;
 use splitbrain_workloads::checker::linearizable::{self, Screen};
+use splitbrain_workloads::checker::search::{self, Budget};
 use splitbrain_workloads::history::{Micros, jsonl};
 use splitbrain_workloads::import::ParsedHistory;
-use splitbrain_workloads::import::{self, ReadOptions};
 use splitbrain_workloads::judge::{Options, Subject, judge};
+use splitbrain_workloads::import::{self, ModelName, ParsedHistory, ReadOptions};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Reason, Reply};
 use splitbrain_workloads::verdict::Verdict;
 
@@ -187,14 +188,14 @@ fn file(parameters: Parameters, path: &Path, rounds: u32) -> anyhow::Result<()> 
         parse = parse.min(began.elapsed());
         let began = Instant::now();
         let mut input = BufReader::with_capacity(1 << 16, File::open(path)?);
-        let recording = import::read(&mut input, &ReadOptions::default())?.history;
-        let ParsedHistory::Operations(history) = &recording else {
+        let parsed = import::read(&mut input, &ReadOptions::default())?.history;
+        let ParsedHistory::Operations(history) = &parsed else {
             bail!("no history of registers")
         };
         let verdict = linearizable::check_registers(history).verdict;
         judge = judge.min(began.elapsed());
         anyhow::ensure!(verdict == Verdict::Pass, "judged {verdict}");
-        drop(recording);
+        drop(parsed);
     }
     let ratio = judge.as_secs_f64() / parse.as_secs_f64();
     println!("{} {} {ratio:.2}", judge.as_millis(), parse.as_millis());
@@ -229,11 +230,25 @@ fn measure(command: &[String]) -> anyhow::Result<()> {
 fn file_by_porcupine(path: &Path, limit: u64) -> anyhow::Result<()> {
     let began = Instant::now();
     let mut input = BufReader::new(File::open(path)?);
-    let recording = import::read(&mut input, &ReadOptions::default())?.history;
-    let ParsedHistory::Operations(history) = &recording else { bail!("no history of registers") };
+    let parsed = import::read(&mut input, &ReadOptions::default())?.history;
+    let ParsedHistory::Operations(history) = &parsed else { bail!("no history of registers") };
     let verdict = porcupine::judge(history, Duration::from_secs(limit));
     println!("{:.2} {verdict}", began.elapsed().as_secs_f64());
     Ok(())
+}
+
+/// Decides a history without explaining a violation, which other tools do not do either.
+fn decide(history: &ParsedHistory) {
+    let budget = Budget::default();
+    match history {
+        ParsedHistory::Operations(registers) if history.model() == ModelName::Register => {
+            black_box(linearizable::decide_registers(registers, budget));
+        }
+        ParsedHistory::KeyValue(history) => {
+            black_box(search::decide(&history.model, &history.calls, budget));
+        }
+        other => drop(black_box(judge(Subject::Imported(other, None), Options::default()))),
+    }
 }
 
 fn corpus(paths: &[PathBuf]) -> anyhow::Result<()> {
@@ -252,12 +267,12 @@ fn corpus(paths: &[PathBuf]) -> anyhow::Result<()> {
     let (mut all, mut longest) = (Duration::ZERO, (Duration::ZERO, String::new()));
     for path in &files {
         let mut input = BufReader::new(File::open(path)?);
-        let recording = import::read(&mut input, &ReadOptions::default())
+        let parsed = import::read(&mut input, &ReadOptions::default())
             .with_context(|| format!("{}", path.display()))?
             .history;
         let rounds = (0..3).map(|_| {
             let began = Instant::now();
-            black_box(judge(Subject::Imported(&recording, None), Options::default()));
+            decide(&parsed);
             began.elapsed()
         });
         let took = rounds.min().unwrap_or_default();

@@ -35,8 +35,7 @@ use super::options::{Choices, EventOrder, Sessions};
 use super::overlaps::Overlaps;
 use super::timeline::{self, TimeOrderCheck, Timeline};
 use super::{jepsen_log, json};
-use crate::history::HistoryError;
-use crate::history::Micros;
+use crate::history::{HistoryError, Micros};
 use crate::import::Remark;
 use crate::operation::ClientId;
 

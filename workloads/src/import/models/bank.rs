@@ -25,8 +25,6 @@ pub(super) fn operation(
     raw: &RawOperation<'_>,
     keys: &mut Keys,
 ) -> Result<(Op, Outcome), HistoryError> {
-    let transaction =
-        |then| Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }));
     match raw.function {
         // A read covers the accounts that it lists; the checker detects missing ones.
         "read" => {
@@ -38,7 +36,7 @@ pub(super) fn operation(
                         raw.malformed("balances such as {0 97, 1 3} as what was read", &other)
                     );
                 }
-                _ => return Ok((transaction(Vec::new()), no_answer(raw))),
+                _ => return Ok((Op::transaction(Vec::new()), no_answer(raw))),
             };
             let mut results = Vec::with_capacity(balances.len());
             for (_, balance) in balances {
@@ -50,7 +48,10 @@ pub(super) fn operation(
             }
             let steps =
                 balances.iter().map(|(account, _)| Step::Read(key(account, keys))).collect();
-            Ok((transaction(steps), Outcome::Ok(Reply::Transacted { succeeded: true, results })))
+            Ok((
+                Op::transaction(steps),
+                Outcome::Ok(Reply::Transacted { succeeded: true, results }),
+            ))
         }
         "transfer" => {
             let part = |name: &str| raw.argument.get(name);
@@ -71,7 +72,7 @@ pub(super) fn operation(
                 }
                 _ => no_answer(raw),
             };
-            Ok((transaction(steps), outcome))
+            Ok((Op::transaction(steps), outcome))
         }
         _ => Err(raw.malformed("a function of a bank: transfer or read", &raw.argument)),
     }

@@ -131,6 +131,12 @@ pub(super) fn with(history: History, initial: Option<Value>) -> History {
     prepend(keys.into_iter().map(write), history)
 }
 
+/// Returns a successful transaction of these writes.
+pub(super) fn writes(steps: Vec<Step>) -> (Op, Reply) {
+    let results = vec![StepReply::Done; steps.len()];
+    (Op::transaction(steps), Reply::Transacted { succeeded: true, results })
+}
+
 /// Prepends operations of [`ClientId::INITIAL`] that complete before the history begins.
 pub(super) fn prepend(first: impl Iterator<Item = (Op, Reply)>, history: History) -> History {
     let stamp = |seq| Stamp { seq, at: Micros(0) };

@@ -20,8 +20,7 @@ use bumpalo::Bump;
 use rustc_hash::FxHashMap;
 
 use super::{KEY, history_of, no_answer, prefix, value_or_nil};
-use crate::history::Kind;
-use crate::history::{History, HistoryError};
+use crate::history::{History, HistoryError, Kind};
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
 use crate::operation::{Consistency, Key, Op, Outcome, Reply};

@@ -11,7 +11,7 @@ use super::{Keys, no_answer, value_of};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
-use crate::operation::{Op, Outcome, Reply, Step, StepReply, Transaction};
+use crate::operation::{Op, Outcome, Reply, Step, StepReply};
 
 const EXPECTED: &str = "transactions of steps such as [[:append :x 1] [:r :y nil]]";
 
@@ -45,8 +45,7 @@ pub(super) fn operation(
         }
         _ => no_answer(raw),
     };
-    let transaction = Transaction { then, ..Transaction::default() };
-    Ok((Op::Transaction(Box::new(transaction)), outcome))
+    Ok((Op::transaction(then), outcome))
 }
 
 fn step(raw: &RawOperation<'_>, step: &Edn<'_>, keys: &mut Keys) -> Result<Step, HistoryError> {

@@ -38,13 +38,13 @@ use super::answers::{are_steps, is_step};
 use super::edn::{Edn, Notation};
 use super::events::{self, Completion, FileSummary, RawOperation};
 use super::options::{Choices, NilRead};
-use crate::history::HistoryError;
-use crate::history::{Header, History, Kind, Micros, Operation, OperationId, Operations, Stamp};
-use crate::import::{Format, Remark};
+use crate::history::{
+    Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Stamp,
+};
+use crate::import::{Calls, Format, ModelName, ParsedHistory, Remark};
 use bumpalo::Bump;
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::import::{Calls, ModelName, ParsedHistory};
 use crate::model::key_value::{self, KeyValue};
 use crate::model::{Call, CallOf, Model};
 use crate::operation::{Key, Op, Outcome, Reason, Value};
@@ -75,22 +75,11 @@ pub(crate) fn read(
         (_, _, true) => Format::Knossos,
         (_, _, false) => Format::JepsenEdn,
     });
-    if initial.is_some()
-        && matches!(
-            model,
-            ModelName::Set
-                | ModelName::ListAppend
-                | ModelName::Predicate
-                | ModelName::FifoQueue
-                | ModelName::UnorderedQueue
-                | ModelName::UniqueIds
-                | ModelName::InsertionOrder
-                | ModelName::Log
-                | ModelName::Jobs
-                | ModelName::Watch
-                | ModelName::Monotonic
-        )
-    {
+    let has_initial_value = {
+        use ModelName::{Bank, BankWithDebts, Counter, KeyValue, MultiRegister, Mutex, Register};
+        [Register, KeyValue, MultiRegister, Mutex, Bank, BankWithDebts, Counter].contains(&model)
+    };
+    if initial.is_some() && !has_initial_value {
         let what =
             format!("the model {} always begins empty; help: leave out --initial", model.name());
         return Err(incompatible(what));

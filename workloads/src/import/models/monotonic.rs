@@ -17,8 +17,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use super::{history_of, initial, no_answer, text_key};
-use crate::history::Kind;
-use crate::history::{History, HistoryError, Operations};
+use crate::history::{History, HistoryError, Kind, Operations};
 use crate::import::Remark;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
@@ -80,13 +79,12 @@ pub(super) fn history(
     let (mut first, mut others) = (Vec::new(), Vec::new());
     for (key, values) in &counters {
         if let Some((Some(value), _)) = values.first_key_value() {
-            first.push((Step::Write(key.clone(), Value::number(*value)), StepReply::Done));
+            first.push(Step::Write(key.clone(), Value::number(*value)));
         }
         for ((before, _), (after, is_made)) in values.iter().zip(values.iter().skip(1)) {
             if let (Some(after), false) = (after, is_made) {
-                let value = |number: i64| Value::number(number);
-                let conditions = vec![Condition(key.clone(), before.map(value))];
-                let then = vec![Step::Write(key.clone(), value(*after))];
+                let conditions = vec![Condition(key.clone(), before.map(Value::number))];
+                let then = vec![Step::Write(key.clone(), Value::number(*after))];
                 others.push(Transaction { conditions, then, ..Transaction::default() });
             }
         }
@@ -103,7 +101,7 @@ pub(super) fn history(
     let done = || Reply::Transacted { succeeded: true, results: vec![StepReply::Done] };
     let others =
         others.into_iter().map(|transaction| (Op::Transaction(Box::new(transaction)), done()));
-    let history = initial::prepend([transaction(first)].into_iter().chain(others), history);
+    let history = initial::prepend([initial::writes(first)].into_iter().chain(others), history);
     let mut all = history.operations.into_vec();
     for (other, client) in all[1..=count].iter_mut().zip(clients..) {
         other.client = ClientId(client);
@@ -139,6 +137,5 @@ fn read(key: Key, value: Option<i64>) -> (Step, StepReply) {
 
 fn transaction(steps: Vec<(Step, StepReply)>) -> (Op, Reply) {
     let (then, results) = steps.into_iter().unzip();
-    let transaction = Transaction { then, ..Transaction::default() };
-    (Op::Transaction(Box::new(transaction)), Reply::Transacted { succeeded: true, results })
+    (Op::transaction(then), Reply::Transacted { succeeded: true, results })
 }

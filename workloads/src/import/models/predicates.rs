@@ -15,11 +15,10 @@
 use std::collections::BTreeMap;
 
 use super::{history_of, initial, no_answer, text_key, value_or_nil};
-use crate::history::Kind;
-use crate::history::{History, HistoryError};
+use crate::history::{History, HistoryError, Kind};
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
-use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
+use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Value};
 
 const STEPS: &str =
     "steps such as [:r :x nil], [:w :x 1], [:insert :x 1], [:delete :x] or [:rp :true nil]";
@@ -78,13 +77,10 @@ pub(super) fn history(raw: &[RawOperation<'_>]) -> Result<History, HistoryError>
     let first = rows.iter().filter_map(|(key, row)| Some((key.clone(), row.first?)));
     let then: Vec<Step> =
         first.map(|(key, value)| Step::Write(key, value_or_nil(&value))).collect();
-    let results = then.iter().map(|_| StepReply::Done).collect();
-    let reply = Reply::Transacted { succeeded: true, results };
-    let opening = Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }));
     let mut history = history_of(Kind::RwRegister, &rest, operations);
     history.header.reads_by_condition = true;
     history.header.no_pass_reason = no_pass_reason;
-    Ok(initial::prepend([(opening, reply)].into_iter(), history))
+    Ok(initial::prepend([initial::writes(then)].into_iter(), history))
 }
 
 /// Returns the steps of the completion, or those of the invocation if there is no response.
@@ -162,7 +158,7 @@ fn operation(
         true => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
         false => no_answer(raw),
     };
-    Ok((Op::Transaction(Box::new(Transaction { then, ..Transaction::default() })), outcome))
+    Ok((Op::transaction(then), outcome))
 }
 
 /// Returns the register value of a deleted row.

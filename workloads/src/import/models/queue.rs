@@ -13,8 +13,7 @@
 use rustc_hash::FxHashMap;
 
 use super::{calls, incompatible, no_answer, value_or_nil};
-use crate::history::Kind;
-use crate::history::{History, HistoryError};
+use crate::history::{History, HistoryError, Kind};
 use crate::import::Calls;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};

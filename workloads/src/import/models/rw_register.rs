@@ -24,7 +24,7 @@ use crate::history::{History, HistoryError};
 use crate::import::NilRead;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
-use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
+use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Value};
 
 const EXPECTED: &str = "a :txn of steps such as [[:read :x nil] [:write :y 1]]";
 
@@ -61,10 +61,7 @@ pub(super) fn with_initial(
     if then.is_empty() {
         return Ok(history);
     }
-    let results = then.iter().map(|_| StepReply::Done).collect();
-    let reply = Reply::Transacted { succeeded: true, results };
-    let opening = Transaction { then, ..Transaction::default() };
-    Ok(super::initial::prepend([(Op::Transaction(Box::new(opening)), reply)].into_iter(), history))
+    Ok(initial::prepend([initial::writes(then)].into_iter(), history))
 }
 
 /// Converts a conditional insert of `jepsen.tests.adya`.
@@ -89,7 +86,7 @@ fn insert(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome), Hist
         Completion::Ok(_) => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
         _ => no_answer(raw),
     };
-    Ok((Op::Transaction(Box::new(Transaction { then, ..Transaction::default() })), outcome))
+    Ok((Op::transaction(then), outcome))
 }
 
 /// Converts a transaction.
@@ -142,6 +139,5 @@ pub(super) fn operation(
         true => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
         false => no_answer(raw),
     };
-    let transaction = Transaction { then, ..Transaction::default() };
-    Ok((Op::Transaction(Box::new(transaction)), outcome))
+    Ok((Op::transaction(then), outcome))
 }

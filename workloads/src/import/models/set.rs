@@ -11,8 +11,7 @@
 use rustc_hash::FxHashSet;
 
 use super::{Keys, calls, no_answer, prefix, value_of};
-use crate::history::HistoryError;
-use crate::history::Kind;
+use crate::history::{HistoryError, Kind};
 use crate::import::ParsedHistory;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
