@@ -4,40 +4,24 @@
 //! `events` pairs invocations with completions. `models` detects the data type and converts the pairs to
 //! operations.
 
-pub(crate) mod answers;
-pub(crate) mod clients;
-#[cfg(test)]
-mod corpus;
-pub(crate) mod edn;
+mod answers;
+mod clients;
+mod edn;
 pub(crate) mod events;
 mod format;
-pub(crate) mod forms;
-#[cfg(test)]
-pub(crate) mod fuzz;
-#[cfg(test)]
-mod garbage_tests;
-pub(crate) mod indices;
+mod forms;
+mod indices;
 pub mod jepsen_edn;
-pub mod jepsen_log;
-pub(crate) mod json;
-pub(crate) mod models;
+mod jepsen_log;
+mod json;
+mod models;
 pub(crate) mod options;
-pub(crate) mod overlaps;
+mod overlaps;
 mod parsed;
-pub(crate) mod plume;
+mod plume;
 #[cfg(test)]
-mod tests_banks;
-#[cfg(test)]
-mod tests_foreign;
-#[cfg(test)]
-mod tests_levels;
-#[cfg(test)]
-mod tests_objects;
-#[cfg(test)]
-mod tests_overlaps;
-#[cfg(test)]
-mod tests_plume;
-pub(crate) mod timeline;
+pub(crate) mod tests;
+mod timeline;
 
 use std::io::BufRead;
 

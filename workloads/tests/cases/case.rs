@@ -10,8 +10,8 @@ use splitbrain_workloads::judge::{self, JudgedFile};
 use crate::notation;
 
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cases");
-const KEYS: [&str; 9] =
-    ["expect", "checker", "keeps", "breaks", "says", "never", "flags", "workload", "show"];
+const KEYS: [&str; 10] =
+    ["expect", "checker", "keeps", "breaks", "at", "says", "never", "flags", "workload", "show"];
 
 /// A file of cases on one subject.
 pub(crate) struct CaseFile {
@@ -83,8 +83,9 @@ impl Case {
             assert!(is_known, "{name}: expected one of the keys {KEYS:?}, got {line:?}");
         }
         let case = Case { name, head: head.to_string(), history: history.to_string(), output };
-        let has_verdict = ["expect", "keeps", "breaks"].iter().any(|key| case.value(key).is_some());
-        assert!(has_verdict, "{}: expected the key expect, keeps or breaks", case.name);
+        let has_verdict =
+            ["expect", "keeps", "breaks", "at"].iter().any(|key| case.value(key).is_some());
+        assert!(has_verdict, "{}: expected the key expect, keeps, breaks or at", case.name);
         case
     }
 

@@ -18,6 +18,7 @@
 //! | `expect` | the verdict: `pass`, `fail`, `undecided`, or `refused` for an unreadable file |
 //! | `checker` | `expect` is the verdict of this checker alone |
 //! | `keeps`, `breaks` | consistency levels at which the history must pass, or fail |
+//! | `at: LEVELS => RESULT` | the verdict at these levels, followed by all kinds of anomaly found; may repeat |
 //! | `says`, `never` | a string that the output must contain, or must not; may repeat |
 //! | `flags` | options of `splitbrain check` |
 //! | `workload` | the history is of this workload and is written as in [`notation::history`] |
@@ -57,6 +58,17 @@ fn differences(case: &Case, verdict: &str, output: &str) -> Vec<String> {
         for level in case.values(key).flat_map(str::split_whitespace) {
             let (verdict, output) = output::of(case, &case.check(&case.file(), Some(level)));
             if verdict != expected {
+                differences.push(format!("expected {expected} at {level}, got:\n{output}"));
+            }
+        }
+    }
+    for (levels, expected) in case.values("at").map(|at| at.split_once(" => ").expect(at)) {
+        for level in levels.split_whitespace() {
+            let result = case.check(&case.file(), Some(level));
+            let judgements = result.iter().flat_map(|judged| &judged.assessment.judgements);
+            let kinds = judgements.flat_map(|judgement| judgement.found.keys());
+            let (verdict, output) = output::of(case, &result);
+            if kinds.fold(verdict.to_string(), |all, kind| format!("{all} {kind}")) != expected {
                 differences.push(format!("expected {expected} at {level}, got:\n{output}"));
             }
         }

@@ -24,7 +24,7 @@ use crate::checker::staleness::bounded::tests::old_reads_case;
 use crate::checker::support::bugs::{Bug, seed_bug};
 use crate::checker::testing::stays_proven;
 use crate::checker::testing::{Model, file, is_possible, random};
-use crate::import::fuzz::parser_case;
+use crate::import::tests::fuzz::parser_case;
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
 

@@ -4,7 +4,8 @@
 
 use std::io::{BufReader, Read, Write};
 
-use super::*;
+use crate::history::jsonl;
+use crate::import::{Format, ReadOptions, open};
 use crate::long_tests;
 use crate::seed::Seed;
 use rand::RngExt;
@@ -46,8 +47,8 @@ impl Read for Flood {
 /// Returns the number of operations or the error, and the number of bytes consumed.
 fn read(flood: Flood, format: Option<Format>) -> (Result<usize, String>, u64) {
     let mut input = BufReader::with_capacity(1 << 16, flood);
-    let reading = ReadOptions { format, ..ReadOptions::default() };
-    let ended = open(&mut input, &reading).map(|(recording, _)| recording.operations());
+    let options = ReadOptions { format, ..ReadOptions::default() };
+    let ended = open(&mut input, &options).map(|(parsed, _)| parsed.operations());
     (ended.map_err(|error| error.to_string()), input.get_ref().taken)
 }
 

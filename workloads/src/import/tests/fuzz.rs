@@ -5,10 +5,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use rand::RngExt;
 
-use super::jepsen_edn;
+use super::{FOREIGN, LOG, jepsen_edn};
 use crate::checker::testing::{Model, file, random};
 use crate::history::HistoryError;
-use crate::history::tests::{FILE, FOREIGN, LOG};
+use crate::history::tests::FILE;
 use crate::import::{Format, ParsedHistory, ReadOptions, open};
 use crate::seed::{Seed, Stream};
 
@@ -25,9 +25,9 @@ pub(crate) fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, Stri
     };
     let text = || String::from_utf8_lossy(&bytes).into_owned();
     let read = || {
-        let reading = ReadOptions { format, ..ReadOptions::default() };
-        let (recording, _) = open(&mut &bytes[..], &reading)?;
-        match &recording {
+        let options = ReadOptions { format, ..ReadOptions::default() };
+        let (parsed, _) = open(&mut &bytes[..], &options)?;
+        match &parsed {
             ParsedHistory::Operations(history) => drop(crate::checker::run_all(history)),
             other => drop(crate::judge::assess(other)),
         }

@@ -7,27 +7,27 @@ use std::path::{Path, PathBuf};
 
 use bumpalo::Bump;
 
-use super::edn::{Edn, Parser};
+use crate::import::edn::{Edn, Parser};
 use crate::import::{ReadOptions, open, read};
 use crate::judge::{self, Conclusion};
 use crate::verdict::Verdict;
 
-fn folder() -> PathBuf {
-    let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/histories");
-    PathBuf::from(std::env::var("SPLITBRAIN_HISTORIES").unwrap_or_else(|_| beside.to_string()))
+fn directory() -> PathBuf {
+    let default = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/histories");
+    PathBuf::from(std::env::var("SPLITBRAIN_HISTORIES").unwrap_or_else(|_| default.to_string()))
 }
 
-fn skipped<T>(folder: &Path) -> Option<T> {
+fn skipped<T>(directory: &Path) -> Option<T> {
     // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED: no {}; set SPLITBRAIN_HISTORIES", folder.display()).unwrap();
+    writeln!(stderr, "SKIPPED: no {}; set SPLITBRAIN_HISTORIES", directory.display()).unwrap();
     None
 }
 
 /// Returns the files in the table, and whether each is linearizable.
-fn known(folder: &Path) -> Option<Vec<(PathBuf, bool)>> {
-    let Ok(table) = fs::read_to_string(folder.join("README.md")) else {
-        return skipped(folder);
+fn known(directory: &Path) -> Option<Vec<(PathBuf, bool)>> {
+    let Ok(table) = fs::read_to_string(directory.join("README.md")) else {
+        return skipped(directory);
     };
     let row = |line: &str| {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
@@ -36,28 +36,28 @@ fn known(folder: &Path) -> Option<Vec<(PathBuf, bool)>> {
             "NOT-linearizable" => false,
             _ => return None,
         };
-        Some((folder.join(cells[1]), is_possible))
+        Some((directory.join(cells[1]), is_possible))
     };
     Some(table.lines().filter_map(row).collect())
 }
 
 #[test]
 fn every_public_history_gets_its_known_verdict() {
-    let folder = folder();
-    let Some(known) = known(&folder) else { return };
+    let directory = directory();
+    let Some(known) = known(&directory) else { return };
     assert!(known.len() >= 116, "only {} histories in the table", known.len());
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for (path, is_possible) in known {
         let bytes = fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        let mut again = |reading: &ReadOptions| read(&mut &bytes[..], reading);
+        let mut reread = |options: &ReadOptions| read(&mut &bytes[..], options);
         // The registers of this file start at 0, which the file does not state.
         let initial = path.ends_with("multi-register.edn").then(|| "0".to_string());
-        let reading = ReadOptions { initial, ..ReadOptions::default() };
+        let options = ReadOptions { initial, ..ReadOptions::default() };
         let judged =
-            again(&reading).and_then(|opened| judge::file(opened, &reading, None, &mut again));
-        let finding =
+            reread(&options).and_then(|file| judge::file(file, &options, None, &mut reread));
+        let assessment =
             judged.unwrap_or_else(|error| panic!("{}: {error}", path.display())).assessment;
-        let agrees = match (finding.verdict, &finding.conclusion) {
+        let agrees = match (assessment.verdict, &assessment.conclusion) {
             (Verdict::Pass, _) => is_possible,
             (Verdict::Fail, Some(Conclusion { explanation, .. })) => {
                 let mut calls = explanation.iter().flat_map(|explained| &explained.calls);
@@ -70,25 +70,25 @@ fn every_public_history_gets_its_known_verdict() {
             }
         };
         if !agrees {
-            wrong.push(format!("{}: {finding:?}", path.display()));
+            failures.push(format!("{}: {assessment:?}", path.display()));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(failures.is_empty(), "{failures:#?}");
 }
 
 /// Returns the verdict with its reasons, or the error.
-fn told(text: &str, initial: Option<&str>) -> String {
-    let reading = ReadOptions { initial: initial.map(str::to_string), ..ReadOptions::default() };
-    let recording = match open(&mut text.as_bytes(), &reading) {
-        Ok((recording, _)) => recording,
+fn outcome(text: &str, initial: Option<&str>) -> String {
+    let options = ReadOptions { initial: initial.map(str::to_string), ..ReadOptions::default() };
+    let parsed = match open(&mut text.as_bytes(), &options) {
+        Ok((parsed, _)) => parsed,
         Err(error) => return format!("refused: {error}"),
     };
-    let assessment = judge::assess(&recording);
-    let mut told = format!("{}\n{}", assessment.verdict, assessment.reason());
+    let assessment = judge::assess(&parsed);
+    let mut outcome = format!("{}\n{}", assessment.verdict, assessment.reason());
     for anomaly in assessment.judgements.iter().flat_map(|judgement| &judgement.anomalies) {
-        told += &format!("\n{}: {}", anomaly.kind, anomaly.explanation.join(" "));
+        outcome += &format!("\n{}: {}", anomaly.kind, anomaly.explanation.join(" "));
     }
-    told
+    outcome
 }
 
 /// Small histories from user reports: file, initial value, verdict, and a part of the expected
@@ -122,18 +122,18 @@ const CASES: [(&str, Option<&str>, &str, &str); 24] = [
 
 #[test]
 fn every_small_history_gets_its_right_verdict() {
-    let folder = folder().join("cases");
-    if !folder.is_dir() {
-        return skipped(&folder).unwrap_or_default();
+    let directory = directory().join("cases");
+    if !directory.is_dir() {
+        return skipped(&directory).unwrap_or_default();
     }
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for (file, initial, verdict, part) in CASES {
-        let told = told(&fs::read_to_string(folder.join(file)).unwrap(), initial);
-        if !told.starts_with(verdict) || !told.contains(part) {
-            wrong.push(format!("{file}: expected {verdict} with {part:?}, got {told}"));
+        let outcome = outcome(&fs::read_to_string(directory.join(file)).unwrap(), initial);
+        if !outcome.starts_with(verdict) || !outcome.contains(part) {
+            failures.push(format!("{file}: expected {verdict} with {part:?}, got {outcome}"));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
 /// Converts EDN events to a Jepsen log and to JSON, if both formats can express them.
@@ -174,16 +174,19 @@ fn json(edn: &Edn<'_>) -> serde_json::Value {
 
 #[test]
 fn the_same_run_gets_the_same_verdict_in_every_format() {
-    let folder = folder().join("cases");
-    if !folder.is_dir() {
-        return skipped(&folder).unwrap_or_default();
+    let directory = directory().join("cases");
+    if !directory.is_dir() {
+        return skipped(&directory).unwrap_or_default();
     }
     let mut compared = 0;
     for (file, initial, verdict, _) in CASES.iter().filter(|case| case.0.ends_with(".edn")) {
-        let text = fs::read_to_string(folder.join(file)).unwrap();
+        let text = fs::read_to_string(directory.join(file)).unwrap();
         for other in in_other_formats(&text).into_iter().flatten() {
-            let told = told(&other, *initial);
-            assert!(told.starts_with(verdict), "{file}: expected {verdict}, got {told}\n{other}");
+            let outcome = outcome(&other, *initial);
+            assert!(
+                outcome.starts_with(verdict),
+                "{file}: expected {verdict}, got {outcome}\n{other}"
+            );
             compared += 1;
         }
     }
