@@ -49,7 +49,7 @@ fn family(root: u32) -> BTreeSet<(u32, u64)> {
 }
 
 fn alive(processes: &BTreeSet<(u32, u64)>) -> Vec<u32> {
-    let entry = |pid| splitbrain::testbed::host::local::process_table::Entry::of(pid);
+    let entry = |pid| splitbrain::testbed::host::local::process_table::ProcessStat::read(pid);
     let same = |(pid, started): &&(u32, u64)| {
         entry(*pid).is_some_and(|entry| entry.started == *started && !entry.is_dead())
     };

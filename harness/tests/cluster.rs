@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain::testbed::host::local::process_table::{Entry, ProcessTable};
+use splitbrain::testbed::host::local::process_table::{ProcessStat, ProcessTable};
 use splitbrain::testbed::host::local::{
-    ClusterError, ExitStatus, Owner, Process, ProcessSpec, Processes, Reaper,
+    ProcessError, ExitStatus, Owner, Process, ProcessSpec, Processes, Reaper,
 };
 use splitbrain_reports::record::ExitCause;
 use splitbrain_workloads::operation::NodeId;
@@ -51,17 +51,17 @@ fn until(what: &str, mut so: impl FnMut() -> bool) {
 }
 
 /// Waits until a script has written so many pids, one a line, and returns these processes.
-fn written_pids(file: &Path, count: usize) -> Vec<Entry> {
+fn written_pids(file: &Path, count: usize) -> Vec<ProcessStat> {
     let read = || -> Vec<u32> {
         let text = fs::read_to_string(file).unwrap_or_default();
         text.lines().filter_map(|line| line.trim().parse().ok()).collect()
     };
     until("pids are written", || read().len() >= count);
-    read().iter().map(|pid| Entry::of(*pid).expect("a process that lives")).collect()
+    read().iter().map(|pid| ProcessStat::read(*pid).expect("a process that lives")).collect()
 }
 
-fn lives(entry: &Entry) -> bool {
-    Entry::of(entry.pid).is_some_and(|now| now.started == entry.started && !now.is_dead())
+fn lives(entry: &ProcessStat) -> bool {
+    ProcessStat::read(entry.pid).is_some_and(|now| now.started == entry.started && !now.is_dead())
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn a_prepared_process_is_known_and_runs_nothing_until_it_is_let_go() {
     let prepared =
         processes.prepare(spec(dir.path(), "touch", &[mark.to_str().unwrap()])).await.unwrap();
     let pid = prepared.pid();
-    assert!(Entry::of(pid).is_some(), "the pid is that of a process");
+    assert!(ProcessStat::read(pid).is_some(), "the pid is that of a process");
     assert!(!mark.exists());
     let process = prepared.run().await.unwrap();
     assert_eq!(process.pid(), pid);
@@ -100,13 +100,13 @@ async fn a_program_that_is_not_there_is_refused_with_its_name() {
     let dir = TempDir::new().unwrap();
     let processes = reaper();
     let refused = processes.spawn(spec(dir.path(), "no-such-program", &[])).await;
-    let Err(ClusterError::Refused { reason, .. }) = refused else { panic!("it was started") };
+    let Err(ProcessError::Refused { reason, .. }) = refused else { panic!("it was started") };
     assert!(reason.starts_with("exec no-such-program: "), "{reason}");
     let long = "x".repeat(2 << 20);
     let refused = processes.spawn(spec(dir.path(), "echo", &[&long])).await;
-    assert!(matches!(refused, Err(ClusterError::Refused { .. })));
+    assert!(matches!(refused, Err(ProcessError::Refused { .. })));
     let refused = processes.spawn(spec(Path::new("/no/such/folder"), "true", &[])).await;
-    let Err(ClusterError::Refused { reason, .. }) = refused else { panic!("it was started") };
+    let Err(ProcessError::Refused { reason, .. }) = refused else { panic!("it was started") };
     assert!(reason.contains("/no/such/folder"), "{reason}");
     processes.shutdown().await.unwrap();
 }
@@ -121,7 +121,7 @@ async fn a_kill_returns_when_nothing_of_the_process_group_is_left() {
     assert_eq!(process.family().len(), 2);
     assert_eq!(process.kill().await.unwrap(), ExitStatus::Signal(Signal::SIGKILL as i32));
     for member in &family {
-        assert!(Entry::of(member.pid).is_none_or(|now| now.started != member.started));
+        assert!(ProcessStat::read(member.pid).is_none_or(|now| now.started != member.started));
     }
     assert_eq!(process.kill().await.unwrap(), ExitStatus::Signal(Signal::SIGKILL as i32));
     processes.shutdown().await.unwrap();
@@ -138,14 +138,14 @@ async fn a_pause_is_in_force_when_the_kernel_says_stopped() {
     for _ in 0..20 {
         process.pause().await.unwrap();
         for member in &family {
-            assert_eq!(Entry::of(member.pid).unwrap().state, 'T');
+            assert_eq!(ProcessStat::read(member.pid).unwrap().state, 'T');
         }
         process.resume().await.unwrap();
-        assert_ne!(Entry::of(process.pid()).unwrap().state, 'T');
+        assert_ne!(ProcessStat::read(process.pid()).unwrap().state, 'T');
     }
     process.pause().await.unwrap();
     assert_eq!(process.kill().await.unwrap(), ExitStatus::Signal(Signal::SIGKILL as i32));
-    let Err(ClusterError::Ended { .. }) = process.pause().await else { panic!("paused the dead") };
+    let Err(ProcessError::Ended { .. }) = process.pause().await else { panic!("paused the dead") };
     processes.shutdown().await.unwrap();
 }
 
@@ -172,7 +172,7 @@ async fn a_pause_and_a_kill_reach_what_has_left_the_process_group() {
     for _ in 0..10 {
         node.pause().await.unwrap();
         assert!(node.family().len() >= 4);
-        assert!(daemons.iter().all(|daemon| Entry::of(daemon.pid).unwrap().is_still()));
+        assert!(daemons.iter().all(|daemon| ProcessStat::read(daemon.pid).unwrap().is_stopped()));
         let stopped = read();
         tokio::time::sleep(Duration::from_millis(20)).await;
         assert_eq!(read(), stopped);
@@ -250,9 +250,9 @@ async fn a_shutdown_leaves_nothing_behind() {
     let reaper = processes.reaper_pid();
     processes.shutdown().await.unwrap();
     assert!(left.iter().all(|entry| !lives(entry)), "a process outlived the shutdown");
-    assert!(Entry::of(reaper).is_none_or(|entry| entry.is_dead()));
+    assert!(ProcessStat::read(reaper).is_none_or(|entry| entry.is_dead()));
     let late = processes.spawn(spec(dir.path(), "true", &[])).await;
-    assert!(matches!(late, Err(ClusterError::ReaperLost)));
+    assert!(matches!(late, Err(ProcessError::ReaperLost)));
 }
 
 #[tokio::test]
@@ -260,11 +260,11 @@ async fn without_its_reaper_a_process_does_not_live_on() {
     let dir = TempDir::new().unwrap();
     let processes = reaper();
     let process = shell(&processes, &dir, "exec sleep 1000").await;
-    let entry = Entry::of(process.pid()).unwrap();
+    let entry = ProcessStat::read(process.pid()).unwrap();
     kill(Pid::from_raw(processes.reaper_pid() as i32), Signal::SIGKILL).unwrap();
     until("the process is dead", || !lives(&entry));
     let lost = process.wait(BOUND).await;
-    assert!(matches!(lost, Err(ClusterError::ReaperLost)), "{lost:?}");
+    assert!(matches!(lost, Err(ProcessError::ReaperLost)), "{lost:?}");
 }
 
 #[tokio::test]

@@ -22,7 +22,7 @@ use splitbrain::suite;
 use splitbrain::suite::plan;
 use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
-use splitbrain::testbed::host::local::process_table::Entry;
+use splitbrain::testbed::host::local::process_table::ProcessStat;
 use splitbrain::testbed::host::local::{ExitStatus, limits};
 use splitbrain::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile};
 use splitbrain::testbed::status::ClusterStatus;
@@ -261,8 +261,8 @@ impl Testbed for Store {
         Some(ClockReading::between(asked, node))
     }
 
-    fn process(&self, _node: NodeId) -> Option<Entry> {
-        Entry::of(self.running().pid()).filter(|entry| !entry.is_dead())
+    fn process(&self, _node: NodeId) -> Option<ProcessStat> {
+        ProcessStat::read(self.running().pid()).filter(|entry| !entry.is_dead())
     }
 
     fn exit(&self, _node: NodeId) -> Option<ExitStatus> {

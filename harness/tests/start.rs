@@ -17,8 +17,8 @@ use splitbrain::testbed::clock::Clock;
 use splitbrain::testbed::cluster::Cluster;
 use splitbrain::testbed::events::EventLog;
 use splitbrain::testbed::host::local::process::Reaper;
-use splitbrain::testbed::host::local::process_table::Entry;
 use splitbrain_reports::record::{Event, ProcessChange, RunRecord, RunResult, TargetRecord};
+use splitbrain::testbed::host::local::process_table::ProcessStat;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 use tokio::sync::watch::{self, Receiver};
@@ -57,7 +57,7 @@ async fn a_cluster_of_which_one_node_cannot_start_leaves_no_process() {
     let started: Vec<u32> = started.collect();
     assert_eq!(started.len(), 2, "two nodes could start");
     for pid in started {
-        assert!(Entry::of(pid).is_none_or(|process| process.is_dead()), "{pid} still runs");
+        assert!(ProcessStat::read(pid).is_none_or(|process| process.is_dead()), "{pid} still runs");
     }
     processes.shutdown().await.unwrap();
 }

@@ -17,7 +17,7 @@ use super::{Run, starvation};
 use crate::faults::{Injection, Injector};
 use crate::results::{secret, space};
 use crate::testbed::cluster::Frozen;
-use crate::testbed::host::local::cpu_time::ProcessorTime;
+use crate::testbed::host::local::cpu_time::CpuTime;
 use crate::testbed::status::ClusterStatus;
 
 /// The time that a started cluster has to agree on a leader. The slowest target takes two seconds on
@@ -156,7 +156,7 @@ impl Run<'_> {
             self.cluster.watch_traffic()?;
         }
         self.events.emit(Event::Phase(Phase::Load));
-        let cpu_before = ProcessorTime::now();
+        let cpu_before = CpuTime::now();
         *unfinished = Unfinished { injection: Some(self.inject()), load: true };
         let (stop, is_stopped) = watch::channel(false);
         let mut clients = pin!(load.drive(plan.duration.duration(), is_stopped));
@@ -187,7 +187,7 @@ impl Run<'_> {
             break clients.await;
         };
         let background_cpu =
-            cpu_before.and_then(|before| Some(ProcessorTime::now()?.taken_since(before)));
+            cpu_before.and_then(|before| Some(CpuTime::now()?.background_share_since(before)));
         self.events.emit(Event::LoadEnded { shed, background_cpu });
         unfinished.load = false;
         Ok(())

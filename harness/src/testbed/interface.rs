@@ -18,8 +18,8 @@ use crate::store::clock::ClockReading;
 use crate::store::disk::{DiskOrders, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
 use crate::testbed::host::local::ExitStatus;
-use crate::testbed::host::local::process_table::Entry;
 use crate::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile};
+use crate::testbed::host::local::process_table::ProcessStat;
 use crate::testbed::status::ClusterStatus;
 
 /// Does the same to several nodes at once, and waits until it is done to all of them, whatever one
@@ -158,7 +158,7 @@ pub trait Testbed: Send + Sync {
     async fn is_ready(&self, node: NodeId) -> bool;
 
     /// The process of a node, as the kernel's table has it now; `None` when there is none.
-    fn process(&self, node: NodeId) -> Option<Entry>;
+    fn process(&self, node: NodeId) -> Option<ProcessStat>;
 
     /// The node to which a process belongs; itself, unless it is an agent of one.
     fn owner(&self, process: NodeId) -> NodeId {
@@ -166,7 +166,7 @@ pub trait Testbed: Send + Sync {
     }
 
     /// All living processes of a node, with whatever its first one started.
-    fn processes(&self, node: NodeId) -> Vec<Entry> {
+    fn processes(&self, node: NodeId) -> Vec<ProcessStat> {
         self.process(node).into_iter().collect()
     }
 

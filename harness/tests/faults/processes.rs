@@ -21,7 +21,7 @@ async fn a_pause_is_proven_by_the_process_table() {
     let sleepers = Sleepers::start(true).await;
     let record = inject(&sleepers, "pause: { node: n2, at: 100ms, for: 500ms }").await;
     assert_eq!(record.effect, Effect::Seen("the kernel reported n2 as stopped".to_string()));
-    assert!(sleepers.process(NodeId(2)).is_some_and(|process| !process.is_still()));
+    assert!(sleepers.process(NodeId(2)).is_some_and(|process| !process.is_stopped()));
     sleepers.processes.shutdown().await.unwrap();
 }
 
@@ -93,7 +93,7 @@ async fn process_and_admin_faults_are_proven_and_healed() {
         let Effect::Seen(evidence) = &record.effect else { panic!("{fault}: {record:?}") };
         assert!(evidence.contains(seen), "{fault}: {evidence}");
         for node in NodeId::first(3) {
-            let alive = sleepers.process(node).is_some_and(|process| !process.is_still());
+            let alive = sleepers.process(node).is_some_and(|process| !process.is_stopped());
             assert!(alive, "{fault}: {node} was not healed");
         }
         let voters: Vec<NodeId> = sleepers.voters.lock().unwrap().iter().copied().collect();

@@ -21,8 +21,8 @@ use splitbrain::testbed::events::EventLog;
 use splitbrain::testbed::host::local::ExitStatus;
 use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
-use splitbrain::testbed::host::local::process_table::{Entry, Root};
 use splitbrain::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile, Network};
+use splitbrain::testbed::host::local::process_table::{ProcessStat, Root};
 use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
 use splitbrain_reports::record::{Effect, FaultRecord, Link, Role};
@@ -310,9 +310,9 @@ impl Testbed for Sleepers {
         Some(Program { path, sha256: "0123456789abcdef".to_string() })
     }
 
-    fn process(&self, node: NodeId) -> Option<Entry> {
+    fn process(&self, node: NodeId) -> Option<ProcessStat> {
         let pid = self.running.lock().unwrap().get(&node)?.pid();
-        Entry::of(pid).filter(|entry| !entry.is_dead())
+        ProcessStat::read(pid).filter(|entry| !entry.is_dead())
     }
 
     fn exit(&self, node: NodeId) -> Option<ExitStatus> {

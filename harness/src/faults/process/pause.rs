@@ -44,7 +44,7 @@ impl Pausing {
     fn look(&mut self, site: &FaultContext<'_>, when: &'static str) {
         for node in site.victims {
             let processes = site.processes(*node);
-            let running = processes.iter().filter(|process| !process.is_still()).count();
+            let running = processes.iter().filter(|process| !process.is_stopped()).count();
             self.seen.push((*node, when, processes.len(), running));
         }
     }

@@ -12,7 +12,7 @@ use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
     ResolvedFault, Selector, Skip, Victims,
 };
-use crate::testbed::host::local::process_table::Entry;
+use crate::testbed::host::local::process_table::ProcessStat;
 use crate::testbed::interface::at_all;
 
 /// The shortest phase. Delivering a signal takes up to milliseconds on a busy machine, which would
@@ -95,11 +95,11 @@ impl Slowing {
         let began = Instant::now();
         let time = if stopped { self.fault.stopped } else { self.fault.running };
         let goes_on = force.lasts(time.duration()).await;
-        let is_still = |node: &NodeId| match site.processes(*node) {
-            all if stopped => !all.is_empty() && all.iter().all(Entry::is_still),
-            all => all.iter().any(Entry::is_still),
+        let is_stopped = |node: &NodeId| match site.processes(*node) {
+            all if stopped => !all.is_empty() && all.iter().all(ProcessStat::is_stopped),
+            all => all.iter().any(ProcessStat::is_stopped),
         };
-        let as_asked = site.victims.iter().all(|node| is_still(node) == stopped);
+        let as_asked = site.victims.iter().all(|node| is_stopped(node) == stopped);
         let turns = if stopped { &mut self.stops } else { &mut self.runs };
         turns.count += 1;
         turns.as_asked += u32::from(as_asked);

@@ -3,12 +3,12 @@
 use splitbrain_workloads::operation::NodeId;
 
 use crate::faults::{Evidence, FaultContext};
-use crate::testbed::host::local::process_table::Entry;
+use crate::testbed::host::local::process_table::ProcessStat;
 
 /// The processes of some nodes at a moment, to hold against those of later.
 #[derive(Debug, Default)]
 pub(crate) struct Replaced {
-    old: Vec<(NodeId, Option<Entry>)>,
+    old: Vec<(NodeId, Option<ProcessStat>)>,
 }
 
 impl Replaced {

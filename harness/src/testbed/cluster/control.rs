@@ -21,9 +21,9 @@ use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::Request;
 use crate::testbed::host::local::ExitStatus;
 use crate::testbed::host::local::limits;
-use crate::testbed::host::local::process::{ClusterError, Owner};
-use crate::testbed::host::local::process_table::{self, Entry, ProcessTable};
 use crate::testbed::log_tail::node_failure;
+use crate::testbed::host::local::process::{Owner, ProcessError};
+use crate::testbed::host::local::process_table::{self, ProcessStat, ProcessTable};
 use crate::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile};
 use crate::testbed::status::ClusterStatus;
 use crate::testbed::{DataChange, Instrument, Program, Replacement, Testbed};
@@ -71,8 +71,8 @@ impl Testbed for Cluster {
             match ended {
                 Ok(_) => {}
                 // It does not end, and the evidence will say so.
-                Err(ClusterError::Unconfirmed { .. }) if self.exit(node).is_none() => return Ok(()),
-                Err(ClusterError::Unconfirmed { owner, .. }) => bail!(
+                Err(ProcessError::Unconfirmed { .. }) if self.exit(node).is_none() => return Ok(()),
+                Err(ProcessError::Unconfirmed { owner, .. }) => bail!(
                     "{node} was only partly stopped: {owner}, which runs beside it, did not end \
                      within {} s of {signal}",
                     END_BOUND.as_secs()
@@ -168,7 +168,7 @@ impl Testbed for Cluster {
 
     async fn pause(&self, node: NodeId) -> anyhow::Result<()> {
         if self.is_elsewhere() {
-            let stopped = |process: Option<Entry>| process.is_some_and(|it| it.is_still());
+            let stopped = |process: Option<ProcessStat>| process.is_some_and(|it| it.is_stopped());
             return self.operate(node, &self.target.description().pause, stopped).await;
         }
         for process in self.all_of(node)? {
@@ -181,9 +181,9 @@ impl Testbed for Cluster {
     async fn resume(&self, node: NodeId) -> anyhow::Result<()> {
         let _may = self.stillness.read().await;
         if self.is_elsewhere() {
-            let goes_on = |process: Option<Entry>| process.is_some_and(|it| !it.is_still());
+            let goes_on = |process: Option<ProcessStat>| process.is_some_and(|it| !it.is_stopped());
             self.operate(node, &self.target.description().resume, goes_on).await?;
-            if Testbed::process(self, node).is_some_and(|process| process.is_still()) {
+            if Testbed::process(self, node).is_some_and(|process| process.is_stopped()) {
                 bail!("{node} is still stopped after the command `resume`");
             }
             return Ok(());
@@ -332,10 +332,10 @@ impl Testbed for Cluster {
         Ok(self.run(node, line).await?.0)
     }
 
-    fn process(&self, node: NodeId) -> Option<Entry> {
+    fn process(&self, node: NodeId) -> Option<ProcessStat> {
         let process = match self.is_elsewhere() {
             true => process_table::listening_at(self.topology.nodes[&node].client),
-            false => Entry::of(self.running(node).ok()?.pid()),
+            false => ProcessStat::read(self.running(node).ok()?.pid()),
         };
         process.filter(|entry| !entry.is_dead())
     }
@@ -344,8 +344,8 @@ impl Testbed for Cluster {
         self.topology.owner(process)
     }
 
-    fn processes(&self, node: NodeId) -> Vec<Entry> {
-        let mut all: Vec<Entry> = match self.is_elsewhere() {
+    fn processes(&self, node: NodeId) -> Vec<ProcessStat> {
+        let mut all: Vec<ProcessStat> = match self.is_elsewhere() {
             true => Testbed::process(self, node)
                 .map_or_else(Vec::new, |first| ProcessTable::read().family(first.pid)),
             false => {
@@ -397,7 +397,7 @@ impl Cluster {
         &self,
         node: NodeId,
         line: &Option<String>,
-        is_done: impl Fn(Option<Entry>) -> bool + Send,
+        is_done: impl Fn(Option<ProcessStat>) -> bool + Send,
     ) -> anyhow::Result<()> {
         let line = line.as_deref().context("the description has no command for that")?;
         if line.contains("{pid}") && Testbed::process(self, node).is_none() {
@@ -453,9 +453,9 @@ fn refusal(
 
 /// A node that cannot be paused or continued because it is gone: how it ended tells whether that was
 /// its own doing.
-fn of_the_target(error: ClusterError) -> anyhow::Error {
+fn of_the_target(error: ProcessError) -> anyhow::Error {
     match error {
-        ClusterError::Ended { .. } => TargetFailure::new(error.to_string()).into(),
+        ProcessError::Ended { .. } => TargetFailure::new(error.to_string()).into(),
         error => error.into(),
     }
 }

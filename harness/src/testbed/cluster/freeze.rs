@@ -17,8 +17,8 @@ use splitbrain_workloads::operation::NodeId;
 use super::Cluster;
 use crate::results::sparse::{Links, copy};
 use crate::testbed::DataDirectory;
-use crate::testbed::host::local::process::{ClusterError, Process};
-use crate::testbed::host::local::process_table::Entry;
+use crate::testbed::host::local::process::{Process, ProcessError};
+use crate::testbed::host::local::process_table::ProcessStat;
 
 /// How much data of a node is copied at most. The copy stays in memory until the kernel writes it,
 /// and the nodes stand still for as long: a quarter of a second for this much.
@@ -49,7 +49,8 @@ impl Cluster {
             running.iter().map(|(node, process)| (*node, process.clone())).collect()
         };
         let is_moving = |process: &Process| {
-            Entry::of(process.pid()).is_some_and(|entry| !entry.is_dead() && !entry.is_still())
+            ProcessStat::read(process.pid())
+                .is_some_and(|entry| !entry.is_dead() && !entry.is_stopped())
         };
         let moving: Vec<&Arc<Process>> =
             all.iter().map(|(_, process)| process).filter(|process| is_moving(process)).collect();
@@ -76,7 +77,7 @@ impl Cluster {
         for result in stopped.into_iter().chain(resumed) {
             match result {
                 // One that ended meanwhile stands still as well.
-                Ok(()) | Err(ClusterError::Ended { .. }) => {}
+                Ok(()) | Err(ProcessError::Ended { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
         }

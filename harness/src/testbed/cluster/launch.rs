@@ -185,7 +185,7 @@ impl Cluster {
         }
         let owner = self.topology.owner(node);
         if let Some(namespace) = self.network.namespace(owner) {
-            words = namespace.around(words)?;
+            words = namespace.wrap(words)?;
         }
         let mut words = words.into_iter();
         let program = words.next().context("a node has no program")?;

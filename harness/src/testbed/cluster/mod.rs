@@ -37,8 +37,8 @@ use crate::store::driver::Driver;
 use crate::store::{Target, Topology};
 use crate::testbed::host::local::address::RunAddress;
 use crate::testbed::host::local::command::Commands;
-use crate::testbed::host::local::process::{ClusterError, Exit, Process, Processes};
 use crate::testbed::network::{self, ClientProxy, LinkProfile, Network, UnknownPeer};
+use crate::testbed::host::local::process::{Exit, Process, ProcessError, Processes};
 use crate::testbed::{Instrument, Testbed};
 
 /// How long one question to a node may take.
@@ -220,7 +220,7 @@ impl Cluster {
         for process in &processes {
             // What cannot be killed is found when the reaper is to end; without a reaper the nodes
             // were gone before.
-            if let Err(lost @ ClusterError::ReaperLost) = process.kill().await {
+            if let Err(lost @ ProcessError::ReaperLost) = process.kill().await {
                 trouble = Err(lost.into());
             }
         }

@@ -1,11 +1,10 @@
-//! The file layer as a file system, for programs that know nothing of it: what they do in a folder goes
-//! through it to the same folder, and a loss of power, a full or a failing disk can be ordered as for a
-//! node of the built-in store.
+//! The file layer as a FUSE file system. It passes all calls through to the real directory, and can
+//! simulate a power failure, a full disk or I/O errors for any program.
 //!
-//! It behaves as ext4 and XFS do where these give more than POSIX promises: a sync of any file or folder
-//! also makes every earlier change of names durable, since the journal of such a file system is written
-//! in order. Bytes need a sync of their own file. `syncfs(2)` is not told to file systems of this kind,
-//! and extended attributes are not supported.
+//! It follows ext4 and XFS where they guarantee more than POSIX: syncing any file or directory also
+//! makes all earlier directory changes durable, because the journal is written in order. File
+//! contents need a sync of their own file. FUSE does not forward `syncfs(2)`, and extended
+//! attributes are not supported.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -30,21 +29,21 @@ use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
 use nix::sys::time::TimeSpec;
 use splitbrain_disk::{Faulty, journal_in, kept_in, parent};
 
-/// For how long the kernel may take an answer for true: not at all, as others see and change the same
-/// folder without it.
-const REMEMBERED: Duration = Duration::ZERO;
+/// How long the kernel may cache attributes and names: not at all, because other processes change
+/// the real directory.
+const TTL: Duration = Duration::ZERO;
 
-/// A folder whose disk can be made to fail.
-pub(super) struct Mounted {
+/// A pass-through file system with fault injection.
+pub(super) struct PassThrough {
     disk: Arc<Faulty>,
-    /// The folder, as it is without this file system over it.
+    /// The real directory under the mount.
     data: PathBuf,
-    open: Mutex<Open>,
+    open: Mutex<OpenFiles>,
 }
 
-/// Files that programs have open, by the number that the kernel knows them by.
+/// The open files, by FUSE file handle.
 #[derive(Default)]
-struct Open {
+struct OpenFiles {
     last: u64,
     files: BTreeMap<u64, OpenFile>,
 }
@@ -53,50 +52,49 @@ struct OpenFile {
     path: PathBuf,
     file: Arc<fs::File>,
     inode: u64,
-    /// Whether it got a name that another file had. The kernel may then know it as two files.
+    /// Whether the file was renamed over another one. The kernel may then cache it as two files.
     replaces: bool,
 }
 
-impl Mounted {
-    pub(super) fn new(disk: Arc<Faulty>, data: PathBuf) -> Mounted {
-        Mounted { disk, data, open: Mutex::default() }
+impl PassThrough {
+    pub(super) fn new(disk: Arc<Faulty>, data: PathBuf) -> PassThrough {
+        PassThrough { disk, data, open: Mutex::default() }
     }
 
-    /// Where a path of the file system really is.
+    /// Translates a path in the mount to the real path.
     fn real(&self, path: &Path) -> PathBuf {
         self.data.join(path.strip_prefix("/").unwrap_or(path))
     }
 
-    fn open_files(&self) -> MutexGuard<'_, Open> {
+    fn open_files(&self) -> MutexGuard<'_, OpenFiles> {
         self.open.lock().expect("no holder of this lock panics")
     }
 
-    /// The number of a file that was opened, and what the kernel is to do with the pages that it has of
-    /// it.
+    /// Registers an open file, and returns its handle and the flags for the kernel's page cache.
     ///
-    /// It keeps them while others have the file open. If it forgot a page whose write is still on its way
-    /// to us, whoever read that page next would get what stood there before, also long after the write.
-    /// When nobody has the file open it reads them again, since others may have changed it.
-    fn keep_open(&self, path: PathBuf, file: fs::File) -> io::Result<(u64, u32)> {
+    /// The cache is kept while the file is open elsewhere. Dropping a page whose write is still in
+    /// flight would let a reader cache the old contents indefinitely. On the first open the cache
+    /// is dropped, because the real file may have changed.
+    fn register(&self, path: PathBuf, file: fs::File) -> io::Result<(u64, u32)> {
         let inode = file.metadata()?.ino();
         let mut open = self.open_files();
         let mut others = open.files.values().filter(|other| other.inode == inode).peekable();
         let keeps = others.peek().is_some() && !others.any(|other| other.replaces);
         open.last += 1;
-        let number = open.last;
-        open.files.insert(number, OpenFile { path, file: Arc::new(file), inode, replaces: false });
-        Ok((number, if keeps { FOPEN_KEEP_CACHE } else { 0 }))
+        let handle = open.last;
+        open.files.insert(handle, OpenFile { path, file: Arc::new(file), inode, replaces: false });
+        Ok((handle, if keeps { FOPEN_KEEP_CACHE } else { 0 }))
     }
 
-    fn opened(&self, number: u64) -> io::Result<Arc<fs::File>> {
+    fn opened(&self, handle: u64) -> io::Result<Arc<fs::File>> {
         let open = self.open_files();
-        open.files.get(&number).map(|open| open.file.clone()).ok_or(Errno::EBADF.into())
+        open.files.get(&handle).map(|open| open.file.clone()).ok_or(Errno::EBADF.into())
     }
 
-    /// What is known of a file; a removed one is still known to those who have it open.
-    fn metadata(&self, path: &Path, number: Option<u64>) -> io::Result<fs::Metadata> {
-        if let Some(number) = number {
-            return self.opened(number)?.metadata();
+    /// Returns the metadata of a file, even if it has been unlinked and is only still open.
+    fn metadata(&self, path: &Path, handle: Option<u64>) -> io::Result<fs::Metadata> {
+        if let Some(handle) = handle {
+            return self.opened(handle)?.metadata();
         }
         match fs::symlink_metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -109,47 +107,45 @@ impl Mounted {
     }
 
     fn entry(&self, path: &Path) -> ResultEntry {
-        Ok((REMEMBERED, attributes(&answer(fs::symlink_metadata(path))?)))
+        Ok((TTL, attributes(&errno(fs::symlink_metadata(path))?)))
     }
 
-    /// Adds something to a folder; it belongs to whoever asked for it.
+    /// Creates a directory entry that is owned by the calling process's user.
     fn add<T>(
         &self,
-        asked: RequestInfo,
+        request: RequestInfo,
         path: &Path,
         make: impl FnOnce(&Path) -> io::Result<T>,
     ) -> Result<T, i32> {
-        let made = self.disk.add(path, |path| {
-            let made = make(path)?;
+        let created = self.disk.add(path, |path| {
+            let created = make(path)?;
             let now = fs::symlink_metadata(path)?;
-            if (now.uid(), now.gid()) != (asked.uid, asked.gid) {
-                std::os::unix::fs::lchown(path, Some(asked.uid), Some(asked.gid))?;
+            if (now.uid(), now.gid()) != (request.uid, request.gid) {
+                std::os::unix::fs::lchown(path, Some(request.uid), Some(request.gid))?;
             }
-            Ok(made)
+            Ok(created)
         });
-        answer(made)
+        errno(created)
     }
 }
 
-/// The layer's own files are in the same folder.
+/// Returns whether a path is one of the layer's own files, which live in the same directory.
 fn is_hidden(path: &Path) -> bool {
     let own = [journal_in(Path::new("/")), kept_in(Path::new("/"))];
     own.iter().any(|own| path == own)
 }
 
-/// An answer in the words of the kernel.
-fn answer<T>(result: io::Result<T>) -> Result<T, i32> {
+/// Converts an I/O error to an errno for the kernel.
+fn errno<T>(result: io::Result<T>) -> Result<T, i32> {
     result.map_err(|error| error.raw_os_error().unwrap_or(Errno::EIO as i32))
 }
 
-/// Whether a process has been sent SIGKILL. The kernel lets it go only when the file system has answered.
+/// Returns whether a process has SIGKILL pending. It cannot exit until the file system has replied.
 fn is_killed(pid: u32) -> bool {
-    let Ok(status) = fs::read_to_string(format!("/proc/{pid}/status")) else { return true };
-    let pending = status.lines().filter_map(|line| {
-        let bits = line.strip_prefix("SigPnd:").or(line.strip_prefix("ShdPnd:"))?;
-        u64::from_str_radix(bits.trim(), 16).ok()
-    });
-    pending.fold(0, |all, bits| all | bits) >> (Signal::SIGKILL as i32 - 1) & 1 == 1
+    let status = procfs::process::Process::new(pid as i32).and_then(|process| process.status());
+    status.map_or(true, |status| {
+        (status.sigpnd | status.shdpnd) >> (Signal::SIGKILL as i32 - 1) & 1 == 1
+    })
 }
 
 fn attributes(found: &fs::Metadata) -> FileAttr {
@@ -175,17 +171,17 @@ fn attributes(found: &fs::Metadata) -> FileAttr {
 
 fn kind(found: fs::FileType) -> FileType {
     match found {
-        it if it.is_dir() => FileType::Directory,
-        it if it.is_symlink() => FileType::Symlink,
-        it if it.is_fifo() => FileType::NamedPipe,
-        it if it.is_socket() => FileType::Socket,
-        it if it.is_block_device() => FileType::BlockDevice,
-        it if it.is_char_device() => FileType::CharDevice,
+        kind if kind.is_dir() => FileType::Directory,
+        kind if kind.is_symlink() => FileType::Symlink,
+        kind if kind.is_fifo() => FileType::NamedPipe,
+        kind if kind.is_socket() => FileType::Socket,
+        kind if kind.is_block_device() => FileType::BlockDevice,
+        kind if kind.is_char_device() => FileType::CharDevice,
         _ => FileType::RegularFile,
     }
 }
 
-impl FilesystemMT for Mounted {
+impl FilesystemMT for PassThrough {
     fn init(&self, _: RequestInfo) -> ResultEmpty {
         Ok(())
     }
@@ -194,12 +190,12 @@ impl FilesystemMT for Mounted {
         if is_hidden(path) {
             return Err(Errno::ENOENT as i32);
         }
-        let found = answer(self.metadata(&self.real(path), file))?;
-        Ok((REMEMBERED, attributes(&found)))
+        let found = errno(self.metadata(&self.real(path), file))?;
+        Ok((TTL, attributes(&found)))
     }
 
     fn chmod(&self, _: RequestInfo, path: &Path, _: Option<u64>, mode: u32) -> ResultEmpty {
-        answer(fs::set_permissions(self.real(path), fs::Permissions::from_mode(mode)))
+        errno(fs::set_permissions(self.real(path), fs::Permissions::from_mode(mode)))
     }
 
     fn chown(
@@ -210,18 +206,18 @@ impl FilesystemMT for Mounted {
         uid: Option<u32>,
         gid: Option<u32>,
     ) -> ResultEmpty {
-        answer(std::os::unix::fs::lchown(self.real(path), uid, gid))
+        errno(std::os::unix::fs::lchown(self.real(path), uid, gid))
     }
 
     fn truncate(&self, _: RequestInfo, path: &Path, file: Option<u64>, size: u64) -> ResultEmpty {
         let cut = || {
             let file = match file {
-                Some(number) => self.opened(number)?,
+                Some(handle) => self.opened(handle)?,
                 None => Arc::new(fs::File::options().read(true).write(true).open(self.real(path))?),
             };
             self.disk.set_len(&file, file.metadata()?.ino(), size)
         };
-        answer(cut())
+        errno(cut())
     }
 
     fn utimens(
@@ -238,28 +234,34 @@ impl FilesystemMT for Mounted {
             })
         };
         let (path, how) = (self.real(path), UtimensatFlags::NoFollowSymlink);
-        answer(utimensat(AT_FDCWD, &path, &time(atime), &time(mtime), how).map_err(io::Error::from))
+        errno(utimensat(AT_FDCWD, &path, &time(atime), &time(mtime), how).map_err(io::Error::from))
     }
 
     fn readlink(&self, _: RequestInfo, path: &Path) -> ResultData {
-        let target = answer(fs::read_link(self.real(path)))?;
+        let target = errno(fs::read_link(self.real(path)))?;
         Ok(target.as_os_str().as_bytes().to_vec())
     }
 
-    fn mkdir(&self, asked: RequestInfo, folder: &Path, name: &OsStr, mode: u32) -> ResultEntry {
-        let path = self.real(folder).join(name);
-        self.add(asked, &path, |path| {
+    fn mkdir(
+        &self,
+        request: RequestInfo,
+        directory: &Path,
+        name: &OsStr,
+        mode: u32,
+    ) -> ResultEntry {
+        let path = self.real(directory).join(name);
+        self.add(request, &path, |path| {
             fs::create_dir(path)?;
             fs::set_permissions(path, fs::Permissions::from_mode(mode))
         })?;
         self.entry(&path)
     }
 
-    /// Makes the name of a Unix socket or of a FIFO. The kernel carries their data itself.
+    /// Creates the name of a Unix socket or a FIFO. The kernel carries their data itself.
     fn mknod(
         &self,
-        asked: RequestInfo,
-        folder: &Path,
+        request: RequestInfo,
+        directory: &Path,
         name: &OsStr,
         mode: u32,
         _: u32,
@@ -268,45 +270,45 @@ impl FilesystemMT for Mounted {
         if ![SFlag::S_IFSOCK, SFlag::S_IFIFO].contains(&kind) {
             return Err(Errno::EPERM as i32);
         }
-        let path = self.real(folder).join(name);
-        self.add(asked, &path, |path| {
+        let path = self.real(directory).join(name);
+        self.add(request, &path, |path| {
             mknod(path, kind, Mode::empty(), 0)?;
             fs::set_permissions(path, fs::Permissions::from_mode(mode))
         })?;
         self.entry(&path)
     }
 
-    fn unlink(&self, _: RequestInfo, folder: &Path, name: &OsStr) -> ResultEmpty {
-        answer(self.disk.remove(&self.real(folder).join(name)))
+    fn unlink(&self, _: RequestInfo, directory: &Path, name: &OsStr) -> ResultEmpty {
+        errno(self.disk.remove(&self.real(directory).join(name)))
     }
 
-    fn rmdir(&self, _: RequestInfo, folder: &Path, name: &OsStr) -> ResultEmpty {
-        answer(self.disk.remove(&self.real(folder).join(name)))
+    fn rmdir(&self, _: RequestInfo, directory: &Path, name: &OsStr) -> ResultEmpty {
+        errno(self.disk.remove(&self.real(directory).join(name)))
     }
 
     fn symlink(
         &self,
-        asked: RequestInfo,
-        folder: &Path,
+        request: RequestInfo,
+        directory: &Path,
         name: &OsStr,
         target: &Path,
     ) -> ResultEntry {
-        let path = self.real(folder).join(name);
-        self.add(asked, &path, |path| std::os::unix::fs::symlink(target, path))?;
+        let path = self.real(directory).join(name);
+        self.add(request, &path, |path| std::os::unix::fs::symlink(target, path))?;
         self.entry(&path)
     }
 
     fn rename(
         &self,
         _: RequestInfo,
-        folder: &Path,
+        directory: &Path,
         name: &OsStr,
-        to_folder: &Path,
+        to_directory: &Path,
         to_name: &OsStr,
     ) -> ResultEmpty {
-        let (from, to) = (self.real(folder).join(name), self.real(to_folder).join(to_name));
+        let (from, to) = (self.real(directory).join(name), self.real(to_directory).join(to_name));
         let replaces = to.exists();
-        answer(self.disk.rename(&from, &to))?;
+        errno(self.disk.rename(&from, &to))?;
         for open in self.open_files().files.values_mut().filter(|open| open.path == from) {
             open.path.clone_from(&to);
             open.replaces |= replaces;
@@ -314,37 +316,37 @@ impl FilesystemMT for Mounted {
         Ok(())
     }
 
-    fn link(&self, _: RequestInfo, path: &Path, folder: &Path, name: &OsStr) -> ResultEntry {
-        let (old, new) = (self.real(path), self.real(folder).join(name));
-        answer(self.disk.add(&new, |new| fs::hard_link(&old, new)))?;
+    fn link(&self, _: RequestInfo, path: &Path, directory: &Path, name: &OsStr) -> ResultEntry {
+        let (old, new) = (self.real(path), self.real(directory).join(name));
+        errno(self.disk.add(&new, |new| fs::hard_link(&old, new)))?;
         self.entry(&new)
     }
 
     fn open(&self, _: RequestInfo, path: &Path, flags: u32) -> ResultOpen {
         let path = self.real(path);
-        // What is overwritten is read first.
+        // Always open for reading too: the layer saves the old bytes before it overwrites them.
         let writes = flags as i32 & OFlag::O_ACCMODE.bits() != OFlag::O_RDONLY.bits();
-        let file = answer(fs::File::options().read(true).write(writes).open(&path))?;
-        answer(self.keep_open(path, file))
+        let file = errno(fs::File::options().read(true).write(writes).open(&path))?;
+        errno(self.register(path, file))
     }
 
     fn create(
         &self,
-        asked: RequestInfo,
-        folder: &Path,
+        request: RequestInfo,
+        directory: &Path,
         name: &OsStr,
         mode: u32,
         _: u32,
     ) -> ResultCreate {
-        let path = self.real(folder).join(name);
-        let file = self.add(asked, &path, |path| {
+        let path = self.real(directory).join(name);
+        let file = self.add(request, &path, |path| {
             let file = fs::File::options().read(true).write(true).create_new(true).open(path)?;
             file.set_permissions(fs::Permissions::from_mode(mode))?;
             Ok(file)
         })?;
-        let attr = attributes(&answer(file.metadata())?);
-        let (fh, flags) = answer(self.keep_open(path, file))?;
-        Ok(CreatedEntry { ttl: REMEMBERED, attr, fh, flags })
+        let attr = attributes(&errno(file.metadata())?);
+        let (fh, flags) = errno(self.register(path, file))?;
+        Ok(CreatedEntry { ttl: TTL, attr, fh, flags })
     }
 
     fn read(
@@ -354,7 +356,7 @@ impl FilesystemMT for Mounted {
         file: u64,
         offset: u64,
         size: u32,
-        tell: impl FnOnce(ResultSlice<'_>) -> CallbackResult,
+        reply: impl FnOnce(ResultSlice<'_>) -> CallbackResult,
     ) -> CallbackResult {
         let mut bytes = vec![0; size as usize];
         let read = || {
@@ -371,9 +373,9 @@ impl FilesystemMT for Mounted {
             Ok(filled)
         };
         let read = { read }();
-        match answer(read) {
-            Ok(filled) => tell(Ok(&bytes[..filled])),
-            Err(error) => tell(Err(error)),
+        match errno(read) {
+            Ok(filled) => reply(Ok(&bytes[..filled])),
+            Err(error) => reply(Err(error)),
         }
     }
 
@@ -390,7 +392,7 @@ impl FilesystemMT for Mounted {
             let file = self.opened(file)?;
             self.disk.write(&file, file.metadata()?.ino(), &bytes, offset)
         };
-        answer(write())?;
+        errno(write())?;
         Ok(bytes.len() as u32)
     }
 
@@ -403,12 +405,12 @@ impl FilesystemMT for Mounted {
         Ok(())
     }
 
-    fn fsync(&self, asked: RequestInfo, _: &Path, file: u64, _: bool) -> ResultEmpty {
+    fn fsync(&self, request: RequestInfo, _: &Path, file: u64, _: bool) -> ResultEmpty {
         let sync = || {
             let inode = self.opened(file)?.metadata()?.ino();
-            self.disk.sync_journal(Some(inode), || is_killed(asked.pid))
+            self.disk.sync_journal(Some(inode), || is_killed(request.pid))
         };
-        answer(sync())
+        errno(sync())
     }
 
     fn opendir(&self, _: RequestInfo, _: &Path, _: u32) -> ResultOpen {
@@ -416,13 +418,13 @@ impl FilesystemMT for Mounted {
     }
 
     fn readdir(&self, _: RequestInfo, path: &Path, _: u64) -> ResultReaddir {
-        let folder = self.real(path);
+        let directory = self.real(path);
         let itself = |name: &str| DirectoryEntry { name: name.into(), kind: FileType::Directory };
         let mut entries = vec![itself("."), itself("..")];
-        for entry in answer(fs::read_dir(folder))? {
-            let entry = answer(entry)?;
+        for entry in errno(fs::read_dir(directory))? {
+            let entry = errno(entry)?;
             if !is_hidden(&path.join(entry.file_name())) {
-                let kind = kind(answer(entry.file_type())?);
+                let kind = kind(errno(entry.file_type())?);
                 entries.push(DirectoryEntry { name: entry.file_name(), kind });
             }
         }
@@ -433,14 +435,14 @@ impl FilesystemMT for Mounted {
         Ok(())
     }
 
-    fn fsyncdir(&self, asked: RequestInfo, _: &Path, _: u64, _: bool) -> ResultEmpty {
-        answer(self.disk.sync_journal(None, || is_killed(asked.pid)))
+    fn fsyncdir(&self, request: RequestInfo, _: &Path, _: u64, _: bool) -> ResultEmpty {
+        errno(self.disk.sync_journal(None, || is_killed(request.pid)))
     }
 
     fn statfs(&self, _: RequestInfo, path: &Path) -> ResultStatfs {
         let real = self.real(path);
         let at = if real.exists() { real.as_path() } else { parent(&real) };
-        let found = answer(nix::sys::statvfs::statvfs(at).map_err(io::Error::from))?;
+        let found = errno(nix::sys::statvfs::statvfs(at).map_err(io::Error::from))?;
         Ok(Statfs {
             blocks: found.blocks(),
             bfree: found.blocks_free(),

@@ -1,13 +1,13 @@
-//! `splitbrain disk`: starts a program that sees one folder through the file layer.
+//! `splitbrain disk`: starts a program with a fault-injecting FUSE file system over its data
+//! directory.
 //!
-//! The program gets a mount namespace (mount_namespaces(7)) of its own, in which the file system lies over
-//! the folder. Nobody else sees it, so tools and the harness meet the real files, and it is gone with
-//! the last process of the program, however that ends. A process beside it serves the file system and
-//! ends with it.
+//! The file system is mounted in the program's own mount namespace (mount_namespaces(7)). Tools and
+//! the harness therefore see the real files, and the mount disappears with the program's last
+//! process. A separate server process serves the file system and exits with it.
 //!
-//! The order of the steps matters. Only who opened `/dev/fuse` in a user namespace can mount in it; the
-//! server must see the folder without the file system; and the program must keep the process id that this
-//! command was started with.
+//! The order of the steps matters: `/dev/fuse` must be opened in the user namespace that mounts it,
+//! the server must see the directory without the mount, and the program must keep this command's
+//! process ID.
 
 mod fuse;
 
@@ -31,33 +31,34 @@ use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getegid, geteuid};
 use splitbrain_disk::Faulty;
 
-use fuse::Mounted;
+use super::host::local::namespace::gain_namespace_privileges;
+use fuse::PassThrough;
 
-/// How many calls the file system answers at once: syncs may take long, and others must not wait for them.
-const CALLS: usize = 16;
+/// The number of server threads. A slow sync must not block other calls.
+const THREADS: usize = 16;
 
-/// How long the server of an earlier start may take to end once its program has.
-const EARLIER_SERVER: Duration = Duration::from_secs(10);
+/// How long the server of the previous start may take to exit after its program has.
+const PREVIOUS_SERVER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the program's side may take to mount the file system after its server was started.
-const MOUNTED_WITHIN: Duration = Duration::from_secs(10);
+/// How long the server waits for the file system to be mounted.
+const MOUNT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often a file system writes its journal (`commit` in ext4(5)).
-const COMMIT: Duration = Duration::from_secs(5);
+/// The interval between journal commits (`commit` in ext4(5)).
+const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// When the kernel writes back what a program has not synced (`vm.dirty_expire_centisecs`).
-const EXPIRES: Duration = Duration::from_secs(30);
+/// The age at which the kernel writes back unsynced data (`vm.dirty_expire_centisecs`).
+const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
 
-/// Time between two tries meanwhile.
-const LOOK: Duration = Duration::from_millis(1);
+/// The time between two attempts to open the disk or to serve the mount.
+const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
-/// A program and the folder whose disk can be made to fail.
+/// The arguments of `splitbrain disk`.
 #[derive(Args, Clone, Debug)]
 pub struct DiskArgs {
-    /// The folder that the program sees through the file layer; created if it does not exist
+    /// The directory that the program sees through the file layer; created if it does not exist
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
-    /// The folder with the orders and the report
+    /// The directory with the orders and the report
     #[arg(long, value_name = "DIR")]
     orders: PathBuf,
     /// Serve the file system at standard input instead
@@ -68,14 +69,14 @@ pub struct DiskArgs {
     program: Vec<String>,
 }
 
-/// Runs the command; returns only when it fails, or when it was to serve.
+/// Runs the command. Unless it is the server, it returns only on failure.
 pub fn run(arguments: DiskArgs) -> ExitCode {
     let done = match arguments.serve {
         true => serve(&arguments),
         false => start(&arguments),
     };
     let Err(error) = done else { return ExitCode::SUCCESS };
-    // The program's own log is where somebody looks for it.
+    // Standard error is the node's log, where the user will look.
     let _ = io::Write::write_fmt(&mut io::stderr(), format_args!("splitbrain disk: {error:#}\n"));
     ExitCode::FAILURE
 }
@@ -89,14 +90,12 @@ fn start(arguments: &DiskArgs) -> Result<()> {
     fs::create_dir_all(&arguments.data)
         .with_context(|| format!("cannot create {}", arguments.data.display()))?;
     let data = std::path::absolute(&arguments.data)?;
-    if !geteuid().is_root() {
-        become_root_of_a_namespace()?;
-    }
+    gain_namespace_privileges()?;
     let fuse = open_fuse()?;
     let mut server = Command::new(std::env::current_exe()?);
     server.args(["disk", "--serve", "--orders"]).arg(std::path::absolute(&arguments.orders)?);
     server.arg("--data").arg(&data).stdin(Stdio::from(fuse.try_clone()?));
-    // It is no process of the program: signals to those do not reach it, and it has nothing of theirs.
+    // The server gets its own process group and environment, so that signals to the node miss it.
     let started = server.env_clear().current_dir("/").process_group(0).status()?;
     ensure!(started.success(), "the server of the file system could not be started");
     unshare(CloneFlags::CLONE_NEWNS).context("cannot make a mount namespace")?;
@@ -114,48 +113,41 @@ fn start(arguments: &DiskArgs) -> Result<()> {
     Err(Command::new(program).args(rest).exec()).with_context(|| format!("cannot run {program}"))
 }
 
-/// Without privileges a process may mount only in a user namespace (user_namespaces(7)) of its own, in
-/// which it keeps its user and its group.
-fn become_root_of_a_namespace() -> Result<()> {
-    let (user, group) = (geteuid(), getegid());
-    unshare(CloneFlags::CLONE_NEWUSER).context("cannot make a user namespace")?;
-    fs::write("/proc/self/setgroups", "deny")?;
-    fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
-    fs::write("/proc/self/gid_map", format!("{group} {group} 1"))?;
-    Ok(())
-}
-
-/// What tells the server that its parent is the one that nobody waits for.
+/// The environment variable that marks the server as already detached from its parent.
 const DETACHED: &str = "SPLITBRAIN_DISK_DETACHED";
 
 fn serve(arguments: &DiskArgs) -> Result<()> {
     if std::env::var_os(DETACHED).is_none() {
-        // A child whose parent ends is nobody's child but the reaper's.
+        // Fork once more, so that the server is reparented to the reaper and is no child of the
+        // node.
         let mut detached = Command::new(std::env::current_exe()?);
         detached.args(std::env::args_os().skip(1)).env(DETACHED, "1").spawn()?;
         return Ok(());
     }
     let disk = Arc::new(open_disk(&arguments.orders, &arguments.data)?);
-    let files = FuseMT::new(Mounted::new(disk.clone(), arguments.data.clone()), CALLS);
+    let files = FuseMT::new(PassThrough::new(disk.clone(), arguments.data.clone()), THREADS);
     thread::spawn(move || write_back(&disk));
     let fuse = io::stdin().as_fd().try_clone_to_owned()?;
     let mut session = Session::from_fd(files, fuse, SessionACL::All);
-    let deadline = Instant::now() + MOUNTED_WITHIN;
+    let deadline = Instant::now() + MOUNT_TIMEOUT;
     loop {
         match session.run() {
             // Nothing is mounted yet.
-            Err(error) if is_unmounted(&error) && Instant::now() < deadline => thread::sleep(LOOK),
+            Err(error) if is_unmounted(&error) && Instant::now() < deadline => {
+                thread::sleep(RETRY_INTERVAL)
+            }
             served => return served.context("cannot serve the file system"),
         }
     }
 }
 
-/// Lets old changes get to the disk, as the kernel does.
+/// Periodically makes old changes durable, as the kernel's writeback does.
 fn write_back(disk: &Faulty) {
-    // The numbers of the first events after each commit, the oldest first.
-    let mut commits = VecDeque::from([0; (EXPIRES.as_secs() / COMMIT.as_secs()) as usize]);
+    // The number of the first change after each commit, oldest first.
+    let mut commits =
+        VecDeque::from([0; (DIRTY_EXPIRY.as_secs() / COMMIT_INTERVAL.as_secs()) as usize]);
     loop {
-        thread::sleep(COMMIT);
+        thread::sleep(COMMIT_INTERVAL);
         let old = commits.pop_front().unwrap_or(0);
         // A disk that cannot be written fails the program's own calls, too.
         commits.push_back(disk.write_back(old).unwrap_or(old));
@@ -166,13 +158,13 @@ fn is_unmounted(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::PermissionDenied
 }
 
-/// Opens the layer, as soon as the server of the start before has ended: it writes what the program had
-/// left in mapped memory.
+/// Opens the disk as soon as the previous server has exited. That server first writes what the
+/// program left in mapped memory.
 fn open_disk(orders: &Path, data: &Path) -> Result<Faulty> {
-    let deadline = Instant::now() + EARLIER_SERVER;
+    let deadline = Instant::now() + PREVIOUS_SERVER_TIMEOUT;
     loop {
         match Faulty::open(orders, data) {
-            Err(_) if Instant::now() < deadline => thread::sleep(LOOK),
+            Err(_) if Instant::now() < deadline => thread::sleep(RETRY_INTERVAL),
             opened => return opened,
         }
     }

@@ -1,10 +1,9 @@
-//! The place of a run on the loopback network: an address of its own and ports on it.
+//! Allocates a loopback address for a run, and ports on it.
 //!
-//! Linux treats all of 127.0.0.0/8 as local, so each run draws an address there and keeps a
-//! listener on one agreed port of it as a lock: a second harness that draws the same address finds
-//! the port taken and draws again. Ports lie outside the kernel's ephemeral range, where an
-//! outgoing connection could otherwise take one first, or even connect to itself. Called by the
-//! phases of a run and by [`network`](crate::testbed::network), which listens here.
+//! Linux treats all of 127.0.0.0/8 as local. Each run picks a random address there and locks it by
+//! listening on a fixed port, so a second harness that picks the same one tries again. Ports lie
+//! outside the kernel's ephemeral range, where an outgoing connection could take one first or
+//! connect to itself.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -14,30 +13,31 @@ use std::sync::Mutex;
 
 use tokio::net::TcpSocket;
 
-/// The port that locks an address. The same in every harness, below any usual ephemeral range.
+/// The port that locks an address. It is the same in every harness, and below any usual ephemeral
+/// range.
 const GUARD_PORT: u16 = 17_170;
 
-/// How often a new address is drawn before giving up: sixteen million addresses make even a few
-/// collisions in a row unthinkable, so it is something else that keeps us from listening.
-const DRAWS: usize = 64;
+/// How many addresses are tried. With sixteen million to choose from, repeated failures are not
+/// collisions.
+const ATTEMPTS: usize = 64;
 
-/// Fewest ports that a run may need: nine nodes with a port per directed pair, and a hundred
-/// clients, several times over.
+/// The number of ports that a run must have available: several times what nine nodes and a hundred
+/// clients need.
 const ENOUGH_PORTS: usize = 2_000;
 
-/// Why there is no place to listen.
+/// A failure to allocate an address or a port.
 #[derive(Debug, thiserror::Error)]
 pub enum AddressError {
     /// No address could be locked.
     #[error(
-        "find a free loopback address: port {GUARD_PORT} was in use on all {DRAWS} addresses that \
+        "find a free loopback address: port {GUARD_PORT} was in use on all {ATTEMPTS} addresses that \
          were tried, last {last}: {source}; help: see which process listens on all addresses: ss \
          -ltn"
     )]
     NoAddress {
         /// The last address tried.
         last: Ipv4Addr,
-        /// What the kernel said.
+        /// The last error of bind(2).
         source: io::Error,
     },
     /// The kernel's ephemeral range leaves too few ports.
@@ -47,13 +47,13 @@ pub enum AddressError {
         .ephemeral.start(), .ephemeral.end()
     )]
     NoRange {
-        /// The range, as the kernel states it.
+        /// The kernel's ephemeral range.
         ephemeral: RangeInclusive<u16>,
     },
-    /// All ports of the run are handed out.
+    /// All ports of the run are in use.
     #[error("find a port for {what} on {ip}: all ports from {first} to {last} are in use")]
     NoPort {
-        /// What it was for.
+        /// The purpose of the port.
         what: String,
         /// The run's address.
         ip: Ipv4Addr,
@@ -65,53 +65,40 @@ pub enum AddressError {
     /// The kernel's settings or its random source could not be read.
     #[error("read {path}: {source}")]
     Unreadable {
-        /// Which file.
+        /// The file.
         path: &'static str,
-        /// What the kernel said.
+        /// The cause.
         source: io::Error,
     },
 }
 
-/// A loopback address that no other harness uses, and its ports. Dropping it gives it back.
+/// A loopback address that no other harness uses, and its ports. Dropping it releases the address.
 #[derive(Debug)]
 pub struct RunAddress {
     ip: Ipv4Addr,
     ports: RangeInclusive<u16>,
-    taken: Mutex<Taken>,
+    next_port: Mutex<u16>,
     _guard: TcpListener,
 }
 
-#[derive(Debug)]
-struct Taken {
-    next: u16,
-    named: Vec<(u16, String)>,
-}
-
 impl RunAddress {
-    /// Draws and locks an address.
-    ///
-    /// # Errors
-    /// [`AddressError`]; all of them are troubles of the environment.
+    /// Picks and locks a random address.
     pub fn take() -> Result<RunAddress, AddressError> {
         let ports = usable_ports(&ephemeral_range()?)?;
         let (ip, guard) = lock_an_address()?;
-        // Some stores listen on all addresses, and would meet the ports of every other run if all began with
-        // the same one.
-        let first = ports.start() + (chance(ip) % (ports.len() - ENOUGH_PORTS + 1)) as u16;
-        let taken = Mutex::new(Taken { next: first, named: Vec::new() });
-        Ok(RunAddress { ip, ports, taken, _guard: guard })
+        // Some stores listen on all addresses, so concurrent runs must not start at the same port.
+        let first = ports.start() + (hash(ip) % (ports.len() - ENOUGH_PORTS + 1)) as u16;
+
+        Ok(RunAddress { ip, ports, next_port: Mutex::new(first), _guard: guard })
     }
 
-    /// The address.
+    /// Returns the address.
     pub fn ip(&self) -> Ipv4Addr {
         self.ip
     }
 
-    /// As [`port`](RunAddress::port), at another address of this machine if one is given. No lock
-    /// keeps that apart from other harnesses, so the port is drawn by chance.
-    ///
-    /// # Errors
-    /// [`AddressError::NoPort`].
+    /// Allocates a port at `host`, or at the run's own address for `None`. No lock protects another
+    /// host address from other harnesses, so its port is pseudo-random.
     pub fn port_at(
         &self,
         host: Option<Ipv4Addr>,
@@ -120,9 +107,9 @@ impl RunAddress {
         let Some(host) = host else { return self.port(what) };
         let what = what.into();
         let count = usize::from(self.ports.end() - self.ports.start());
-        for _ in 0..DRAWS {
+        for _ in 0..ATTEMPTS {
             let own = self.port(what.clone())?.port();
-            let port = self.ports.start() + ((usize::from(own) + chance(self.ip)) % count) as u16;
+            let port = self.ports.start() + ((usize::from(own) + hash(self.ip)) % count) as u16;
             let address = SocketAddr::new(IpAddr::V4(host), port);
             if port != GUARD_PORT && probe(address).is_ok() {
                 return Ok(address);
@@ -132,36 +119,28 @@ impl RunAddress {
         Err(AddressError::NoPort { what, ip: host, first, last })
     }
 
-    /// Hands out a port that nobody listens on, and none twice. `what` it is for is kept for
-    /// [`named`](RunAddress::named).
-    ///
-    /// # Errors
-    /// [`AddressError::NoPort`].
+    /// Allocates a port on which no process listens, and never the same one twice. `what` names its
+    /// purpose in the error message.
     pub fn port(&self, what: impl Into<String>) -> Result<SocketAddr, AddressError> {
         let what = what.into();
-        let mut taken = self.taken.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        while taken.next <= *self.ports.end() {
-            let port = taken.next;
-            taken.next += 1;
+        let mut next = self.next_port.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        while *next <= *self.ports.end() {
+            let port = *next;
+            *next += 1;
             let address = SocketAddr::new(IpAddr::V4(self.ip), port);
-            // Somebody may listen on this port of all addresses.
+            // Another program may listen on this port at the wildcard address.
             if port != GUARD_PORT && probe(address).is_ok() {
-                taken.named.push((port, what));
                 return Ok(address);
             }
         }
         let (first, last) = (*self.ports.start(), *self.ports.end());
         Err(AddressError::NoPort { what, ip: self.ip, first, last })
     }
-
-    /// What a port was handed out for, with its port, in the order of handing out.
-    pub fn named(&self) -> Vec<(u16, String)> {
-        self.taken.lock().unwrap_or_else(std::sync::PoisonError::into_inner).named.clone()
-    }
 }
 
-/// Fails if somebody listens at an address. The socket that asks never listens itself: a process that reads
-/// `/proc/<pid>/fd` can keep it open a moment longer, and a listener would then block the next owner of the port.
+/// Fails if a process listens at the address. The probe never listens itself: a reader of
+/// `/proc/<pid>/fd` can keep the socket open a moment longer, and a listener would then block the
+/// next user of the port.
 fn probe(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
@@ -169,28 +148,28 @@ fn probe(address: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-/// A number that differs from run to run, as their addresses do.
-fn chance(ip: Ipv4Addr) -> usize {
+/// Hashes an address to a number that differs from run to run.
+fn hash(ip: Ipv4Addr) -> usize {
     ip.octets().iter().fold(0, |sum, part| sum * 251 + usize::from(*part))
 }
 
 fn lock_an_address() -> Result<(Ipv4Addr, TcpListener), AddressError> {
-    let mut draws = 0;
+    let mut attempts = 0;
     loop {
-        let ip = draw()?;
+        let ip = random_address()?;
         match TcpListener::bind((ip, GUARD_PORT)) {
             Ok(guard) => return Ok((ip, guard)),
-            Err(source) if draws + 1 == DRAWS => {
+            Err(source) if attempts + 1 == ATTEMPTS => {
                 return Err(AddressError::NoAddress { last: ip, source });
             }
-            Err(_) => draws += 1,
+            Err(_) => attempts += 1,
         }
     }
 }
 
-/// Draws from the kernel and not from the seed of the run: two runs of one seed must not meet.
-/// The second octet is never 0, so that nothing that is usual on 127.0.x.y is met either.
-fn draw() -> Result<Ipv4Addr, AddressError> {
+/// Picks a random address. It ignores the run's seed, because two runs with one seed must not
+/// collide. The second octet is never 0, which avoids the usual services on 127.0.x.y.
+fn random_address() -> Result<Ipv4Addr, AddressError> {
     const SOURCE: &str = "/dev/urandom";
     let mut octets = [0; 3];
     File::open(SOURCE)
@@ -211,8 +190,8 @@ pub(crate) fn ephemeral_range() -> Result<RangeInclusive<u16>, AddressError> {
     }
 }
 
-/// The larger of the two stretches below and above the ephemeral range; below, from 10000, where
-/// well-known services are rare.
+/// Returns the larger of the ranges below and above the ephemeral range. Ports under 10000 are left
+/// to well-known services.
 fn usable_ports(ephemeral: &RangeInclusive<u16>) -> Result<RangeInclusive<u16>, AddressError> {
     let below = 10_000..=ephemeral.start().saturating_sub(1);
     let above = match ephemeral.end().checked_add(1) {
@@ -240,17 +219,16 @@ mod tests {
     }
 
     #[test]
-    fn no_port_is_handed_out_twice_or_while_somebody_listens() {
+    fn no_port_is_allocated_twice_or_while_in_use() {
         let run = RunAddress::take().unwrap();
         let first = run.port("one").unwrap();
         let squatter = TcpListener::bind((run.ip(), first.port() + 1)).unwrap();
         let second = run.port("two").unwrap();
         assert!(second.port() > squatter.local_addr().unwrap().port());
-        assert_eq!(run.named(), [(first.port(), "one".into()), (second.port(), "two".into())]);
     }
 
     #[test]
-    fn a_probe_that_is_still_open_keeps_nobody_from_listening() {
+    fn an_open_probe_does_not_block_a_listener() {
         let run = RunAddress::take().unwrap();
         let address = run.port("one").unwrap();
         let _open = probe(address).unwrap();

@@ -1,5 +1,4 @@
-//! Commands that somebody gave us to run, such as the steps of a target's set-up: each with a bound,
-//! under the reaper like every process, so that none outlives the harness.
+//! Runs the user's commands and drivers under the reaper, so that none outlives the harness.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,23 +14,23 @@ use super::process::{Owner, Process, ProcessSpec, Processes};
 use crate::results::secret;
 use crate::store::{Child, Launcher};
 
-/// Runs commands in a folder. Cheap to clone.
+/// The launcher for the commands of one run. Cheap to clone.
 #[derive(Clone)]
 pub struct Commands {
     processes: Arc<Processes>,
-    folder: PathBuf,
+    directory: PathBuf,
     env: BTreeMap<String, String>,
     number: Arc<AtomicU64>,
 }
 
 impl Commands {
-    /// Those of a run, which leave what they print in its folder until it was read.
+    /// Creates a launcher that buffers the output of commands in `directory`.
     pub fn new(
         processes: Arc<Processes>,
-        folder: PathBuf,
+        directory: PathBuf,
         env: BTreeMap<String, String>,
     ) -> Commands {
-        Commands { processes, folder, env, number: Arc::default() }
+        Commands { processes, directory, env, number: Arc::default() }
     }
 
     async fn start(&self, argv: &[String], cwd: &Path, log: &Path) -> anyhow::Result<Process> {
@@ -48,24 +47,24 @@ impl Commands {
         Ok(self.processes.spawn(spec).await?)
     }
 
-    async fn run_to_end(&self, words: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
+    async fn run_to_end(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
         let number = self.number.fetch_add(1, Ordering::Relaxed);
-        let log = self.folder.join(format!("command-{number}.log"));
+        let log = self.directory.join(format!("command-{number}.log"));
         let cwd = std::env::current_dir().context("the working directory is gone")?;
-        let process = self.start(words, &cwd, &log).await?;
-        let ended = process.wait(limit).await;
-        if ended.is_err() {
+        let process = self.start(argv, &cwd, &log).await?;
+        let exit = process.wait(limit).await;
+        if exit.is_err() {
             process.kill().await.ok();
         }
-        let text = std::fs::read(&log).unwrap_or_default();
+        let output = std::fs::read(&log).unwrap_or_default();
         std::fs::remove_file(&log).ok();
-        let text = String::from_utf8_lossy(&text).trim().to_string();
-        let status = ended.with_context(|| {
-            secret::masked(&format!("`{}` did not end; it printed: {text}", words.join(" ")))
+        let output = String::from_utf8_lossy(&output).trim().to_string();
+        let status = exit.with_context(|| {
+            secret::masked(&format!("`{}` did not end; it printed: {output}", argv.join(" ")))
         })?;
         Ok(match status {
-            ExitStatus::Code(code) => (u16::try_from(code).unwrap_or(u16::MAX), text),
-            ExitStatus::Signal(signal) => (128 + u16::try_from(signal).unwrap_or(0), text),
+            ExitStatus::Code(code) => (u16::try_from(code).unwrap_or(u16::MAX), output),
+            ExitStatus::Signal(signal) => (128 + u16::try_from(signal).unwrap_or(0), output),
         })
     }
 }

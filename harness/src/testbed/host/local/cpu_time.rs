@@ -1,42 +1,40 @@
-//! How busy others keep the machine. The same store answers later beside a build, so whoever compares latencies
-//! has to know.
+//! Measures how much CPU time other programs use during a run. Latencies are comparable only between
+//! runs with a similar background load.
 
-use std::fs;
+use procfs::{CurrentSI as _, KernelStats};
 
 use super::process_table::ProcessTable;
 
-/// What the processors have done since the machine started, in clock ticks (proc_stat(5)).
+/// The CPU time of all cores since boot, in clock ticks.
 #[derive(Clone, Copy, Debug)]
-pub struct ProcessorTime {
-    all: u64,
+pub struct CpuTime {
+    /// The time spent working, including the time that a hypervisor gave to other machines.
+    busy: u64,
     idle: u64,
-    /// What the harness and all that it has started used, also those that have ended.
+    /// The time used by the harness and its descendants, including those that have exited.
     ours: u64,
 }
 
-impl ProcessorTime {
-    /// Reads it now; `None` without a readable `/proc`.
-    pub fn now() -> Option<ProcessorTime> {
-        let ours =
-            ProcessTable::read().family(std::process::id()).iter().map(|entry| entry.ticks).sum();
-        let (all, idle) = parse(&fs::read_to_string("/proc/stat").ok()?)?;
-        Some(ProcessorTime { all, idle, ours })
+impl CpuTime {
+    /// Reads the counters; `None` if `/proc` is unreadable.
+    pub fn now() -> Option<CpuTime> {
+        let ours = ProcessTable::read()
+            .family(std::process::id())
+            .iter()
+            .map(|process| process.ticks)
+            .sum();
+        let cpu = KernelStats::current().ok()?.total;
+        let other: u64 = [cpu.irq, cpu.softirq, cpu.steal].into_iter().flatten().sum();
+        let idle = cpu.idle + cpu.iowait.unwrap_or(0);
+        Some(CpuTime { busy: cpu.user + cpu.nice + cpu.system + other, idle, ours })
     }
 
-    /// The share that others used since an earlier moment, from 0 to 1.
-    pub fn taken_since(&self, earlier: ProcessorTime) -> f64 {
-        let since = |of: fn(&ProcessorTime) -> u64| of(self).saturating_sub(of(&earlier));
-        let (all, idle, ours) = (since(|it| it.all), since(|it| it.idle), since(|it| it.ours));
-        all.saturating_sub(idle).saturating_sub(ours) as f64 / all.max(1) as f64
+    /// Returns the share of CPU time that other programs have used since `earlier`, from 0 to 1.
+    pub fn background_share_since(&self, earlier: CpuTime) -> f64 {
+        let busy = self.busy.saturating_sub(earlier.busy);
+        let total = busy + self.idle.saturating_sub(earlier.idle);
+        busy.saturating_sub(self.ours.saturating_sub(earlier.ours)) as f64 / total.max(1) as f64
     }
-}
-
-/// All ticks, and those without work. Time that a hypervisor gave to other machines is work of others.
-fn parse(stat: &str) -> Option<(u64, u64)> {
-    let ticks = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace().take(8);
-    let ticks: Vec<u64> = ticks.map(str::parse).collect::<Result<_, _>>().ok()?;
-    let [_user, _nice, _system, idle, waits_for_disk, ..] = ticks[..] else { return None };
-    Some((ticks.iter().sum(), idle + waits_for_disk))
 }
 
 #[cfg(test)]
@@ -44,17 +42,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_neither_idle_nor_ours_is_taken() {
-        let stat = "cpu  100 0 50 800 50 0 0 100 7 7\ncpu0 1 1 1 1 1 1 1 1 1 1\n";
-        assert_eq!(parse(stat), Some((1100, 850)));
-        let time = |all, idle, ours| ProcessorTime { all, idle, ours };
-        assert_eq!(time(1100, 850, 70).taken_since(time(100, 50, 20)), 0.15);
-        assert_eq!(time(100, 50, 70).taken_since(time(100, 50, 70)), 0.0);
+    fn the_background_share_excludes_idle_time_and_our_own() {
+        let time = |busy, idle, ours| CpuTime { busy, idle, ours };
+        assert_eq!(time(250, 850, 70).background_share_since(time(50, 50, 20)), 0.15);
+        assert_eq!(time(50, 50, 70).background_share_since(time(50, 50, 70)), 0.0);
     }
 
     #[test]
-    fn our_own_work_is_not_taken() {
-        let before = ProcessorTime::now().unwrap();
-        while ProcessorTime::now().unwrap().ours < before.ours + 5 {}
+    fn our_own_cpu_time_is_counted() {
+        let before = CpuTime::now().unwrap();
+        while CpuTime::now().unwrap().ours < before.ours + 5 {}
     }
 }

@@ -1,25 +1,27 @@
-//! What a process leaves outside of its folder when it is killed, removed as soon as nobody uses it.
+//! Removes the shared memory that a killed process leaves behind.
 //!
-//! That is what libfaketime makes in the shared memory of the machine, by process id, and shared memory of
-//! System V, which databases make lest two servers use the same data; both remove theirs only at an
-//! orderly end. Called by the reaper, which outlives a killed harness.
+//! libfaketime creates POSIX shared memory named after the process ID, and databases create System
+//! V segments to keep two servers off the same data. Both clean up only on an orderly exit. The
+//! reaper does it instead, because it outlives a killed harness.
 //!
-//! Process ids are reused, so what is older than our process belongs to an earlier one and stays.
+//! Process IDs are reused, so objects that are older than the process are left alone.
 
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Where Linux keeps shared memory that has a name (shm_overview(7), sem_overview(7)).
+/// The directory of named shared memory and semaphores (shm_overview(7), sem_overview(7)).
 const SHARED: &str = "/dev/shm";
 
-/// The kernel's table of shared memory of System V (proc(5)).
+/// The kernel's table of System V segments (proc(5)). `procfs` cannot read it if any user ID
+/// exceeds 16 bits.
 const SEGMENTS: &str = "/proc/sysvipc/shm";
 
-/// The kernel stamps these objects with a coarse clock, and segments in whole seconds.
+/// The error of the objects' timestamps. The kernel's clock is coarse, and segments have whole
+/// seconds.
 const STAMP_ERROR: Duration = Duration::from_millis(1100);
 
-/// Removes what is left of a process that started after `since` and has ended.
+/// Removes libfaketime's objects for an exited process that started after `since`.
 pub(super) fn remove(pid: u32, since: SystemTime) {
     for name in [format!("faketime_shm_{pid}"), format!("sem.faketime_sem_{pid}")] {
         let path = Path::new(SHARED).join(name);
@@ -31,7 +33,7 @@ pub(super) fn remove(pid: u32, since: SystemTime) {
     }
 }
 
-/// Removes the unattached shared memory of these processes, each with a time before its start.
+/// Removes the unattached segments of these processes. Each comes with a time before its start.
 pub(super) fn remove_segments(creators: &[(u32, SystemTime)]) {
     let table = std::fs::read_to_string(SEGMENTS).unwrap_or_default();
     for segment in unused_segments(&table, creators) {

@@ -1,9 +1,8 @@
-//! The moment between fork and exec: a child that is known before it runs.
+//! The launcher: a child that waits between fork and exec.
 //!
-//! The reaper starts this program once more as `__launch`. Its pid is reported to the harness,
-//! which registers it wherever it must be known; only then is the child let go and becomes the
-//! node. It also asks the kernel to be killed with the reaper, which covers the one case in which
-//! nobody is left to clean up. Called by [`reaper::main`](super::reaper::main) alone.
+//! The reaper re-executes this program as `__launch` and reports its ID. The harness registers the
+//! ID with the proxies, and only then does the launcher exec the node. The launcher also asks the
+//! kernel to kill it with its parent, which covers the case that the reaper itself is killed.
 
 use std::ffi::OsString;
 use std::io::{Read, Write};
@@ -19,28 +18,31 @@ use nix::unistd::getppid;
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__launch";
 
-/// Exit code of a launcher that never became its program; shells use it for the same.
+/// The exit code of a launcher that could not exec its program, as in a shell.
 const NOT_STARTED: u8 = 127;
 
-/// Waits for a byte on standard input, then execs `<program> <args>...`; `args` are the reaper's
-/// pid, the program and its arguments. An error goes back over the same socket, which a
-/// successful exec closes without a word.
+/// Waits for a byte on standard input, then execs the program. `args` are the reaper's ID, the
+/// program and its arguments. An error is written back to the same socket; a successful exec just
+/// closes it.
 pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
-    let Ok(gate) = std::io::stdin().as_fd().try_clone_to_owned() else {
+    let Ok(socket) = std::io::stdin().as_fd().try_clone_to_owned() else {
         return ExitCode::from(NOT_STARTED);
     };
     // The copy closes on exec, the original is replaced by /dev/null.
-    let mut gate = UnixStream::from(gate);
-    let error = match launch(&mut gate, args) {
+    let mut socket = UnixStream::from(socket);
+    let error = match launch(&mut socket, args) {
         Ok(never) => match never {},
         Err(error) => error,
     };
-    // A reaper that no longer listens needs no explanation.
-    let _ = gate.write_all(error.as_bytes());
+    // The reaper may already be gone.
+    let _ = socket.write_all(error.as_bytes());
     ExitCode::from(NOT_STARTED)
 }
 
-fn launch(gate: &mut UnixStream, args: Vec<OsString>) -> Result<std::convert::Infallible, String> {
+fn launch(
+    socket: &mut UnixStream,
+    args: Vec<OsString>,
+) -> Result<std::convert::Infallible, String> {
     let mut args = args.into_iter();
     let reaper: Option<i32> = args.next().and_then(|pid| pid.to_str()?.parse().ok());
     let program = args.next();
@@ -55,7 +57,7 @@ fn launch(gate: &mut UnixStream, args: Vec<OsString>) -> Result<std::convert::In
     // The reaper's blocked signals are inherited; the node starts with none.
     SigSet::empty().thread_set_mask().map_err(|error| format!("unblock signals: {error}"))?;
     let mut go = [0];
-    if gate.read(&mut go).map_err(|error| format!("wait for the start: {error}"))? == 0 {
+    if socket.read(&mut go).map_err(|error| format!("wait for the start: {error}"))? == 0 {
         return Err("the supervising process has ended".into());
     }
     let error = Command::new(&program).args(args).stdin(Stdio::null()).exec();

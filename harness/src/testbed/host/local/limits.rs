@@ -1,55 +1,50 @@
-//! Limits of processes, set and looked at while they run: how many files the harness may have open,
-//! and how large a file a node may write.
+//! Resource limits: the harness's open files, and the size of the files that a node may write.
 
 use std::io;
 
+use procfs::process::{Limit, LimitValue};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
 
-/// Lets this process have as many files open as its hard limit allows, and says how many; `None` for
-/// no limit.
+use super::process_table;
+
+/// Raises this process's limit on open files to the hard limit, and returns it; `None` is unlimited.
 ///
-/// The usual soft limit of 1,024 is for programs that call select(2), which knows no more; this one
-/// does not. Nodes keep the limits that the harness was started with, as they would have without it:
-/// the reaper, their parent, is started before this is called.
-///
-/// # Errors
-///
-/// None that is known: a soft limit may always be as high as the hard one.
+/// The usual soft limit of 1,024 protects programs that use select(2), which the harness does not. Nodes
+/// keep the original limit, because the reaper, their parent, starts before this is called.
 pub fn raise_open_files() -> io::Result<Option<u64>> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
     Ok(maximum)
 }
 
-/// Lets a process write to no file (`RLIMIT_FSIZE` of 0), or to all that its hard limit allows.
-///
-/// Only the soft limit changes, which needs no privilege: prlimit(2).
+/// Sets the soft `RLIMIT_FSIZE` of a process to 0, or back to its hard limit. Needs no privilege.
 ///
 /// # Errors
 ///
-/// When the process is gone or another user's.
+/// If the process is gone or belongs to another user.
 pub fn set_file_size(pid: u32, limited: bool) -> io::Result<()> {
-    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
-    let pid = pid.ok_or_else(|| io::Error::from(io::ErrorKind::InvalidInput))?;
-    let hard = hard_file_size(pid)?;
+    let limit = file_size_limit(pid).ok_or(io::ErrorKind::NotFound)?;
+    let pid = Pid::from_raw(pid as i32).ok_or(io::ErrorKind::InvalidInput)?;
+    let hard = bytes(limit.hard_limit);
     let soft = if limited { Some(0) } else { hard };
     prlimit(Some(pid), Resource::Fsize, Rlimit { current: soft, maximum: hard })?;
     Ok(())
 }
 
-/// The largest file that a process may write, in bytes, as the kernel has it; `None` for no limit,
-/// or no process.
+/// Returns the soft `RLIMIT_FSIZE` of a process in bytes; `None` if it is unlimited or the process is gone.
 pub fn file_size(pid: u32) -> Option<u64> {
-    let limits = std::fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
-    let line = limits.lines().find_map(|line| line.strip_prefix("Max file size"))?;
-    line.split_whitespace().next()?.parse().ok()
+    bytes(file_size_limit(pid)?.soft_limit)
 }
 
-/// The hard limit; setting a limit to what it is tells what it was.
-fn hard_file_size(pid: Pid) -> io::Result<Option<u64>> {
-    let limits = std::fs::read_to_string(format!("/proc/{}/limits", pid.as_raw_nonzero()))?;
-    let line = limits.lines().find_map(|line| line.strip_prefix("Max file size"));
-    Ok(line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok()))
+fn file_size_limit(pid: u32) -> Option<Limit> {
+    Some(process_table::open(pid)?.limits().ok()?.max_file_size)
+}
+
+fn bytes(limit: LimitValue) -> Option<u64> {
+    match limit {
+        LimitValue::Unlimited => None,
+        LimitValue::Value(bytes) => Some(bytes),
+    }
 }
 
 #[cfg(test)]
@@ -59,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_running_process_is_forbidden_to_write_files_and_allowed_again() {
+    fn the_file_size_limit_of_a_running_process_is_set_and_lifted() {
         let mut sleeper = Command::new("sleep").arg("60").spawn().unwrap();
         let pid = sleeper.id();
         let before = file_size(pid);
@@ -69,6 +64,6 @@ mod tests {
         assert_eq!(file_size(pid), before);
         sleeper.kill().unwrap();
         sleeper.wait().unwrap();
-        set_file_size(pid, true).expect_err("it is gone");
+        set_file_size(pid, true).expect_err("the process is gone");
     }
 }

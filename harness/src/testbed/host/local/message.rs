@@ -1,7 +1,6 @@
-//! What the harness and its reaper say to each other: one JSON object a line, over a Unix socket.
+//! The protocol between the harness and the reaper: one JSON object per line, over a Unix socket.
 //!
-//! Both ends are the same build of the same program, so the format carries no version. Written and
-//! read by [`conversation`](super::reaper_client) and [`reaper`](super::reaper) alone.
+//! Both sides are the same build of the same program, so the format has no version.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,13 +11,13 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
 use super::process_table::Root;
-use super::stopping::Stop;
+use super::stopping::StopRequest;
 
-/// Longest line either side accepts: a command line and an environment fit many times over, and a
-/// peer that is out of step cannot fill the memory.
+/// The longest line that either side accepts, in bytes. It fits any command line and environment,
+/// and bounds the memory that a broken peer can consume.
 pub(crate) const LINE_LIMIT: usize = 1 << 20;
 
-/// From the harness to the reaper.
+/// A message from the harness to the reaper.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Request {
@@ -26,34 +25,33 @@ pub(crate) enum Request {
     Prepare { call: u64, spec: ProcessSpec },
     /// Let a prepared process exec its program. Answered by `Done` or `Failed`.
     Run { call: u64, pid: u32 },
-    /// Send a signal to a child, and to what belongs to it. Answered by `Done` or `Failed`.
+    /// Send a signal to a child and its whole family. Answered by `Done` or `Failed`.
     Signal { call: u64, pid: u32, signal: i32 },
-    /// Ask the process group of a child to end. Answered by `Done` or `Failed`.
-    Stop { call: u64, pid: u32, stop: Stop },
-    /// Kill everything and end. Answered by `Empty`.
+    /// Ask the process group of a child to shut down. Answered by `Done` or `Failed`.
+    Stop { call: u64, pid: u32, stop: StopRequest },
+    /// Kill all processes and exit. Answered by `Empty`.
     Shutdown,
 }
 
-/// From the reaper to the harness.
+/// A message from the reaper to the harness.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Report {
-    /// A call was carried out; `pid` is whom it concerned.
+    /// A request for the process `pid` succeeded.
     Done { call: u64, pid: u32 },
-    /// A call was not carried out.
+    /// A request failed.
     Failed { call: u64, error: String },
     /// The kernel reported the process stopped.
     Stopped { pid: u32 },
     /// The kernel reported the process continued.
     Continued { pid: u32 },
-    /// The process is gone. `asked` is whether the reaper had sent a signal that explains it.
+    /// The process has exited. `asked` is true if a signal from the reaper explains the status.
     Exited { pid: u32, status: ExitStatus, asked: bool },
-    /// Another process of the group `pid` has crashed after its parent had ended.
+    /// Another member of the process group `pid` crashed after its parent had exited.
     Crashed { pid: u32, member: u32, status: ExitStatus },
-    /// The process is gone and nothing is left of its process group, or of all that belongs to it
-    /// if it was killed.
+    /// The process and its whole group have exited; after a kill, so have its daemons.
     Gone { pid: u32 },
-    /// No child is left; the reaper ends.
+    /// No child is left, and the reaper exits.
     Empty,
 }
 
@@ -75,39 +73,38 @@ impl fmt::Display for Owner {
     }
 }
 
-/// How to start a process.
+/// The parameters for starting a process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSpec {
-    /// Whose process it is.
+    /// The owner of the process.
     pub owner: Owner,
     /// The program: a path, or a name that is looked up on `PATH`.
     pub program: PathBuf,
-    /// Its arguments, without the program's name.
+    /// The arguments, without the program's name.
     pub args: Vec<String>,
     /// Variables added to the environment of the harness.
     pub env: BTreeMap<String, String>,
-    /// Its working directory, which must exist. That of a node belongs to it alone: whatever works
-    /// there is hit by its faults.
+    /// The working directory, which must exist. A node must not share it: orphans that work there
+    /// are taken for processes of the node.
     pub cwd: PathBuf,
-    /// The file its standard output is appended to; made if absent.
+    /// The file to which standard output is appended. It is created if necessary.
     pub stdout: PathBuf,
-    /// The file its standard error is appended to; made if absent.
+    /// The same for standard error.
     pub stderr: PathBuf,
 }
 
 impl ProcessSpec {
-    /// The folder that belongs to it alone: only nodes have one.
-    pub(super) fn folder(&self) -> &Path {
+    /// Returns the process's own directory. Only nodes have one.
+    pub(super) fn directory(&self) -> &Path {
         match self.owner {
             Owner::Node(_) => &self.cwd,
             Owner::Command => Path::new(""),
         }
     }
 
-    /// What tells which processes belong to the one that was started so.
     pub(super) fn root(&self, pid: u32, reaper: u32) -> Root {
         match self.owner {
-            Owner::Node(_) => Root { pid, folder: self.cwd.clone(), reaper: Some(reaper) },
+            Owner::Node(_) => Root { pid, directory: self.cwd.clone(), reaper: Some(reaper) },
             Owner::Command => Root::alone(pid),
         }
     }

@@ -25,4 +25,4 @@ pub(crate) mod stopping;
 
 pub use address::RunAddress;
 pub use message::ExitStatus;
-pub use process::{ClusterError, Exit, Owner, Prepared, Process, ProcessSpec, Processes, Reaper};
+pub use process::{ProcessError, Exit, Owner, Prepared, Process, ProcessSpec, Processes, Reaper};

@@ -1,9 +1,10 @@
-//! A network of its own for each node (network_namespaces(7)), for stores whose nodes tell each other where
-//! they listen: every node has its own address, and at the addresses of the others it meets our proxies.
+//! One network namespace per node (network_namespaces(7)), for stores whose nodes advertise their
+//! own addresses. Inside a node's namespace, the proxies listen at the addresses of the other
+//! nodes.
 //!
-//! A process of ours stays in the namespace and makes sockets there. They come to the harness over a Unix
-//! socket, and the proxies listen and connect with them as with any other. The namespace is gone with
-//! its last process and its last socket. The process ends when the harness does, however that ended.
+//! A helper process stays in the namespace and creates sockets there. It passes them to the harness
+//! over a Unix socket, and the proxies use them like any other. The helper exits when the harness
+//! does, and the namespace disappears with its last process and socket.
 
 use std::convert::Infallible;
 use std::ffi::OsString;
@@ -32,18 +33,18 @@ use rustix::net::{
 
 use super::address::RunAddress;
 
-/// The hidden subcommand of the process that stays in a namespace.
+/// The hidden subcommand of the helper.
 pub(crate) const COMMAND: &str = "__namespace";
 
-/// The hidden subcommand that starts a program in the namespace of such a process.
+/// The hidden subcommand that starts a program in a helper's namespace.
 pub(crate) const ENTER: &str = "__enter";
 
-/// What to do where the kernel refuses.
+/// The advice to give if the kernel refuses to create a namespace.
 pub(crate) const HELP: &str = "run as root, or let users make namespaces, for example with `sysctl \
      kernel.unprivileged_userns_clone=1` or `sysctl kernel.apparmor_restrict_unprivileged_userns=0`; \
      `user.max_net_namespaces` must not be 0";
 
-/// The kinds of sockets that can be had from a namespace.
+/// A kind of socket that the helper can create.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SocketKind {
     Tcp,
@@ -55,7 +56,7 @@ pub(crate) enum SocketKind {
 impl SocketKind {
     const ALL: [SocketKind; 3] = [SocketKind::Tcp, SocketKind::Udp, SocketKind::Diag];
 
-    /// Creates one in the namespace of this process.
+    /// Creates such a socket in the namespace of the calling process.
     pub(crate) fn open(self) -> io::Result<OwnedFd> {
         let (family, kind, protocol) = match self {
             SocketKind::Tcp => (AddressFamily::Inet, SockType::Stream, None),
@@ -68,78 +69,70 @@ impl SocketKind {
     }
 }
 
-/// The network of one node. Cheap to clone; gone with the last copy.
+/// The network namespace of one node. Cheap to clone; the helper ends with the last clone.
 #[derive(Clone, Debug)]
 pub struct Namespace {
-    inside: Arc<Inside>,
+    helper: Arc<Helper>,
 }
 
 #[derive(Debug)]
-struct Inside {
-    /// The node's own, which no other node has.
+struct Helper {
+    /// The node's own loopback address.
     address: RunAddress,
     process: Child,
-    /// Answers every byte, which is a [`SocketKind`], with a socket.
+    /// The connection to the helper, which answers each [`SocketKind`] byte with a socket.
     sockets: Mutex<UnixStream>,
 }
 
-impl Drop for Inside {
+impl Drop for Helper {
     fn drop(&mut self) {
-        // It may have ended by itself. Its process id is ours until we have waited for it.
+        // The helper may have exited already, but its ID cannot be reused before the wait.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
 impl Namespace {
-    /// Makes a network in which there is nobody yet.
+    /// Creates an empty namespace.
     ///
     /// # Errors
     ///
-    /// When the kernel does not let us; [`HELP`] says what to do.
+    /// If the kernel refuses; see [`HELP`].
     pub fn make() -> Result<Namespace> {
         let address = RunAddress::take()?;
-        let (sockets, far) = UnixStream::pair().context("cannot make a socket")?;
+        let (sockets, theirs) = UnixStream::pair().context("cannot make a socket")?;
         let process = Command::new(std::env::current_exe()?)
             .arg(COMMAND)
-            .stdin(Stdio::from(OwnedFd::from(far)))
+            .stdin(Stdio::from(OwnedFd::from(theirs)))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            // What a terminal sends to the harness does not reach it.
+            // Keep terminal signals away from the helper.
             .process_group(0)
             .spawn()
             .context("cannot start a process for a namespace")?;
-        let inside = Inside { address, process, sockets: Mutex::new(sockets) };
-        let mut said = String::new();
+        let helper = Helper { address, process, sockets: Mutex::new(sockets) };
+        let mut reply = String::new();
         {
-            let sockets = inside.sockets.lock().unwrap_or_else(PoisonError::into_inner);
-            BufReader::with_capacity(1, &*sockets).read_line(&mut said)?;
+            let sockets = helper.sockets.lock().unwrap_or_else(PoisonError::into_inner);
+            BufReader::with_capacity(1, &*sockets).read_line(&mut reply)?;
         }
-        ensure!(said == "ready\n", "{}", said.trim_end());
-        Ok(Namespace { inside: Arc::new(inside) })
+        ensure!(reply == "ready\n", "{}", reply.trim_end());
+        Ok(Namespace { helper: Arc::new(helper) })
     }
 
-    /// The address of the node that is to live in it.
+    /// Returns the address of the namespace's node.
     pub fn address(&self) -> &RunAddress {
-        &self.inside.address
+        &self.helper.address
     }
 
-    /// The command line that starts a program in it.
-    ///
-    /// # Errors
-    ///
-    /// When our own program is gone.
-    pub fn around(&self, words: Vec<String>) -> io::Result<Vec<String>> {
+    /// Wraps a command line so that it runs in the namespace.
+    pub fn wrap(&self, argv: Vec<String>) -> io::Result<Vec<String>> {
         let own = std::env::current_exe()?.display().to_string();
-        let enter = [own, ENTER.to_string(), self.inside.process.id().to_string()];
-        Ok(enter.into_iter().chain(words).collect())
+        let enter = [own, ENTER.to_string(), self.helper.process.id().to_string()];
+        Ok(enter.into_iter().chain(argv).collect())
     }
 
-    /// A listener in it.
-    ///
-    /// # Errors
-    ///
-    /// When the address is in use there, or is none of a loopback network.
+    /// Listens in the namespace at an IPv4 loopback address.
     pub fn listen(&self, address: SocketAddr) -> io::Result<TcpListener> {
         let SocketAddr::V4(address) = address else {
             return Err(io::Error::other(format!("{address} is no IPv4 address")));
@@ -151,18 +144,14 @@ impl Namespace {
         Ok(TcpListener::from(socket))
     }
 
-    /// A socket that connects in it. Takes some ten microseconds.
-    ///
-    /// # Errors
-    ///
-    /// When the process in the namespace is gone, or has no descriptor left.
+    /// Creates an unconnected TCP socket in the namespace. Takes some tens of microseconds.
     pub fn unconnected(&self) -> io::Result<TcpStream> {
         self.socket(SocketKind::Tcp).map(TcpStream::from)
     }
 
-    /// A new socket in it.
+    /// Creates a socket in the namespace.
     pub(crate) fn socket(&self, kind: SocketKind) -> io::Result<OwnedFd> {
-        let mut sockets = self.inside.sockets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sockets = self.helper.sockets.lock().unwrap_or_else(PoisonError::into_inner);
         sockets.write_all(&[kind as u8])?;
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -178,32 +167,38 @@ impl Namespace {
     }
 }
 
-/// Stays in a namespace of its own until standard input ends.
+/// Runs the helper: creates a namespace and serves sockets until standard input closes.
 pub(crate) fn main() -> ExitCode {
     let Ok(harness) = io::stdin().as_fd().try_clone_to_owned() else { return ExitCode::FAILURE };
     let mut harness = UnixStream::from(harness);
-    let made = make();
-    let said = match &made {
+    let created = make();
+    let reply = match &created {
         Ok(()) => "ready\n".to_string(),
         Err(error) => format!("{error:#}\n"),
     };
-    // Without a harness there is nobody to tell.
-    let served = harness.write_all(said.as_bytes()).and_then(|()| serve(&mut harness));
-    match (made, served) {
+    // The harness may already be gone.
+    let served = harness.write_all(reply.as_bytes()).and_then(|()| serve(&mut harness));
+    match (created, served) {
         (Ok(()), Ok(())) => ExitCode::SUCCESS,
         _ => ExitCode::FAILURE,
     }
 }
 
-fn make() -> Result<()> {
-    if !geteuid().is_root() {
-        // Only a user namespace lets others than root make one for the network (user_namespaces(7)).
-        let (user, group) = (geteuid(), getegid());
+/// Lets an unprivileged process create namespaces and mounts, by moving it into a new user namespace
+/// (user_namespaces(7)). The process keeps its user and group IDs.
+pub(crate) fn gain_namespace_privileges() -> Result<()> {
+    let (user, group) = (geteuid(), getegid());
+    if !user.is_root() {
         unshare(CloneFlags::CLONE_NEWUSER).context("cannot make a user namespace")?;
         fs::write("/proc/self/setgroups", "deny")?;
         fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
         fs::write("/proc/self/gid_map", format!("{group} {group} 1"))?;
     }
+    Ok(())
+}
+
+fn make() -> Result<()> {
+    gain_namespace_privileges()?;
     unshare(CloneFlags::CLONE_NEWNET).context("cannot make a network namespace")?;
     raise_loopback().context("cannot switch on the loopback device of a namespace")
 }
@@ -227,7 +222,7 @@ const NLM_F_REQUEST_ACK: u16 = 1 | 4;
 const NLMSG_ERROR: u16 = 2;
 const IFF_UP: u32 = 1;
 
-/// A new namespace has a loopback device that is down; with it come all addresses of 127.0.0.0/8.
+/// Brings up the loopback device, which is down in a new namespace. It provides all of 127.0.0.0/8.
 fn raise_loopback() -> Result<()> {
     let netlink = socket(
         AddressFamily::Netlink,
@@ -256,19 +251,19 @@ fn raise_loopback() -> Result<()> {
     }
 }
 
-/// Becomes a program in the namespace of another process: `args` are its id, the program and its
+/// Execs a program in the namespace of a helper. `args` are the helper's ID, the program and its
 /// arguments.
 pub(crate) fn enter(args: Vec<OsString>) -> ExitCode {
-    let error = match become_program(args) {
+    let error = match exec_in_namespace(args) {
         Ok(never) => match never {},
         Err(error) => error,
     };
-    // The program's own log is where somebody looks for it.
+    // Standard error is the node's log, where the user will look.
     let _ = writeln!(io::stderr(), "splitbrain: {error:#}");
     ExitCode::FAILURE
 }
 
-fn become_program(args: Vec<OsString>) -> Result<Infallible> {
+fn exec_in_namespace(args: Vec<OsString>) -> Result<Infallible> {
     let [process, program, rest @ ..] = &args[..] else {
         bail!("expected a process and a program")
     };

@@ -1,7 +1,7 @@
-//! The harness's side of the reaper: start it, ask it for processes, hear what became of them.
+//! The harness's interface to the reaper: starting, signalling and waiting for processes.
 //!
-//! Nothing here guesses: a process is stopped, continued or dead when the kernel told the reaper
-//! so. Every wait is bounded. Called by the phases of a run and by the faults kill and pause.
+//! A process counts as stopped, continued or dead only after the kernel has reported that to the
+//! reaper. Every wait is bounded.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -19,58 +19,58 @@ use tokio::time::{Instant, timeout};
 
 use super::message::{ExitStatus, Request};
 pub use super::message::{Owner, ProcessSpec};
-use super::process_table::{Entry, ProcessTable, Root};
+use super::process_table::{ProcessStat, ProcessTable, Root};
 use super::reaper;
-use super::reaper_client::{Last, Shared, State, lock};
-use super::stopping::Stop;
+use super::reaper_client::{Connection, Disconnect, State, lock};
+use super::stopping::StopRequest;
 
-/// How long the reaper and the kernel may take for what they usually do in a millisecond. Long
-/// enough for a machine whose every core is busy; reaching it is an error of the environment.
-pub(super) const BOUND: Duration = Duration::from_secs(10);
+/// The timeout for operations that usually take a millisecond. It allows for a fully loaded
+/// machine.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What can go wrong with processes. All of these are troubles of the environment, not verdicts.
+/// A failure to control a process. It is never a finding about the store.
 #[derive(Debug, thiserror::Error)]
-pub enum ClusterError {
+pub enum ProcessError {
     /// The reaper could not be started.
     #[error("start the supervising process: {0}")]
     NoReaper(#[source] io::Error),
-    /// The reaper ended while it was needed; every process it owned is being killed.
+    /// The reaper exited during the run, and the kernel is killing its children.
     #[error("the process that supervises the nodes has ended during the run; was it killed?")]
     ReaperLost,
-    /// The reaper could not carry out a call.
-    #[error("{owner}: {what}: {reason}")]
+    /// The reaper could not carry out a request.
+    #[error("{owner}: {operation}: {reason}")]
     Refused {
-        /// Whose process.
+        /// The owner of the process.
         owner: Owner,
-        /// What was asked.
-        what: &'static str,
-        /// What the reaper says.
+        /// The requested operation.
+        operation: &'static str,
+        /// The reaper's error message.
         reason: String,
     },
     /// The kernel did not confirm in time.
-    #[error("{owner}: {what}: not confirmed within {} s", BOUND.as_secs())]
+    #[error("{owner}: {operation}: not confirmed within {} s", TIMEOUT.as_secs())]
     Unconfirmed {
-        /// Whose process.
+        /// The owner of the process.
         owner: Owner,
-        /// What was awaited.
-        what: &'static str,
+        /// The requested operation.
+        operation: &'static str,
     },
-    /// The process ended instead of doing what was asked.
-    #[error("{owner}: {what}: the process has ended ({status})")]
+    /// The process had exited, so it could not be paused or resumed.
+    #[error("{owner}: {operation}: the process has ended ({status})")]
     Ended {
-        /// Whose process.
+        /// The owner of the process.
         owner: Owner,
-        /// What was asked.
-        what: &'static str,
-        /// How it ended.
+        /// The requested operation.
+        operation: &'static str,
+        /// The exit status of the process.
         status: ExitStatus,
     },
-    /// The reaper did not report in time that nothing is left.
-    #[error("clean up: some processes are still running after {} s", BOUND.as_secs())]
+    /// Some processes were still running when the shutdown timed out.
+    #[error("clean up: some processes are still running after {} s", TIMEOUT.as_secs())]
     NotEmpty,
 }
 
-/// A reaper that was started and is not yet talked to.
+/// A running reaper that is not yet connected to the async runtime.
 #[derive(Debug)]
 pub struct Reaper {
     child: Child,
@@ -78,261 +78,244 @@ pub struct Reaper {
 }
 
 impl Reaper {
-    /// Starts this program once more as the reaper. To be called before the async runtime or any
-    /// other thread exists, so that the reaper inherits nothing and exists before anything that
-    /// must be cleaned up.
-    ///
-    /// # Errors
-    /// [`ClusterError::NoReaper`] if the program cannot be found or forked.
-    pub fn start() -> Result<Reaper, ClusterError> {
+    /// Re-executes this program as the reaper. Call it before the async runtime or any other thread
+    /// exists, so that the reaper inherits nothing and predates everything that needs cleaning up.
+    pub fn start() -> Result<Reaper, ProcessError> {
         Reaper::start_program(Path::new("/proc/self/exe"))
     }
 
-    /// As [`start`](Reaper::start) with another file of this program, for tests, whose own
-    /// program is not `splitbrain`.
-    ///
-    /// # Errors
-    /// [`ClusterError::NoReaper`] if the program cannot be found or forked.
-    pub fn start_program(program: &Path) -> Result<Reaper, ClusterError> {
-        // Both ends close on exec; the reaper gets its own as standard input, nobody else any.
-        let (socket, far) = StdUnixStream::pair().map_err(ClusterError::NoReaper)?;
+    /// Starts the reaper from another executable. Tests need this, because they are not
+    /// `splitbrain`.
+    pub fn start_program(program: &Path) -> Result<Reaper, ProcessError> {
+        // Both ends are close-on-exec, so only the reaper inherits one, as its standard input.
+        let (socket, theirs) = StdUnixStream::pair().map_err(ProcessError::NoReaper)?;
         let child = Command::new(program)
             .arg(reaper::COMMAND)
-            .stdin(Stdio::from(OwnedFd::from(far)))
+            .stdin(Stdio::from(OwnedFd::from(theirs)))
             .stdout(Stdio::null())
             .spawn()
-            .map_err(ClusterError::NoReaper)?;
+            .map_err(ProcessError::NoReaper)?;
         Ok(Reaper { child, socket })
     }
 
-    /// Begins the conversation.
-    ///
-    /// # Errors
-    /// [`ClusterError::NoReaper`] if the socket cannot be registered with the runtime.
-    ///
-    /// # Panics
-    /// Outside an async runtime.
-    pub fn into_async(self) -> Result<Processes, ClusterError> {
+    /// Connects to the reaper. Must be called inside an async runtime.
+    pub fn into_async(self) -> Result<Processes, ProcessError> {
         let socket = self
             .socket
             .set_nonblocking(true)
             .and_then(|()| UnixStream::from_std(self.socket))
-            .map_err(ClusterError::NoReaper)?;
-        let shared = Shared::begin(self.child.id(), socket);
-        Ok(Processes { shared, reaper: Arc::new(Mutex::new(self.child)) })
+            .map_err(ProcessError::NoReaper)?;
+        let connection = Connection::open(self.child.id(), socket);
+        Ok(Processes { connection, reaper: Arc::new(Mutex::new(self.child)) })
     }
 }
 
-/// All processes of a run. Cheap to clone.
+/// A handle to a reaper and all processes that it supervises. Cheap to clone.
 #[derive(Clone)]
 pub struct Processes {
-    shared: Arc<Shared>,
+    connection: Arc<Connection>,
     reaper: Arc<Mutex<Child>>,
 }
 
 impl Processes {
-    /// The reaper's process id.
+    /// Returns the reaper's process ID.
     pub fn reaper_pid(&self) -> u32 {
-        self.shared.pid
+        self.connection.pid
     }
 
-    /// Forks a process that does not run its program yet, so that its pid can be registered
-    /// wherever a connection of it will be recognized.
+    /// Forks a process without running its program, so that its ID can be registered with the
+    /// proxies before it opens a connection.
     ///
     /// # Errors
-    /// [`ClusterError::Refused`] if the working directory or a log file cannot be opened;
-    /// [`ClusterError::ReaperLost`].
-    pub async fn prepare(&self, spec: ProcessSpec) -> Result<Prepared, ClusterError> {
-        let (owner, spec_of) = (spec.owner, spec.clone());
+    ///
+    /// [`ProcessError::Refused`] if the working directory or a log file cannot be opened.
+    pub async fn prepare(&self, spec: ProcessSpec) -> Result<Prepared, ProcessError> {
+        let (owner, copy) = (spec.owner, spec.clone());
         let state = watch::Sender::new(State::default());
         let watched = state.subscribe();
         let pid = self
-            .shared
+            .connection
             .call(owner, "start", Some(state), |call| Request::Prepare { call, spec })
             .await?;
-        let line = format!("{} {}", spec_of.program.display(), spec_of.args.join(" "));
+        let line = format!("{} {}", copy.program.display(), copy.args.join(" "));
         tracing::info!("{owner}: start process {pid}: {}", crate::results::secret::masked(&line));
         Ok(Prepared {
             process: Process {
                 owner,
-                root: spec_of.root(pid, self.shared.pid),
-                shared: Arc::clone(&self.shared),
+                root: copy.root(pid, self.connection.pid),
+                connection: Arc::clone(&self.connection),
                 state: watched,
             },
         })
     }
 
-    /// [`prepare`](Processes::prepare) and [`run`](Prepared::run) at once.
-    ///
-    /// # Errors
-    /// As these two.
-    pub async fn spawn(&self, spec: ProcessSpec) -> Result<Process, ClusterError> {
+    /// Prepares a process and runs it at once.
+    pub async fn spawn(&self, spec: ProcessSpec) -> Result<Process, ProcessError> {
         self.prepare(spec).await?.run().await
     }
 
-    /// Has every exit from now on told to this listener, in place of the one before. It is told
-    /// before anybody who waits for the process: when [`Process::kill`] returns, it has been told.
+    /// Replaces the exit callback. It runs before any waiter is woken, so when [`Process::kill`]
+    /// returns, the callback has seen the exit.
     pub fn on_exit(&self, listener: impl FnMut(Exit) + Send + 'static) {
-        *lock(&self.shared.on_exit) = Box::new(listener);
+        *lock(&self.connection.on_exit) = Box::new(listener);
     }
 
-    /// Kills everything that is left and ends the reaper. When it returns `Ok` no process of the
-    /// run exists any more.
+    /// Kills all remaining processes and ends the reaper. After `Ok`, no process of the run exists.
     ///
     /// # Errors
-    /// [`ClusterError::NotEmpty`] if that takes too long, [`ClusterError::ReaperLost`] if the
-    /// reaper was gone before.
-    pub async fn shutdown(&self) -> Result<(), ClusterError> {
-        let mut ended = self.shared.ended.subscribe();
-        // If it cannot be sent the reaper has ended, and how is what `ended` says.
-        let _ = self.shared.send(&Request::Shutdown).await;
-        let last = timeout(BOUND, ended.wait_for(Option::is_some))
+    ///
+    /// [`ProcessError::NotEmpty`] on a timeout, [`ProcessError::ReaperLost`] if the reaper had
+    /// exited before.
+    pub async fn shutdown(&self) -> Result<(), ProcessError> {
+        let mut ended = self.connection.ended.subscribe();
+        // If sending fails, the reaper has already exited, and `ended` tells how.
+        let _ = self.connection.send(&Request::Shutdown).await;
+        let last = timeout(TIMEOUT, ended.wait_for(Option::is_some))
             .await
-            .map_err(|_| ClusterError::NotEmpty)?
-            .map_err(|_| ClusterError::ReaperLost)
+            .map_err(|_| ProcessError::NotEmpty)?
+            .map_err(|_| ProcessError::ReaperLost)
             .map(|last| *last)?;
-        // It has closed its socket as its last act, so this does not block for long.
+        // Closing the socket is the reaper's last action, so this blocks only briefly.
         let _ = lock(&self.reaper).wait();
         match last {
-            Some(Last::Empty) => Ok(()),
-            _ => Err(ClusterError::ReaperLost),
+            Some(Disconnect::Empty) => Ok(()),
+            _ => Err(ProcessError::ReaperLost),
         }
     }
 }
 
-/// A process that is forked and known but does not run its program yet. Dropping it leaves it
-/// waiting until the end of the run.
+/// A forked process that has not executed its program yet. If dropped, it waits until the run ends.
 pub struct Prepared {
     process: Process,
 }
 
 impl Prepared {
-    /// Its process id, which the program will keep.
+    /// Returns the process ID, which the program will keep.
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }
 
-    /// What tells that another process is of the same node.
+    /// Returns the data that identifies the process's descendants.
     pub fn root(&self) -> &Root {
         self.process.root()
     }
 
-    /// Lets it exec its program; returns when the kernel has.
+    /// Lets the process execute its program, and waits until it has.
     ///
     /// # Errors
-    /// [`ClusterError::Refused`] if the program cannot be executed.
-    pub async fn run(self) -> Result<Process, ClusterError> {
-        let Process { owner, ref root, ref shared, .. } = self.process;
+    ///
+    /// [`ProcessError::Refused`] if the program cannot be executed.
+    pub async fn run(self) -> Result<Process, ProcessError> {
+        let Process { owner, ref root, ref connection, .. } = self.process;
         let pid = root.pid;
-        shared.call(owner, "start", None, |call| Request::Run { call, pid }).await?;
+        connection.call(owner, "start", None, |call| Request::Run { call, pid }).await?;
         Ok(self.process)
     }
 }
 
-/// One process, from its start to its end. Dropping it does not end it.
+/// A handle to a supervised process. Dropping it does not end the process.
 #[derive(Clone)]
 pub struct Process {
     owner: Owner,
     root: Root,
-    shared: Arc<Shared>,
+    connection: Arc<Connection>,
     state: watch::Receiver<State>,
 }
 
 impl Process {
-    /// Whose process it is.
+    /// Returns the owner of the process.
     pub fn owner(&self) -> Owner {
         self.owner
     }
 
-    /// Its process id, which is also the id of its process group.
+    /// Returns the process ID, which is also the ID of its process group.
     pub fn pid(&self) -> u32 {
         self.root.pid
     }
 
-    /// What tells that another process is of the same node.
+    /// Returns the data that identifies the process's descendants.
     pub fn root(&self) -> &Root {
         &self.root
     }
 
-    /// Itself and all that it started, as of now, whatever sessions and parents they have.
-    pub fn family(&self) -> Vec<Entry> {
-        ProcessTable::read().node(&self.root, &self.shared.started())
+    /// Returns the process and all that it has started, including daemons.
+    pub fn family(&self) -> Vec<ProcessStat> {
+        ProcessTable::read().node(&self.root, &self.connection.started())
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status, or `None` while the process runs.
     pub fn exit_status(&self) -> Option<ExitStatus> {
         self.state.borrow().exit
     }
 
-    /// Sends SIGKILL to the process and to all that it started; returns when it is collected and
-    /// nothing of them is left, so that their ports and files are free. A process that had ended by
-    /// itself yields the status it ended with.
-    ///
-    /// # Errors
-    /// [`ClusterError::Unconfirmed`], [`ClusterError::ReaperLost`].
-    pub async fn kill(&self) -> Result<ExitStatus, ClusterError> {
+    /// Sends SIGKILL to the whole family, and waits until it is gone, so that its ports and files
+    /// are free. For a process that had already exited, returns the earlier status.
+    pub async fn kill(&self) -> Result<ExitStatus, ProcessError> {
         if !self.state.borrow().gone {
             self.signal(Signal::SIGKILL, "kill").await?;
         }
-        let last = self.until("kill", BOUND, |state| state.gone).await?;
-        last.exit.ok_or(ClusterError::Unconfirmed { owner: self.owner, what: "kill" })
+        let last = self.until("kill", TIMEOUT, |state| state.gone).await?;
+        last.exit.ok_or(ProcessError::Unconfirmed { owner: self.owner, operation: "kill" })
     }
 
-    /// Sends SIGSTOP to the process and to all that it started; returns when the kernel has reported
-    /// the process stopped and every other one is seen stopped.
+    /// Sends SIGSTOP to the whole family, and waits until every member is stopped.
     ///
     /// # Errors
-    /// [`ClusterError::Ended`] if it is dead, [`ClusterError::Unconfirmed`],
-    /// [`ClusterError::ReaperLost`].
-    pub async fn pause(&self) -> Result<(), ClusterError> {
+    ///
+    /// [`ProcessError::Ended`] if the process has exited.
+    pub async fn pause(&self) -> Result<(), ProcessError> {
         self.signal(Signal::SIGSTOP, "pause").await?;
         let state =
-            self.until("pause", BOUND, |state| state.stopped || state.exit.is_some()).await?;
+            self.until("pause", TIMEOUT, |state| state.stopped || state.exit.is_some()).await?;
         self.alive(state, "pause")?;
-        let deadline = Instant::now() + BOUND;
-        // Twice: what was forked while the first look went on is seen by the second.
-        while !(self.is_still() && self.is_still()) {
+        let deadline = Instant::now() + TIMEOUT;
+        // Check twice: the second scan sees processes that were forked during the first.
+        while !(self.is_stopped() && self.is_stopped()) {
             if Instant::now() > deadline {
-                return Err(ClusterError::Unconfirmed { owner: self.owner, what: "pause" });
+                return Err(ProcessError::Unconfirmed { owner: self.owner, operation: "pause" });
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
-            // For what was being forked meanwhile.
+            // A process that was being forked may have missed the signal.
             self.signal(Signal::SIGSTOP, "pause").await?;
         }
         Ok(())
     }
 
-    /// Sends SIGCONT to the process and to all that it started; returns when the kernel has reported the process
-    /// continued, at once if it was not stopped.
+    /// Sends SIGCONT to the whole family, and waits until the main process runs.
     ///
     /// # Errors
-    /// As [`pause`](Process::pause).
-    pub async fn resume(&self) -> Result<(), ClusterError> {
+    ///
+    /// [`ProcessError::Ended`] if the process has exited.
+    pub async fn resume(&self) -> Result<(), ProcessError> {
         self.signal(Signal::SIGCONT, "resume").await?;
         let state =
-            self.until("resume", BOUND, |state| !state.stopped || state.exit.is_some()).await?;
+            self.until("resume", TIMEOUT, |state| !state.stopped || state.exit.is_some()).await?;
         self.alive(state, "resume")
     }
 
-    /// Sends a signal that asks the process group to end, and waits until all of it has. `exits` are
-    /// the exit codes of an orderly end, or empty. If the first process ends in time and others of its
-    /// group do not, they are left running.
+    /// Sends a stop signal to the process group, and waits until the group has exited. `exits`
+    /// lists the exit codes of an orderly shutdown, and may be empty. If only the main process
+    /// exits in time, the others are left running.
     ///
     /// # Errors
-    /// [`ClusterError::Unconfirmed`] if it does not end within the given time; it is not killed.
+    ///
+    /// [`ProcessError::Unconfirmed`] if the main process does not exit in time. It is not killed.
     pub async fn terminate(
         &self,
         signal: Signal,
         exits: &[i32],
         within: Duration,
-    ) -> Result<ExitStatus, ClusterError> {
+    ) -> Result<ExitStatus, ProcessError> {
         if self.exit_status().is_none() {
-            let (owner, pid, what) = (self.owner, self.root.pid, "terminate");
-            tracing::info!("{owner}: {what} process {pid}: {signal}");
-            let stop = Stop { signal: signal as i32, exits: exits.to_vec(), within };
-            let sent =
-                self.shared.call(owner, what, None, |call| Request::Stop { call, pid, stop });
-            // It may have ended by itself meanwhile.
+            let (owner, pid, operation) = (self.owner, self.root.pid, "terminate");
+            tracing::info!("{owner}: {operation} process {pid}: {signal}");
+            let stop = StopRequest { signal: signal as i32, exits: exits.to_vec(), within };
+            let sent = self.connection.call(owner, operation, None, |call| Request::Stop {
+                call,
+                pid,
+                stop,
+            });
+            // The process may have exited on its own in the meantime.
             sent.await.map(drop).or_else(|error| self.exit_status().map(drop).ok_or(error))?;
         }
         let gone = self.until("terminate", within, |state| state.gone).await;
@@ -343,55 +326,59 @@ impl Process {
         }
     }
 
-    /// Waits for the process to end, for whatever reason.
+    /// Waits for the process to exit.
     ///
     /// # Errors
-    /// [`ClusterError::Unconfirmed`] if it does not within the given time.
-    pub async fn wait(&self, within: Duration) -> Result<ExitStatus, ClusterError> {
+    ///
+    /// [`ProcessError::Unconfirmed`] if it does not exit in time.
+    pub async fn wait(&self, within: Duration) -> Result<ExitStatus, ProcessError> {
         let state = self.until("wait for the end", within, |state| state.exit.is_some()).await?;
-        state.exit.ok_or(ClusterError::Unconfirmed { owner: self.owner, what: "wait for the end" })
+        state
+            .exit
+            .ok_or(ProcessError::Unconfirmed { owner: self.owner, operation: "wait for the end" })
     }
 
-    /// Whether nothing that belongs to it can run.
-    fn is_still(&self) -> bool {
-        self.family().iter().all(Entry::is_still)
+    fn is_stopped(&self) -> bool {
+        self.family().iter().all(ProcessStat::is_stopped)
     }
 
-    async fn signal(&self, signal: Signal, what: &'static str) -> Result<(), ClusterError> {
+    async fn signal(&self, signal: Signal, operation: &'static str) -> Result<(), ProcessError> {
         let (owner, pid) = (self.owner, self.root.pid);
-        tracing::info!("{owner}: {what} process {pid}: {signal}");
+        tracing::info!("{owner}: {operation} process {pid}: {signal}");
         let signal = signal as i32;
-        let sent =
-            self.shared.call(owner, what, None, |call| Request::Signal { call, pid, signal }).await;
+        let sent = self
+            .connection
+            .call(owner, operation, None, |call| Request::Signal { call, pid, signal })
+            .await;
         match (sent, self.exit_status()) {
-            (Err(ClusterError::Refused { .. }), Some(status))
+            (Err(ProcessError::Refused { .. }), Some(status))
                 if signal != Signal::SIGKILL as i32 =>
             {
-                Err(ClusterError::Ended { owner, what, status })
+                Err(ProcessError::Ended { owner, operation, status })
             }
-            // It went on its own while we were about to kill it: what follows waits for that.
-            (Err(ClusterError::Refused { .. }), Some(_)) => Ok(()),
+            // The process exited just before the kill. The caller still waits for its group.
+            (Err(ProcessError::Refused { .. }), Some(_)) => Ok(()),
             (sent, _) => sent.map(drop),
         }
     }
 
     async fn until(
         &self,
-        what: &'static str,
+        operation: &'static str,
         within: Duration,
         reached: impl FnMut(&State) -> bool,
-    ) -> Result<State, ClusterError> {
+    ) -> Result<State, ProcessError> {
         let mut state = self.state.clone();
         match timeout(within, state.wait_for(reached)).await {
             Ok(Ok(state)) => Ok(*state),
-            Ok(Err(_)) => Err(ClusterError::ReaperLost),
-            Err(_) => Err(ClusterError::Unconfirmed { owner: self.owner, what }),
+            Ok(Err(_)) => Err(ProcessError::ReaperLost),
+            Err(_) => Err(ProcessError::Unconfirmed { owner: self.owner, operation }),
         }
     }
 
-    fn alive(&self, state: State, what: &'static str) -> Result<(), ClusterError> {
+    fn alive(&self, state: State, operation: &'static str) -> Result<(), ProcessError> {
         match state.exit {
-            Some(status) => Err(ClusterError::Ended { owner: self.owner, what, status }),
+            Some(status) => Err(ProcessError::Ended { owner: self.owner, operation, status }),
             None => Ok(()),
         }
     }

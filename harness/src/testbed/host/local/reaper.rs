@@ -1,11 +1,11 @@
-//! The reaper: a small single-threaded process that owns every process of a run.
+//! The reaper: a small single-threaded process that supervises every process of a run.
 //!
-//! It is the parent of all nodes and, as a subreaper, inherits whatever they leave behind. When
-//! the socket to the harness ends, however the harness ended, it kills and collects children until
-//! none is left, then ends itself. It also is the only one who can know from the kernel that a
-//! process is stopped, continued or dead. It decides nothing: no restart, no timeout, no retry.
+//! It is the parent of all nodes and, as a subreaper, inherits their orphans. When its socket to
+//! the harness closes, for whatever reason, it kills and reaps all children and exits. As the
+//! parent, it is also the only process to which the kernel reports stops and exits. It has no
+//! policy: it never restarts, retries or times out.
 //!
-//! It must stay single-threaded, because a child's parent-death signal belongs to the thread that
+//! It must stay single-threaded, because a child's parent-death signal is tied to the thread that
 //! forked it (prctl(2), PR_SET_PDEATHSIG).
 
 use std::collections::BTreeMap;
@@ -30,18 +30,19 @@ use super::ipc_cleanup;
 use super::launch;
 use super::message::{ExitStatus, LINE_LIMIT, ProcessSpec, Report, Request};
 use super::namespace;
-use super::process_table::{Entry, MARK, ProcessTable, Root};
-use super::stopping::{Stop, is_by_kill, is_program_error};
+use super::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
+use super::stopping::{StopRequest, is_by_kill, is_program_error};
 use crate::results::nofollow::{self, Access};
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__reaper";
 
-/// How long a wrapper may take to die of a signal that it does not handle.
+/// How long a wrapper may take to die from a signal that it does not handle.
 const WRAPPER_DIES: Duration = Duration::from_secs(1);
 
-/// Runs the reaper, the launcher or a part of `namespace` if that is what this process was started as, else returns
-/// `None`. Must be the first thing `main` does: before any thread, runtime or open file.
+/// Runs a hidden subcommand (reaper, launcher or namespace helper), or returns `None` if this
+/// process is none of them. `main` must call it first, before any thread, runtime or open file
+/// exists.
 pub fn main() -> Option<ExitCode> {
     let mut args = std::env::args_os().skip(1);
     let command = args.next()?;
@@ -68,12 +69,12 @@ pub fn main() -> Option<ExitCode> {
 }
 
 fn reap(socket: UnixStream) -> io::Result<()> {
-    // A session of its own: what a terminal sends to the harness does not reach it. It fails only
-    // for a process group leader, which is as far from the harness's group as needed.
+    // A new session keeps terminal signals away from the reaper. The call fails only for a process
+    // group leader, which is already outside the harness's group.
     let _ = setsid();
     prctl::set_child_subreaper(true)?;
-    // Blocked and not ignored: the launcher unblocks all before a node runs, whereas an ignored
-    // signal would stay ignored there.
+    // Block the signals instead of ignoring them: the launcher unblocks them for the node, whereas
+    // an ignored signal would stay ignored there.
     let signals = SigSet::from_iter([
         Signal::SIGCHLD,
         Signal::SIGINT,
@@ -84,47 +85,47 @@ fn reap(socket: UnixStream) -> io::Result<()> {
     signals.thread_block()?;
     let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
     let reports = socket.try_clone()?;
-    let mut owner = Owner { reports, children: BTreeMap::new(), since: SystemTime::now() };
-    owner.serve(&mut BufReader::new(socket), &signals);
-    owner.kill_all();
-    // The harness may be gone; then nobody needs to know.
-    let _ = owner.report(&Report::Empty);
+    let mut supervisor =
+        Supervisor { reports, children: BTreeMap::new(), since: SystemTime::now() };
+    supervisor.serve(&mut BufReader::new(socket), &signals);
+    supervisor.kill_all();
+    // The harness may already be gone.
+    let _ = supervisor.report(&Report::Empty);
     Ok(())
 }
 
-/// What the reaper knows.
-struct Owner {
+/// The state of the reaper.
+struct Supervisor {
     reports: UnixStream,
     children: BTreeMap<u32, Child>,
     /// When the reaper started. None of its processes is older.
     since: SystemTime,
 }
 
-/// One process that the harness asked for. What nodes fork is not listed.
+/// A process that the harness requested. Processes forked by nodes are not tracked.
 struct Child {
-    /// What tells which other processes belong to it.
     root: Root,
-    /// Lets the prepared process go; `None` once it runs.
-    gate: Option<UnixStream>,
-    /// When it was forked.
+    /// The socket that releases the prepared process; `None` once it runs.
+    release: Option<UnixStream>,
+    /// When the process was forked.
     since: SystemTime,
-    /// Whether it was sent SIGKILL.
+    /// Whether the process was sent SIGKILL.
     killed: bool,
-    /// The latest request to stop, and when it was sent.
-    stop: Option<(Stop, Instant)>,
-    /// How it ended, once it was collected. Its process group may live on.
+    /// The latest stop request, and when it was sent.
+    stop: Option<(StopRequest, Instant)>,
+    /// The exit status, once the process has been reaped. Its process group may live on.
     exit: Option<ExitStatus>,
 }
 
 impl Child {
-    /// Whether a signal of ours explains its end.
+    /// Returns whether a signal from the reaper explains this exit.
     fn was_asked(&self, exit: ExitStatus) -> bool {
         self.killed && is_by_kill(exit)
             || self.stop.as_ref().is_some_and(|(stop, sent)| stop.explains(exit, sent.elapsed()))
     }
 
-    /// Whether the end of an orphan of its process group is a crash. A wrapper such as `sh start.sh`
-    /// leaves the server itself as an orphan when it ends first.
+    /// Returns whether the exit of an orphan in this process group is a crash. A wrapper such as
+    /// `sh start.sh` that exits first leaves the server itself as an orphan.
     fn is_crash_of_member(&self, exit: ExitStatus) -> bool {
         match (&self.stop, exit) {
             // Helpers may abort when their server is killed.
@@ -138,11 +139,11 @@ impl Child {
     }
 }
 
-impl Owner {
-    /// Serves until the harness is gone or asks for the end.
+impl Supervisor {
+    /// Serves requests until the harness disconnects or asks for a shutdown.
     fn serve(&mut self, requests: &mut BufReader<UnixStream>, signals: &SignalFd) {
         loop {
-            // What was read together with an earlier line does not wake poll again.
+            // A line that is already buffered would not wake poll(2) again.
             while !requests.buffer().contains(&b'\n') {
                 let mut ready = [
                     PollFd::new(requests.get_ref().as_fd(), PollFlags::POLLIN),
@@ -164,7 +165,7 @@ impl Owner {
             let mut line = Vec::new();
             match requests.by_ref().take(LINE_LIMIT as u64).read_until(b'\n', &mut line) {
                 Ok(_) if line.ends_with(b"\n") => {}
-                // The end of the harness, or half a line of it.
+                // The harness is gone, possibly in the middle of a line.
                 _ => return,
             }
             match serde_json::from_slice(&line) {
@@ -193,9 +194,10 @@ impl Owner {
     }
 
     fn prepare(&mut self, spec: &ProcessSpec) -> Result<u32, String> {
-        let (gate, far) = UnixStream::pair().map_err(|error| format!("make a socket: {error}"))?;
+        let (release, theirs) =
+            UnixStream::pair().map_err(|error| format!("make a socket: {error}"))?;
         let since = SystemTime::now();
-        // The running program itself, even if its file has been replaced since.
+        // This is the running executable, even if its file has been replaced.
         let child = Command::new("/proc/self/exe")
             .arg0("splitbrain")
             .arg(launch::COMMAND)
@@ -203,9 +205,9 @@ impl Owner {
             .arg(&spec.program)
             .args(&spec.args)
             .envs(&spec.env)
-            .env(MARK, spec.folder())
+            .env(DIRECTORY_VARIABLE, spec.directory())
             .current_dir(&spec.cwd)
-            .stdin(Stdio::from(std::os::fd::OwnedFd::from(far)))
+            .stdin(Stdio::from(std::os::fd::OwnedFd::from(theirs)))
             .stdout(append(&spec.stdout)?)
             .stderr(append(&spec.stderr)?)
             .process_group(0)
@@ -214,31 +216,34 @@ impl Owner {
         // Dropping the standard library's handle neither kills nor waits.
         let pid = child.id();
         let root = spec.root(pid, std::process::id());
-        let child = Child { gate: Some(gate), root, since, killed: false, stop: None, exit: None };
+        let child =
+            Child { release: Some(release), root, since, killed: false, stop: None, exit: None };
         self.children.insert(pid, child);
         Ok(pid)
     }
 
     fn run(&mut self, pid: u32) -> Result<u32, String> {
-        let gate = self.children.get_mut(&pid).and_then(|child| child.gate.take());
-        let mut gate = gate.ok_or_else(|| format!("process {pid} does not wait to be run"))?;
+        let release = self.children.get_mut(&pid).and_then(|child| child.release.take());
+        let mut release =
+            release.ok_or_else(|| format!("process {pid} does not wait to be run"))?;
         let mut error = String::new();
-        // Exec takes about a millisecond; a launcher that is not scheduled for so long is as good
-        // as none, and the reaper must go on.
-        gate.set_read_timeout(Some(Duration::from_secs(10)))
-            .and_then(|()| gate.write_all(b"!"))
-            .and_then(|()| gate.read_to_string(&mut error))
+        // Exec takes about a millisecond. The timeout keeps a stuck launcher from blocking the
+        // reaper.
+        release
+            .set_read_timeout(Some(Duration::from_secs(10)))
+            .and_then(|()| release.write_all(b"!"))
+            .and_then(|()| release.read_to_string(&mut error))
             .map_err(|error| format!("start process {pid}: {error}"))?;
         if error.is_empty() { Ok(pid) } else { Err(error) }
     }
 
-    /// The process groups of all that we were asked to start.
+    /// Returns the process groups of all requested processes.
     fn started(&self) -> Vec<u32> {
         self.children.keys().copied().collect()
     }
 
-    /// Signals a child of ours that is not yet wholly gone: only then does its id surely still name
-    /// its process group.
+    /// Signals a child and its family. The child must still be tracked, because only then is its ID
+    /// certain to name its process group.
     fn signal(&mut self, pid: u32, signal: i32) -> Result<u32, String> {
         let signal = Signal::try_from(signal).map_err(|_| format!("no signal {signal}"))?;
         let started = self.started();
@@ -248,8 +253,9 @@ impl Owner {
         signal_group(pid, signal)
     }
 
-    /// Asks a process group to end. Stopping what has left the group is up to the node.
-    fn stop(&mut self, pid: u32, stop: Stop) -> Result<u32, String> {
+    /// Asks a process group to shut down. The node itself must stop any daemons that have left the
+    /// group.
+    fn stop(&mut self, pid: u32, stop: StopRequest) -> Result<u32, String> {
         let signal =
             Signal::try_from(stop.signal).map_err(|_| format!("no signal {}", stop.signal))?;
         let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
@@ -258,22 +264,22 @@ impl Owner {
         signal_group(pid, signal)
     }
 
-    /// Collects every change of state that the kernel has for us, and reports those of nodes.
+    /// Collects all pending state changes from the kernel, and reports those of tracked children.
     fn collect(&mut self) -> io::Result<()> {
         let all = WaitPidFlag::WEXITED
             | WaitPidFlag::WSTOPPED
             | WaitPidFlag::WCONTINUED
             | WaitPidFlag::WNOHANG;
         loop {
-            // Only look at first: the group of a process can be read until it is collected.
+            // Peek first: the group of a process can only be read until it is reaped.
             let pid = match waitid(Id::All, all | WaitPidFlag::WNOWAIT).map(|status| status.pid()) {
                 Ok(None) | Err(Errno::ECHILD) => break,
                 Err(Errno::EINTR) => continue,
                 Err(error) => return Err(error.into()),
                 Ok(Some(pid)) => pid,
             };
-            let group = Entry::of(pid.as_raw() as u32).map(|entry| entry.group);
-            self.note(waitid(Id::Pid(pid), all)?, group)?;
+            let group = ProcessStat::read(pid.as_raw() as u32).map(|process| process.group);
+            self.report_change(waitid(Id::Pid(pid), all)?, group)?;
         }
         let started = self.started();
         let is_left = |child: &Child| signal_all(&child.root, &started, Signal::SIGKILL) > 0;
@@ -281,7 +287,7 @@ impl Owner {
             .children
             .iter()
             .filter(|(pid, child)| child.exit.is_some() && group_is_empty(**pid))
-            // What was forked while its parent was killed comes to us, and dies now.
+            // A process forked during the kill has been reparented to the reaper. Kill it now.
             .filter(|(_, child)| !(child.killed && is_left(child)))
             .map(|(pid, _)| *pid)
             .collect();
@@ -293,12 +299,12 @@ impl Owner {
         Ok(())
     }
 
-    /// A time before which the process with this id was not one of ours.
+    /// Returns a lower bound for the start time of the process with this ID.
     fn since(&self, pid: u32) -> SystemTime {
         self.children.get(&pid).map_or(self.since, |child| child.since)
     }
 
-    fn note(&mut self, status: WaitStatus, group: Option<u32>) -> io::Result<()> {
+    fn report_change(&mut self, status: WaitStatus, group: Option<u32>) -> io::Result<()> {
         let Some(pid) = status.pid().map(|pid| pid.as_raw() as u32) else { return Ok(()) };
         let is_child = self.children.contains_key(&pid);
         let exit = match status {
@@ -329,8 +335,8 @@ impl Owner {
         self.reports.write_all(&line)
     }
 
-    /// Kills and collects until no child is left. Only direct children are killed, since their ids
-    /// cannot be used again before we collect them; theirs become ours as soon as they die.
+    /// Kills and reaps until no child is left. It kills only direct children, whose IDs cannot be
+    /// reused before they are reaped. Their children are then reparented to the reaper in turn.
     fn kill_all(&mut self) {
         let me = std::process::id();
         let mut collected = Vec::new();
@@ -352,7 +358,7 @@ impl Owner {
                     Err(_) => {}
                 }
             }
-            // Death takes a moment; spinning would take the processor from the dying.
+            // Spinning would take the CPU away from the exiting processes.
             std::thread::sleep(Duration::from_millis(1));
         }
     }
@@ -360,41 +366,41 @@ impl Owner {
 
 fn signal_group(group: u32, signal: Signal) -> Result<u32, String> {
     match killpg(Pid::from_raw(group as i32), signal) {
-        // ESRCH: the process is dead and not yet collected; its exit is reported in a moment.
+        // ESRCH: the process is dead but not yet reaped, and its exit will be reported shortly.
         Ok(()) | Err(Errno::ESRCH) => Ok(group),
         Err(error) => Err(format!("send {signal} to process group {group}: {error}")),
     }
 }
 
-/// Signals, from the top down, the parents in a group that will die of the signal, and waits for
-/// each. Otherwise such a wrapper could collect its child just before it dies itself, and the exit
-/// status of the real server would be lost.
-fn end_wrappers(census: &ProcessTable, pid: u32, signal: Signal) {
-    let Some(wrapper) = Entry::of(pid) else { return };
-    let children = || census.children(pid).filter(|child| child.group == wrapper.group);
-    if children().next().is_none() || wrapper.is_still() || wrapper.handles(signal) {
+/// Signals, from the top down, the parents in a group that will die from the signal, and waits for
+/// each. Otherwise such a wrapper could reap its child just before dying, and the exit status of
+/// the real server would be lost.
+fn end_wrappers(table: &ProcessTable, pid: u32, signal: Signal) {
+    let Some(wrapper) = ProcessStat::read(pid) else { return };
+    let children = || table.children(pid).filter(|child| child.group == wrapper.group);
+    if children().next().is_none() || wrapper.is_stopped() || wrapper.handles(signal) {
         return;
     }
     wrapper.signal(signal);
     let deadline = Instant::now() + WRAPPER_DIES;
-    while Entry::of(pid).is_some_and(|now| !now.is_dead()) && Instant::now() < deadline {
+    while ProcessStat::read(pid).is_some_and(|now| !now.is_dead()) && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(1));
     }
-    children().for_each(|child| end_wrappers(census, child.pid, signal));
+    children().for_each(|child| end_wrappers(table, child.pid, signal));
 }
 
-/// Signals every living process of a node, and says how many there were.
+/// Signals every live process of a node, and returns their number.
 fn signal_all(root: &Root, started: &[u32], signal: Signal) -> usize {
     let mut living = ProcessTable::read().node(root, started);
-    living.retain(|entry| !entry.is_dead());
-    living.iter().for_each(|entry| entry.signal(signal));
+    living.retain(|process| !process.is_dead());
+    living.iter().for_each(|process| process.signal(signal));
     living.len()
 }
 
-/// Whether none of our children, alive or not collected, is in the process group.
+/// Returns whether the process group has no child of the reaper, alive or zombie.
 fn group_is_empty(group: u32) -> bool {
-    let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
-    waitid(Id::PGid(Pid::from_raw(group as i32)), look) == Err(Errno::ECHILD)
+    let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+    waitid(Id::PGid(Pid::from_raw(group as i32)), peek) == Err(Errno::ECHILD)
 }
 
 fn append(path: &Path) -> Result<File, String> {

@@ -1,7 +1,5 @@
-//! The conversation with the reaper: calls and their answers, and what it reports unasked.
-//!
-//! One task reads; whoever calls waits for the answer under its number. It knows no signal and no
-//! policy. Called by [`process`](super::process) alone.
+//! The harness's end of the reaper's socket. One task reads all reports, matches replies to
+//! requests by number, and tracks the state of each process.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,12 +13,12 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use super::message::{ExitStatus, LINE_LIMIT, Report, Request};
-use super::process::{BOUND, ClusterError, Exit, Owner, exit_cause};
+use super::process::{TIMEOUT, ProcessError, Exit, Owner, exit_cause};
 
-/// Told of every exit.
+/// The callback for every exit.
 pub(super) type OnExit = Box<dyn FnMut(Exit) + Send>;
 
-/// What the reaper has reported of one process.
+/// The state of one process, as the reaper has reported it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct State {
     pub(super) stopped: bool,
@@ -28,22 +26,22 @@ pub(super) struct State {
     pub(super) gone: bool,
 }
 
-/// The last that was heard of the reaper.
+/// The way in which the connection to the reaper ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Last {
-    /// It confirmed that nothing is left.
+pub(super) enum Disconnect {
+    /// The reaper confirmed that no process is left.
     Empty,
-    /// Its socket ended without that.
+    /// The socket closed without that confirmation.
     Lost,
 }
 
-pub(super) struct Shared {
+pub(super) struct Connection {
     pub(super) pid: u32,
     requests: tokio::sync::Mutex<OwnedWriteHalf>,
     next_call: AtomicU64,
     table: Mutex<Table>,
     pub(super) on_exit: Mutex<OnExit>,
-    pub(super) ended: watch::Sender<Option<Last>>,
+    pub(super) ended: watch::Sender<Option<Disconnect>>,
 }
 
 #[derive(Default)]
@@ -53,20 +51,20 @@ struct Table {
     lost: bool,
 }
 
-/// A call that was not answered yet.
+/// A request that has not been answered yet.
 struct Call {
     owner: Owner,
-    /// For a process that is being prepared: where its reports go. It is entered together with
-    /// the answer, so that no report can come before it.
+    /// The state of a process that is being prepared. It is registered together with the reply, so
+    /// that no report about the process is missed.
     state: Option<watch::Sender<State>>,
     answer: oneshot::Sender<Result<u32, String>>,
 }
 
-impl Shared {
-    /// Begins to hear the reaper with this process id.
-    pub(super) fn begin(pid: u32, socket: UnixStream) -> Arc<Shared> {
+impl Connection {
+    /// Starts reading the reports of the reaper with this process ID.
+    pub(super) fn open(pid: u32, socket: UnixStream) -> Arc<Connection> {
         let (reports, requests) = socket.into_split();
-        let shared = Arc::new(Shared {
+        let connection = Arc::new(Connection {
             pid,
             requests: tokio::sync::Mutex::new(requests),
             next_call: AtomicU64::new(1),
@@ -74,11 +72,11 @@ impl Shared {
             on_exit: Mutex::new(Box::new(|_| {})),
             ended: watch::Sender::new(None),
         });
-        tokio::spawn(listen(Arc::clone(&shared), reports));
-        shared
+        tokio::spawn(listen(Arc::clone(&connection), reports));
+        connection
     }
 
-    /// The process groups of all that the reaper was asked to start.
+    /// Returns the process groups of all requested processes.
     pub(super) fn started(&self) -> Vec<u32> {
         lock(&self.table).processes.keys().copied().collect()
     }
@@ -86,64 +84,64 @@ impl Shared {
     pub(super) async fn call(
         &self,
         owner: Owner,
-        what: &'static str,
+        operation: &'static str,
         state: Option<watch::Sender<State>>,
         request: impl FnOnce(u64) -> Request,
-    ) -> Result<u32, ClusterError> {
+    ) -> Result<u32, ProcessError> {
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let request = request(call);
-        // The reaper takes a longer line for nonsense and ends.
+        // The reaper would treat a longer line as a protocol error and exit.
         if serde_json::to_vec(&request).map_or(true, |line| line.len() >= LINE_LIMIT) {
             let reason = format!("the request is longer than {LINE_LIMIT} bytes");
-            return Err(ClusterError::Refused { owner, what, reason });
+            return Err(ProcessError::Refused { owner, operation, reason });
         }
         let (answer, answered) = oneshot::channel();
         {
             let mut table = lock(&self.table);
             if table.lost {
-                return Err(ClusterError::ReaperLost);
+                return Err(ProcessError::ReaperLost);
             }
             table.calls.insert(call, Call { owner, state, answer });
         }
         self.send(&request).await?;
-        match timeout(BOUND, answered).await {
+        match timeout(TIMEOUT, answered).await {
             Ok(Ok(Ok(pid))) => Ok(pid),
-            Ok(Ok(Err(reason))) => Err(ClusterError::Refused { owner, what, reason }),
-            Ok(Err(_)) => Err(ClusterError::ReaperLost),
-            Err(_) => Err(ClusterError::Unconfirmed { owner, what }),
+            Ok(Ok(Err(reason))) => Err(ProcessError::Refused { owner, operation, reason }),
+            Ok(Err(_)) => Err(ProcessError::ReaperLost),
+            Err(_) => Err(ProcessError::Unconfirmed { owner, operation }),
         }
     }
 
-    pub(super) async fn send(&self, request: &Request) -> Result<(), ClusterError> {
-        let mut line = serde_json::to_vec(request).map_err(|_| ClusterError::ReaperLost)?;
+    pub(super) async fn send(&self, request: &Request) -> Result<(), ProcessError> {
+        let mut line = serde_json::to_vec(request).map_err(|_| ProcessError::ReaperLost)?;
         line.push(b'\n');
         let mut requests = self.requests.lock().await;
-        requests.write_all(&line).await.map_err(|_| ClusterError::ReaperLost)
+        requests.write_all(&line).await.map_err(|_| ProcessError::ReaperLost)
     }
 }
 
-/// Hears the reaper until it ends.
-async fn listen(shared: Arc<Shared>, reports: OwnedReadHalf) {
+/// Reads reports until the reaper exits.
+async fn listen(connection: Arc<Connection>, reports: OwnedReadHalf) {
     let mut lines = BufReader::new(reports).lines();
-    let mut last = Last::Lost;
+    let mut last = Disconnect::Lost;
     while let Ok(Some(line)) = lines.next_line().await {
         match serde_json::from_str(&line) {
-            Ok(Report::Empty) => last = Last::Empty,
-            Ok(report) => note(&shared, report),
-            // The two ends are one program: this cannot be, and what follows cannot be trusted.
+            Ok(Report::Empty) => last = Disconnect::Empty,
+            Ok(report) => dispatch(&connection, report),
+            // Both sides are the same program, so the stream is corrupt and cannot be trusted.
             Err(_) => break,
         }
     }
-    let mut table = lock(&shared.table);
+    let mut table = lock(&connection.table);
     table.lost = true;
-    // Whoever waits for a report or an answer learns that there will be none.
+    // Dropping the senders wakes all waiters with an error.
     table.calls.clear();
     table.processes.clear();
-    shared.ended.send_replace(Some(last));
+    connection.ended.send_replace(Some(last));
 }
 
-fn note(shared: &Shared, report: Report) {
-    let mut table = lock(&shared.table);
+fn dispatch(connection: &Connection, report: Report) {
+    let mut table = lock(&connection.table);
     match report {
         Report::Done { call, pid } => {
             if let Some(call) = table.calls.remove(&call) {
@@ -162,21 +160,21 @@ fn note(shared: &Shared, report: Report) {
         Report::Continued { pid } => table.update(pid, |state| state.stopped = false),
         Report::Exited { pid, status, asked } => {
             let owner = table.processes.get(&pid).map(|(owner, _)| *owner);
-            // The listener may take its time, and calls go on meanwhile.
+            // The callback may be slow, and must not block other requests.
             drop(table);
             if let Some(owner) = owner {
                 tracing::info!("{owner}: process {pid} has ended ({status})");
                 let exit = Exit { owner, pid, status, cause: exit_cause(status, asked) };
-                lock(&shared.on_exit)(exit);
+                lock(&connection.on_exit)(exit);
             }
-            lock(&shared.table).update(pid, |state| state.exit = Some(status));
+            lock(&connection.table).update(pid, |state| state.exit = Some(status));
         }
         Report::Crashed { pid, member, status } => {
             let owner = table.processes.get(&pid).map(|(owner, _)| *owner);
             drop(table);
             if let Some(owner) = owner {
                 tracing::info!("{owner}: process {member} has crashed ({status})");
-                lock(&shared.on_exit)(Exit { owner, pid: member, status, cause: ExitCause::Crash });
+                lock(&connection.on_exit)(Exit { owner, pid: member, status, cause: ExitCause::Crash });
             }
         }
         Report::Gone { pid } => {
@@ -195,7 +193,7 @@ impl Table {
     }
 }
 
-/// A panic elsewhere does not make these plain tables unusable.
+/// Locks a mutex, ignoring poisoning: a panic cannot leave these tables inconsistent.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -207,18 +205,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn every_exit_is_told_however_many_come_at_once() {
+    async fn no_exit_is_lost_in_a_burst() {
         const PROCESSES: u32 = 3000;
         let (ours, mut reaper) = UnixStream::pair().unwrap();
-        let shared = Shared::begin(1, ours);
+        let connection = Connection::open(1, ours);
         for pid in 1..=PROCESSES {
             let state = watch::Sender::new(State::default());
-            lock(&shared.table).processes.insert(pid, (Owner::Node(NodeId(1)), state));
+            lock(&connection.table).processes.insert(pid, (Owner::Node(NodeId(1)), state));
         }
-        let told = Arc::new(AtomicU64::new(0));
-        let counted = told.clone();
-        *lock(&shared.on_exit) = Box::new(move |_| {
-            counted.fetch_add(1, Ordering::Relaxed);
+        let count = Arc::new(AtomicU64::new(0));
+        let counter = count.clone();
+        *lock(&connection.on_exit) = Box::new(move |_| {
+            counter.fetch_add(1, Ordering::Relaxed);
         });
         for pid in 1..=PROCESSES {
             let status = ExitStatus::Code(7);
@@ -227,7 +225,7 @@ mod tests {
             reaper.write_all(line.as_bytes()).await.unwrap();
         }
         drop(reaper);
-        shared.ended.subscribe().wait_for(Option::is_some).await.unwrap();
-        assert_eq!(told.load(Ordering::Relaxed), u64::from(PROCESSES));
+        connection.ended.subscribe().wait_for(Option::is_some).await.unwrap();
+        assert_eq!(count.load(Ordering::Relaxed), u64::from(PROCESSES));
     }
 }

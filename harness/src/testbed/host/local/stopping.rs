@@ -1,4 +1,4 @@
-//! Decides whether the end of a process is an orderly answer to a request to stop, or a crash.
+//! Decides whether an exit is the orderly response to a stop request, or a crash.
 
 use std::time::Duration;
 
@@ -27,22 +27,23 @@ const PROGRAM_ERRORS: [Signal; 7] = [
 
 /// A request to stop.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Stop {
+pub(crate) struct StopRequest {
     /// The number of the signal that is sent to the process group.
     pub(crate) signal: i32,
-    /// The exit codes of an orderly end; empty if the description lists none.
+    /// The exit codes of an orderly shutdown; empty if the description lists none.
     pub(crate) exits: Vec<i32>,
-    /// How long the process may take.
+    /// How long the process may take to exit.
     pub(crate) within: Duration,
 }
 
-impl Stop {
-    /// Whether this request explains how the first process of a node ended, `after` it was sent.
+impl StopRequest {
+    /// Returns whether this request explains the exit of a node's main process, `after` it was
+    /// sent.
     pub(super) fn explains(&self, status: ExitStatus, after: Duration) -> bool {
         match status {
             ExitStatus::Signal(signal) => signal == self.signal,
             ExitStatus::Code(code) if !self.exits.is_empty() => self.exits.contains(&code),
-            // It ignored the request, or is very slow. Only a plain success can still be its answer.
+            // The process ignored the request or is very slow. Only a clean exit still counts.
             ExitStatus::Code(code) if after > self.within => {
                 code == 0 || code == BY_SIGNAL + self.signal
             }
@@ -50,8 +51,8 @@ impl Stop {
         }
     }
 
-    /// Whether a process crashed that was behind a wrapper which died of this request. It may be the
-    /// server or any helper, so the code of a shell that got the same signal is accepted too.
+    /// Returns whether a process crashed whose wrapper died from this request. It may be the server
+    /// or any helper, so the exit code of a shell that got the same signal is accepted too.
     pub(super) fn is_crash_behind_wrapper(&self, status: ExitStatus, after: Duration) -> bool {
         match status {
             ExitStatus::Signal(signal) => is_program_error(signal),
@@ -62,12 +63,12 @@ impl Stop {
     }
 }
 
-/// Whether a signal reports a program error, such as SIGSEGV.
+/// Returns whether a signal reports a program error, such as SIGSEGV.
 pub(super) fn is_program_error(signal: i32) -> bool {
     PROGRAM_ERRORS.iter().any(|error| *error as i32 == signal)
 }
 
-/// Whether SIGKILL explains an end. A shell may see its child die before it dies itself.
+/// Returns whether SIGKILL explains an exit. A shell may see its child die before it dies itself.
 pub(super) fn is_by_kill(status: ExitStatus) -> bool {
     const KILL: i32 = Signal::SIGKILL as i32;
     [ExitStatus::Signal(KILL), ExitStatus::Code(BY_SIGNAL + KILL)].contains(&status)
@@ -82,8 +83,8 @@ mod tests {
     const SOON: Duration = Duration::from_secs(1);
     const LATE: Duration = Duration::from_secs(11);
 
-    fn sigterm(exits: &[i32]) -> Stop {
-        Stop { signal: 15, exits: exits.to_vec(), within: Duration::from_secs(10) }
+    fn sigterm(exits: &[i32]) -> StopRequest {
+        StopRequest { signal: 15, exits: exits.to_vec(), within: Duration::from_secs(10) }
     }
 
     #[test]
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn helpers_that_end_with_their_wrapper_have_not_crashed() {
+    fn helpers_that_exit_with_their_wrapper_have_not_crashed() {
         let is_crash = |status| sigterm(&[2]).is_crash_behind_wrapper(status, SOON);
         assert!([Code(0), Code(2), Code(143), Signal(15), Signal(13)].map(is_crash) == [false; 5]);
         assert!([Code(3), Code(139), Signal(11)].map(is_crash) == [true; 3]);
