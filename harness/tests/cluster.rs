@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain::testbed::host::local::process_table::{ProcessStat, ProcessTable};
-use splitbrain::testbed::host::local::{
-    ProcessError, ExitStatus, Owner, Process, ProcessSpec, Processes, Reaper,
+use splitbrain::testbed::ExitStatus;
+use splitbrain::testbed::host::local::process::{
+    Owner, Process, ProcessError, ProcessSpec, Processes, Reaper,
 };
+use splitbrain::testbed::host::local::process_table::{ProcessStat, ProcessTable};
 use splitbrain_reports::record::ExitCause;
 use splitbrain_workloads::operation::NodeId;
 use tempfile::TempDir;

@@ -6,27 +6,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use splitbrain::faults::{ActivePeriod, ClusterView, Evidence};
-use splitbrain::results::sparse;
+use splitbrain::results::directory::SuiteDirectory;
+use splitbrain::store::MemberChange;
 use splitbrain::store::clock::{ClockControl, ClockReading, NodeClock};
 use splitbrain::store::description::Description;
-use splitbrain::store::disk::{DiskOrders, DiskReport};
+use splitbrain::store::disk::DiskReport;
 use splitbrain::store::files::{FilePattern, FileRole};
 use splitbrain::store::spec::TargetKind;
 use splitbrain::suite;
 use splitbrain::suite::plan;
+use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
 use splitbrain::testbed::host::local::address::RunAddress;
+use splitbrain::testbed::host::local::files::LocalFiles;
+use splitbrain::testbed::host::local::limits;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
 use splitbrain::testbed::host::local::process_table::ProcessStat;
-use splitbrain::testbed::host::local::{ExitStatus, limits};
-use splitbrain::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile};
+use splitbrain::testbed::network::{HalfOpen, LinkEvidence};
 use splitbrain::testbed::status::ClusterStatus;
-use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
+use splitbrain::testbed::{
+    DataDir, ExitStatus, FileName, LinkChange, Listing, NodeChange, ProcessInfo, Program, Testbed,
+};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::{Capability, NodeId};
 use splitbrain_workloads::seed::Seed;
@@ -43,7 +48,8 @@ const BOUND: Duration = Duration::from_secs(60);
 struct Store {
     processes: Processes,
     running: Mutex<Option<Process>>,
-    folder: tempfile::TempDir,
+    files: LocalFiles,
+    _out: tempfile::TempDir,
     address: SocketAddr,
     _kept: RunAddress,
     client: reqwest::Client,
@@ -61,10 +67,14 @@ impl Store {
         // reqwest needs a TLS provider even for plain HTTP.
         #[expect(deprecated, reason = "ring needs only a C compiler to build")]
         rustls::crypto::ring::default_provider().install_default().ok();
+        let out = tempfile::tempdir().unwrap();
+        let run = SuiteDirectory::at(out.path()).run("run");
+        std::fs::create_dir_all(run.disk(NODE)).unwrap();
         let store = Arc::new(Store {
             processes: reaper.into_async().unwrap(),
             running: Mutex::default(),
-            folder: tempfile::tempdir().unwrap(),
+            files: LocalFiles(run),
+            _out: out,
             address: address.port("client").unwrap(),
             _kept: address,
             client: reqwest::Client::builder()
@@ -76,29 +86,20 @@ impl Store {
             layered,
             acts,
         });
-        std::fs::create_dir(store.orders()).unwrap();
         store.spawn().await;
         store.answers().await;
         store
     }
 
-    fn orders(&self) -> PathBuf {
-        self.folder.path().join("disk")
-    }
-
-    fn data_directory(&self) -> PathBuf {
-        self.folder.path().join("data")
-    }
-
     async fn spawn(&self) {
-        let file = |name: &str| self.folder.path().join(name);
+        let file = |name: &str| self.files.0.node(NODE).join(name);
         let mut args: Vec<String> =
             ["node", "--id", "n1", "--set", "snapshot-entries=20"].map(str::to_string).into();
         for (option, value) in [
-            ("--data-dir", self.data_directory().display().to_string()),
+            ("--data-dir", self.files.0.data(NODE).display().to_string()),
             ("--client-listen", self.address.to_string()),
             ("--clock-control", file("clock").display().to_string()),
-            ("--disk-faults", self.orders().display().to_string()),
+            ("--disk-faults", self.files.0.disk(NODE).display().to_string()),
         ] {
             if option != "--disk-faults" || self.layered {
                 args.extend([option.to_string(), value]);
@@ -109,7 +110,7 @@ impl Store {
             program: env!("CARGO_BIN_EXE_splitbrain").into(),
             args,
             env: BTreeMap::new(),
-            cwd: self.folder.path().to_path_buf(),
+            cwd: self.files.0.node(NODE),
             stdout: file("stdout.log"),
             stderr: file("stderr.log"),
         };
@@ -117,12 +118,10 @@ impl Store {
         *self.running.lock().unwrap() = Some(process);
     }
 
-    fn tell_clock(&self, change: impl FnOnce(&mut ClockControl)) {
-        if self.acts {
-            let mut clock = self.clock.lock().unwrap();
-            change(&mut clock);
-            clock.tell(&self.folder.path().join("clock")).unwrap();
-        }
+    async fn skew(&self, change: impl FnOnce(&mut ClockControl)) {
+        change(&mut self.clock.lock().unwrap());
+        let json = serde_json::to_vec(&*self.clock.lock().unwrap()).unwrap();
+        self.files.write(NODE, NodeFile::Clock, &json).await.unwrap();
     }
 
     fn running(&self) -> Process {
@@ -163,7 +162,7 @@ impl Store {
     async fn answers(&self) {
         let deadline = tokio::time::Instant::now() + BOUND;
         while !self.write("ready", String::new()).await {
-            let log = std::fs::read_to_string(self.folder.path().join("stderr.log"));
+            let log = std::fs::read_to_string(self.files.0.node(NODE).join("stderr.log"));
             assert!(tokio::time::Instant::now() < deadline, "{}", log.unwrap_or_default());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -172,82 +171,47 @@ impl Store {
 
 #[async_trait]
 impl Testbed for Store {
-    async fn kill(&self, _node: NodeId) -> anyhow::Result<()> {
-        if self.acts {
-            self.running().kill().await?;
-        }
-        Ok(())
-    }
-
-    async fn restart(&self, node: NodeId) -> anyhow::Result<()> {
-        self.launch(node).await?;
-        self.answers().await;
-        Ok(())
-    }
-
-    async fn launch(&self, _node: NodeId) -> anyhow::Result<()> {
-        if self.acts {
-            self.spawn().await;
-        }
-        Ok(())
-    }
-
-    async fn tolerate_end(&self, _node: NodeId) -> anyhow::Result<()> {
-        Ok(())
-    }
-
-    async fn revive(&self, _node: NodeId) -> anyhow::Result<()> {
-        let deadline = tokio::time::Instant::now() + BOUND;
-        while !self.write("ready", String::new()).await {
-            if self.running().exit_status().is_some() {
+    async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
+        match change {
+            _ if !self.acts => {}
+            NodeChange::Kill => self.running().kill().await.map(drop)?,
+            NodeChange::Pause => self.running().pause().await?,
+            NodeChange::Resume => self.running().resume().await?,
+            NodeChange::Start => self.spawn().await,
+            NodeChange::Restart => {
                 self.spawn().await;
+                self.answers().await;
             }
-            anyhow::ensure!(tokio::time::Instant::now() < deadline, "it does not answer");
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            NodeChange::ExpectExit => {}
+            NodeChange::Revive => {
+                let deadline = tokio::time::Instant::now() + BOUND;
+                while !self.is_ready(node).await {
+                    if self.running().exit_status().is_some() {
+                        self.spawn().await;
+                    }
+                    anyhow::ensure!(
+                        tokio::time::Instant::now() < deadline,
+                        "the node does not answer"
+                    );
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+            }
+            NodeChange::Data(change) => self.files.change_data(node, change).await?,
+            NodeChange::Disk(orders) => {
+                self.files.write(node, NodeFile::DiskOrders, &serde_json::to_vec(&orders)?).await?;
+            }
+            NodeChange::ForbidWrites(forbid) => {
+                if let Some(process) = self.process(node).await {
+                    limits::set_file_size(process.pid, forbid)?;
+                }
+            }
+            NodeChange::ClockRate(rate) => self.skew(|clock| clock.rate = rate).await,
+            NodeChange::WallClockOffset(ms) => self.skew(|clock| clock.wall_offset_ms = ms).await,
+            NodeChange::AdvanceMonotonicClock(by) => {
+                self.skew(|clock| clock.steady_offset_ms += by.as_millis() as u64).await
+            }
+            NodeChange::Terminate | NodeChange::Install(_) => unreachable!(),
         }
-        Ok(())
-    }
-
-    async fn order_disk(&self, _node: NodeId, orders: DiskOrders) -> anyhow::Result<()> {
-        if self.acts {
-            orders.give(&self.orders())?;
-        }
-        Ok(())
-    }
-
-    async fn limit_files(&self, node: NodeId, limited: bool) -> anyhow::Result<()> {
-        if let Some(process) = self.process(node).filter(|_| self.acts) {
-            limits::set_file_size(process.pid, limited)?;
-        }
-        Ok(())
-    }
-
-    async fn change_data(&self, _node: NodeId, change: DataChange) -> anyhow::Result<()> {
-        if self.acts { change(&self.data_directory()) } else { Ok(()) }
-    }
-
-    async fn copy_data(&self, _node: NodeId, to: PathBuf) -> anyhow::Result<()> {
-        if self.acts {
-            self.running().pause().await?;
-            let copied = sparse::copy(&self.data_directory(), &to, sparse::Links::Keep);
-            self.running().resume().await?;
-            copied?;
-        }
-        Ok(())
-    }
-
-    async fn clock_rate(&self, _node: NodeId, rate: f64) -> anyhow::Result<()> {
-        self.tell_clock(|clock| clock.rate = rate);
-        Ok(())
-    }
-
-    async fn wall_clock(&self, _node: NodeId, offset_ms: i64) -> anyhow::Result<()> {
-        self.tell_clock(|clock| clock.wall_offset_ms = offset_ms);
-        Ok(())
-    }
-
-    async fn steady_clock(&self, _node: NodeId, by: Duration) -> anyhow::Result<()> {
-        self.tell_clock(|clock| clock.steady_offset_ms += by.as_millis() as u64);
         Ok(())
     }
 
@@ -261,89 +225,44 @@ impl Testbed for Store {
         Some(ClockReading::between(asked, node))
     }
 
-    fn process(&self, _node: NodeId) -> Option<ProcessStat> {
-        ProcessStat::read(self.running().pid()).filter(|entry| !entry.is_dead())
+    async fn process(&self, _node: NodeId) -> Option<ProcessInfo> {
+        ProcessStat::read(self.running().pid())?.info()
     }
 
-    fn exit(&self, _node: NodeId) -> Option<ExitStatus> {
+    async fn exit(&self, _node: NodeId) -> Option<ExitStatus> {
         self.running().exit_status()
     }
 
-    fn data(&self, _node: NodeId) -> PathBuf {
-        self.data_directory()
+    async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>> {
+        self.files.list_data(node, dir).await
+    }
+
+    async fn read_data(
+        &self,
+        node: NodeId,
+        dir: DataDir,
+        file: &FileName,
+    ) -> anyhow::Result<Option<Vec<u8>>> {
+        self.files.read(node, NodeFile::Data(dir, file)).await
     }
 
     fn files_with(&self, role: FileRole) -> Option<FilePattern> {
         (role == FileRole::Snapshot).then(snapshots)
     }
 
-    fn disk_report(&self, _node: NodeId) -> Option<DiskReport> {
-        self.layered.then(|| DiskReport::read(&self.orders()))
-    }
-
-    fn may_write_no_file(&self, node: NodeId) -> bool {
-        self.process(node).is_some_and(|process| limits::file_size(process.pid) == Some(0))
-    }
-
-    // What follows is no fault of disks or clocks.
-
-    async fn terminate(&self, _node: NodeId) -> anyhow::Result<()> {
-        unreachable!()
-    }
-
-    async fn pause(&self, _node: NodeId) -> anyhow::Result<()> {
-        unreachable!()
-    }
-
-    async fn resume(&self, _node: NodeId) -> anyhow::Result<()> {
-        unreachable!()
-    }
-
-    async fn promote(&self, _node: NodeId) -> anyhow::Result<Option<String>> {
-        unreachable!()
-    }
-
-    async fn change_members(
-        &self,
-        _via: NodeId,
-        _change: splitbrain::store::MemberChange,
-    ) -> anyhow::Result<()> {
-        Ok(())
-    }
-
-    fn spares(&self) -> Vec<NodeId> {
-        Vec::new()
+    async fn disk_report(&self, node: NodeId) -> Option<DiskReport> {
+        let json = self.files.read(node, NodeFile::DiskReport).await.unwrap();
+        self.layered
+            .then(|| json.map(|json| serde_json::from_slice(&json).unwrap()).unwrap_or_default())
     }
 
     async fn is_ready(&self, _node: NodeId) -> bool {
         self.write("ready", String::new()).await
     }
 
-    async fn fresh_status(&self) -> ClusterStatus {
-        unreachable!()
-    }
+    // Disk and clock faults use none of the following.
 
-    async fn replicated_without(&self, _node: NodeId) -> anyhow::Result<()> {
-        unreachable!()
-    }
-
-    async fn cut(&self, _links: &[Link], _dials: DialPolicy) -> anyhow::Result<()> {
-        unreachable!()
-    }
-
-    async fn heal(&self, _links: &[Link], _dials: DialPolicy) -> anyhow::Result<()> {
-        unreachable!()
-    }
-
-    async fn shape(&self, _links: &[Link], _shape: LinkProfile) -> anyhow::Result<()> {
-        unreachable!()
-    }
-
-    async fn unshape(&self, _links: &[Link], _shape: LinkProfile) -> anyhow::Result<()> {
-        unreachable!()
-    }
-
-    async fn reset(&self, _links: &[Link]) -> anyhow::Result<()> {
+    async fn change_links(&self, _: &[Link], _: LinkChange) -> anyhow::Result<()> {
         unreachable!()
     }
 
@@ -351,23 +270,43 @@ impl Testbed for Store {
         unreachable!()
     }
 
-    async fn install(&self, _: NodeId, _: Option<&Replacement>) -> anyhow::Result<()> {
+    async fn promote(&self, _: NodeId) -> anyhow::Result<Option<String>> {
         unreachable!()
     }
 
-    async fn run(&self, _node: NodeId, _line: &str) -> anyhow::Result<(u16, String)> {
+    async fn change_members(&self, _: NodeId, _: MemberChange) -> anyhow::Result<()> {
         unreachable!()
     }
 
-    async fn probe(&self, _node: NodeId, _line: &str) -> anyhow::Result<u16> {
+    async fn run(&self, _: NodeId, _: &str) -> anyhow::Result<(u16, String)> {
         unreachable!()
     }
 
-    async fn program(&self, _node: NodeId) -> Option<Program> {
+    async fn probe(&self, _: NodeId, _: &str) -> anyhow::Result<u16> {
         unreachable!()
     }
 
-    fn traffic(&self, _link: Link) -> Option<LinkEvidence> {
+    async fn fresh_status(&self) -> ClusterStatus {
+        unreachable!()
+    }
+
+    async fn replicated_without(&self, _: NodeId) -> anyhow::Result<()> {
+        unreachable!()
+    }
+
+    async fn processes(&self, _: NodeId) -> Vec<ProcessInfo> {
+        unreachable!()
+    }
+
+    async fn program(&self, _: NodeId) -> Option<Program> {
+        unreachable!()
+    }
+
+    fn traffic(&self, _: Link) -> Option<LinkEvidence> {
+        unreachable!()
+    }
+
+    fn spares(&self) -> Vec<NodeId> {
         unreachable!()
     }
 }
@@ -434,7 +373,7 @@ async fn carry_out(store: &Arc<Store>, fault: &str) -> (Evidence, BTreeSet<u64>)
     // Enough is stored for a byte to be changed, and a snapshot is due while the fault is in force.
     let enough = counted.wait_for(|count| *count >= 2 * KEYS as usize);
     tokio::time::timeout(BOUND, enough).await.unwrap().unwrap();
-    let before = DiskReport::read(&store.orders());
+    let before = store.disk_report(NODE).await;
     action.inject(&site).await.unwrap();
     let (end, is_over) = tokio::sync::watch::channel(false);
     let mut force = ActivePeriod::until(is_over);
@@ -443,11 +382,11 @@ async fn carry_out(store: &Arc<Store>, fault: &str) -> (Evidence, BTreeSet<u64>)
     let is_counted =
         ["disk-full", "disk-error", "disk-slow"].iter().any(|kind| fault.starts_with(kind));
     let deadline = tokio::time::Instant::now() + BOUND;
-    let is_met = || match store.layered {
-        true => DiskReport::read(&store.orders()) != before,
+    let is_met = async || match store.layered {
+        true => store.disk_report(NODE).await != before,
         false => store.running().exit_status().is_some(),
     };
-    while is_counted && store.acts && !is_met() && tokio::time::Instant::now() < deadline {
+    while is_counted && store.acts && !is_met().await && tokio::time::Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     end.send_replace(true);
@@ -457,7 +396,7 @@ async fn carry_out(store: &Arc<Store>, fault: &str) -> (Evidence, BTreeSet<u64>)
     drop(over);
     let acknowledged = writer.await.unwrap();
     store.answers().await;
-    (action.effect(&site), acknowledged)
+    (action.effect(&site).await, acknowledged)
 }
 
 /// Every fault, what is seen of it, and what a no-op of it is betrayed by. Where calls fail it is

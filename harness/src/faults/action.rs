@@ -12,7 +12,7 @@ use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
-use crate::testbed::Testbed;
+use crate::testbed::{NodeChange, Testbed};
 
 /// A fault whose victims have been chosen, ready to be injected.
 pub struct ResolvedFault {
@@ -60,6 +60,13 @@ pub struct FaultContext<'a> {
     pub links: &'a [Link],
 }
 
+impl FaultContext<'_> {
+    /// Applies a change to all victims concurrently.
+    pub async fn change_victims(&self, change: NodeChange) -> anyhow::Result<()> {
+        self.change_all(self.victims, change).await
+    }
+}
+
 impl<'a> Deref for FaultContext<'a> {
     type Target = dyn Testbed + 'a;
 
@@ -99,7 +106,7 @@ pub trait Action: Send {
     }
 
     /// Returns the evidence that the fault took effect. Called once, after the heal.
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence;
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence;
 }
 
 /// The period during which a fault is active.

@@ -403,7 +403,7 @@ impl FaultTask {
                 self.finish_record(record, vec![Err(why)], undone).ok();
                 return failed;
             }
-            effects.push(action.effect(&site));
+            effects.push(action.effect(&site).await);
             if !moved || undone.is_err() {
                 return self.finish_record(record, effects, undone).and(failed);
             }

@@ -44,8 +44,9 @@ type Answers = BTreeMap<usize, Outcome>;
 impl Run<'_> {
     /// Sends all final reads, within their time limits.
     pub(super) async fn final_reads(&self, settling: &Settling) -> anyhow::Result<()> {
+        let exited = self.cluster.exited_nodes().await;
         let nodes = NodeId::first(self.target.nodes());
-        let mut nodes: Vec<NodeId> = nodes.filter(|node| !self.cluster.has_ended(*node)).collect();
+        let mut nodes: Vec<NodeId> = nodes.filter(|node| !exited.contains(node)).collect();
         // A replaced primary may still answer, but the data of its successor counts.
         let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
         nodes.sort_by_key(|node| Some(*node) != leader);

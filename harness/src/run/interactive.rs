@@ -84,7 +84,7 @@ impl Run<'_> {
         let mut proxies = Vec::new();
         let mut endpoints = Vec::new();
         for node in NodeId::first(self.target.nodes()) {
-            let lane = self.cluster.lane(node).await?;
+            let lane = self.cluster.client_proxy(node).await?;
             let (address, is_leader) = (lane.addr(), leader == Some(node));
             let examples = self.examples(node, address);
             endpoints.push(Endpoint { name: node.to_string(), address, is_leader, examples });

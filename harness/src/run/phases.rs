@@ -57,7 +57,7 @@ impl Run<'_> {
             self.events.emit(Event::Regions(regions.record(&delay)));
         }
         let stopped = self.cluster.stop().await;
-        for (node, line) in self.cluster.crashes_in_logs() {
+        for (node, line) in self.cluster.crashes_in_logs().await {
             self.events.emit(Event::CrashLogged { node, line: secret::masked(&line) });
         }
         // An error of the testbed comes first, because it explains errors of the phases.
@@ -107,7 +107,7 @@ impl Run<'_> {
         let bound = self.target.description().start_timeout_or(READY_BOUND);
         let stable = tokio::select! {
             stable = self.await_stable(bound, ClusterStatus::is_ready) => stable,
-            ended = self.cluster.unasked_end() => anyhow::bail!(ended),
+            ended = self.cluster.exit_before_ready() => anyhow::bail!(ended),
         };
         if stable.is_none() {
             let silent = self.cluster.status().borrow().silent_nodes();
@@ -262,10 +262,10 @@ impl Run<'_> {
         let mut others = Vec::new();
         if self.target.description().redirect.is_some() {
             for other in NodeId::first(self.target.nodes()).filter(|other| *other != node) {
-                others.push(self.cluster.lane(other).await?);
+                others.push(self.cluster.client_proxy(other).await?);
             }
         }
-        Ok(self.clients.worker(self.cluster.lane(node).await?, others))
+        Ok(self.clients.worker(self.cluster.client_proxy(node).await?, others))
     }
 
     /// Waits at most `bound` until `wanted` has held for [`STABLE_FOR`]. Returns when it began to hold.

@@ -15,7 +15,7 @@ impl Run<'_> {
     /// that is committed at that time. The goal is fixed, because stores keep committing entries of
     /// their own.
     pub(super) async fn settle(&self) -> Settling {
-        let ended = NodeId::first(self.target.nodes()).filter(|node| self.cluster.has_ended(*node));
+        let ended = self.cluster.exited_nodes().await.into_iter();
         let ended: Vec<(NodeId, String)> = ended.map(|node| (node, "is down".into())).collect();
         if !ended.is_empty() {
             return never(ended);

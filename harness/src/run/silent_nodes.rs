@@ -31,7 +31,8 @@ impl Run<'_> {
             }
         };
         let nodes = NodeId::first(self.target.nodes());
-        let running = nodes.filter(|node| !self.cluster.has_ended(*node));
+        let exited = self.cluster.exited_nodes().await;
+        let running = nodes.filter(|node| !exited.contains(node));
         join_all(running.map(ask)).await.into_iter().flatten().collect()
     }
 }

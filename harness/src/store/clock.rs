@@ -3,8 +3,6 @@
 //!
 //! The built-in store has its own types for this file; the harness shares none with it.
 
-use std::io;
-use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
@@ -34,16 +32,6 @@ impl ClockControl {
         // Serializing plain numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
     }
-
-    /// Replaces the control file with these values.
-    pub fn tell(&self, file: &Path) -> io::Result<()> {
-        tell(file, &self.words())
-    }
-}
-
-/// Replaces a control file atomically, because the node may read it at any time.
-pub fn tell(file: &Path, words: &str) -> io::Result<()> {
-    crate::results::nofollow::write(file, words)
 }
 
 /// The clocks of a node, as it reports them.

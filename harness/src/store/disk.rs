@@ -139,14 +139,6 @@ impl Default for DiskOrders {
     }
 }
 
-impl DiskOrders {
-    /// Replaces the control file in a control directory atomically, because the layer may read it
-    /// at any time.
-    pub fn give(&self, folder: &Path) -> io::Result<()> {
-        Dir::open(folder)?.write("orders", &serde_json::to_vec(self)?)
-    }
-}
-
 /// Counters of the faults that a layer has injected, across all restarts of its node.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "kebab-case")]
@@ -169,13 +161,4 @@ pub struct DiskReport {
     pub late_syncs: u64,
     /// The total delay of those syncs, in milliseconds.
     pub late_ms: u64,
-}
-
-impl DiskReport {
-    /// Reads the counters from a control directory.
-    pub fn read(folder: &Path) -> DiskReport {
-        // The file is replaced atomically, and is absent until the first fault.
-        let text = fs::read(folder.join("report")).unwrap_or_default();
-        serde_json::from_slice(&text).unwrap_or_default()
-    }
 }

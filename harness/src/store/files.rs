@@ -1,14 +1,10 @@
 //! The selection of the files that a disk fault damages: by glob pattern, or by a role for which
 //! the description gives the pattern.
 
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use glob::Pattern;
 use serde::{Deserialize, Serialize};
-
-use crate::store::disk;
 
 /// The purpose of a file in a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -43,6 +39,13 @@ impl FileRole {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct FilePattern(Pattern);
+
+impl FilePattern {
+    /// Returns whether a path, relative to the data directory, matches.
+    pub(crate) fn matches(&self, file: &Path) -> bool {
+        self.0.matches_path(file)
+    }
+}
 
 impl TryFrom<String> for FilePattern {
     type Error = String;
@@ -98,31 +101,4 @@ impl From<Files> for String {
             Files::Pattern(pattern) => pattern.into(),
         }
     }
-}
-
-/// Returns the relative paths of the store's files that match `pattern`. They are sorted, so that a
-/// seeded random choice is reproducible.
-pub(crate) fn files_of(data: &Path, pattern: Option<&FilePattern>) -> io::Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
-    list(data, &mut files)?;
-    let names = files.iter().map(|file| file.strip_prefix(data).unwrap_or(file).to_path_buf());
-    let is_selected = |name: &PathBuf| {
-        !disk::is_of_the_layer(name) && pattern.is_none_or(|pattern| pattern.0.matches_path(name))
-    };
-    let mut names: Vec<PathBuf> = names.filter(is_selected).collect();
-    names.sort();
-    Ok(names)
-}
-
-fn list(directory: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        let (path, kind) = (entry.path(), entry.file_type()?);
-        if kind.is_dir() {
-            list(&path, files)?;
-        } else if kind.is_file() {
-            files.push(path);
-        }
-    }
-    Ok(())
 }

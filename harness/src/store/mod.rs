@@ -42,7 +42,6 @@ use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 use thiserror::Error;
 
 use self::driver::Driver;
-use crate::results::secret;
 
 pub use catalog::{kinds, kinds_of, open};
 pub use launcher::{Child, Launcher};
@@ -100,18 +99,6 @@ impl Endpoints {
             let length = std::fs::metadata(self.folder.join(log)).map_or(0, |it| it.len());
             before.store(length, Ordering::Relaxed);
         }
-    }
-
-    /// The lines of its logs, of whatever start, with one of some texts in them.
-    pub fn lines_with(&self, texts: &[String]) -> Vec<String> {
-        let is_wanted = |line: &&str| texts.iter().any(|text| line.contains(text.as_str()));
-        let logs = LOGS.iter().filter(|_| !texts.is_empty());
-        let logs = logs.filter_map(|log| std::fs::read(self.folder.join(log)).ok());
-        let found = logs.flat_map(|log| {
-            let log = String::from_utf8_lossy(&log).into_owned();
-            log.lines().filter(is_wanted).map(secret::masked).collect::<Vec<_>>()
-        });
-        found.collect()
     }
 
     /// Whether a text stands in what was logged since the last start.

@@ -1,14 +1,17 @@
-//! The running cluster: its hosts, its network, its status and its events.
+//! The testbed: a running cluster, with its processes, its network, its status and its events.
+//!
+//! [`cluster::Cluster`] owns all of it for one run, and faults see it through the [`Testbed`] trait. It
+//! reaches processes and files through a [`host::Host`], and links through the [`network`] of proxies.
 
 pub mod clock;
 pub mod cluster;
 pub mod events;
-pub(crate) mod expected_exits;
 pub mod file_layer;
 pub mod host;
-pub(crate) mod interface;
-pub mod log_tail;
+mod interface;
 pub mod network;
 pub mod status;
 
-pub use interface::{DataChange, DataDirectory, Instrument, Program, Replacement, Testbed};
+pub use host::files::{DataChange, DataDir, FileName, Listing};
+pub use host::{ExitStatus, Instrument, ProcessInfo, Program, Replacement};
+pub use interface::{LinkChange, NodeChange, Testbed};

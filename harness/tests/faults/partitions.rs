@@ -81,7 +81,8 @@ async fn every_selector_hits_its_victims_and_a_no_op_has_no_effect() {
                 assert_eq!(matches!(record.effect, Effect::Seen(_)), acts, "{fault}: {record:?}");
                 assert_eq!(matches!(record.effect, Effect::None(_)), !acts, "{fault}: {record:?}");
                 for node in NodeId::first(3) {
-                    let alive = sleepers.process(node).is_some_and(|process| !process.is_stopped());
+                    let alive =
+                        sleepers.process(node).await.is_some_and(|process| !process.is_stopped);
                     assert!(alive, "{fault}: {node} was not healed");
                 }
             }

@@ -21,7 +21,7 @@ async fn a_pause_is_proven_by_the_process_table() {
     let sleepers = Sleepers::start(true).await;
     let record = inject(&sleepers, "pause: { node: n2, at: 100ms, for: 500ms }").await;
     assert_eq!(record.effect, Effect::Seen("the kernel reported n2 as stopped".to_string()));
-    assert!(sleepers.process(NodeId(2)).is_some_and(|process| !process.is_stopped()));
+    assert!(sleepers.process(NodeId(2)).await.is_some_and(|process| !process.is_stopped));
     sleepers.processes.shutdown().await.unwrap();
 }
 
@@ -93,7 +93,7 @@ async fn process_and_admin_faults_are_proven_and_healed() {
         let Effect::Seen(evidence) = &record.effect else { panic!("{fault}: {record:?}") };
         assert!(evidence.contains(seen), "{fault}: {evidence}");
         for node in NodeId::first(3) {
-            let alive = sleepers.process(node).is_some_and(|process| !process.is_stopped());
+            let alive = sleepers.process(node).await.is_some_and(|process| !process.is_stopped);
             assert!(alive, "{fault}: {node} was not healed");
         }
         let voters: Vec<NodeId> = sleepers.voters.lock().unwrap().iter().copied().collect();
@@ -148,6 +148,8 @@ async fn a_rolling_restart_that_is_cut_short_has_no_effect_and_leaves_all_nodes_
         |after| format!("only {after} of 3 nodes were restarted in time; `for` is too short");
     let effect = &record.effect;
     assert!([1, 2].map(|after| Effect::None(cut_short(after))).contains(effect), "{effect:?}");
-    assert!(NodeId::first(3).all(|node| sleepers.process(node).is_some()));
+    for node in NodeId::first(3) {
+        assert!(sleepers.process(node).await.is_some());
+    }
     sleepers.processes.shutdown().await.unwrap();
 }

@@ -30,7 +30,7 @@ async fn follow_heals_the_old_leader_and_hits_the_new_one() {
     let fault = "pause: { node: leader, follow: leader, at: 1s, for: 1s }";
     let watched = sleepers.clone();
     let (record, notes) = inject_while(&sleepers, fault, |roles| async move {
-        while !watched.process(NodeId(1)).is_some_and(|process| process.is_stopped()) {
+        while !watched.process(NodeId(1)).await.is_some_and(|process| process.is_stopped) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         roles.send_replace(status_led_by(NodeId(2), 2));
@@ -41,7 +41,7 @@ async fn follow_heals_the_old_leader_and_hits_the_new_one() {
     assert_eq!(record.effect, Effect::Seen(seen.to_string()));
     assert!(notes.contains("follows the leader, now n2"), "{notes}");
     for node in NodeId::first(3) {
-        assert!(sleepers.process(node).is_some_and(|process| !process.is_stopped()));
+        assert!(sleepers.process(node).await.is_some_and(|process| !process.is_stopped));
     }
     sleepers.processes.shutdown().await.unwrap();
 }

@@ -8,23 +8,29 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use nix::sys::signal::Signal;
 use splitbrain::faults::Injector;
+use splitbrain::results::directory::SuiteDirectory;
 use splitbrain::store::clock::ClockReading;
 use splitbrain::store::description::{Description, Setting};
-use splitbrain::store::disk::{DiskOrders, DiskReport};
+use splitbrain::store::disk::DiskReport;
 use splitbrain::store::spec::TargetKind;
 use splitbrain::store::{MemberChange, Replica};
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain::testbed::clock::Clock;
 use splitbrain::testbed::events::EventLog;
-use splitbrain::testbed::host::local::ExitStatus;
+use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
 use splitbrain::testbed::host::local::address::RunAddress;
+use splitbrain::testbed::host::local::files::LocalFiles;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
-use splitbrain::testbed::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile, Network};
 use splitbrain::testbed::host::local::process_table::{ProcessStat, Root};
+use splitbrain::testbed::network::{HalfOpen, LinkEvidence, Network};
 use splitbrain::testbed::status::ClusterStatus;
-use splitbrain::testbed::{DataChange, Program, Replacement, Testbed};
+use splitbrain::testbed::{
+    DataDir, ExitStatus, FileName, LinkChange, Listing, NodeChange, ProcessInfo, Program,
+    Replacement, Testbed,
+};
 use splitbrain_reports::record::{Effect, FaultRecord, Link, Role};
 use splitbrain_workloads::operation::{Capability, NodeId};
 use splitbrain_workloads::seed::Seed;
@@ -70,13 +76,13 @@ impl Sleepers {
         Arc::new(sleepers)
     }
 
-    fn data_of(&self, node: NodeId) -> PathBuf {
-        self.folder.path().join(format!("data-{node}"))
+    fn files(&self) -> LocalFiles {
+        LocalFiles(SuiteDirectory::at(self.folder.path()).run("run"))
     }
 
     /// Starts a node; like a store it makes its data directory when there is none.
     async fn spawn(&self, node: NodeId) {
-        std::fs::create_dir_all(self.data_of(node)).unwrap();
+        std::fs::create_dir_all(self.files().0.data(node)).unwrap();
         let folder = self.folder.path().join(node.to_string());
         std::fs::create_dir_all(&folder).unwrap();
         let file = |name: &str| folder.join(name);
@@ -117,18 +123,32 @@ impl Sleepers {
 
 #[async_trait]
 impl Testbed for Sleepers {
-    async fn kill(&self, node: NodeId) -> anyhow::Result<()> {
-        if self.acts {
-            self.running(node).kill().await?;
+    async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
+        match change {
+            _ if !self.acts => {}
+            NodeChange::Kill => self.running(node).kill().await.map(drop)?,
+            NodeChange::Terminate => {
+                self.running(node).terminate(Signal::SIGTERM, &[], LOAD_MAX).await.map(drop)?
+            }
+            NodeChange::Pause => self.running(node).pause().await?,
+            NodeChange::Resume => self.running(node).resume().await?,
+            NodeChange::Restart => self.spawn(node).await,
+            NodeChange::Data(change) => self.files().change_data(node, change).await?,
+            NodeChange::Install(program) => {
+                let program = match program {
+                    Some(Replacement::File(path)) => path,
+                    Some(Replacement::Copy) => self.copy_of_sleep(),
+                    None => "sleep".into(),
+                };
+                self.installed.lock().unwrap().insert(node, program);
+            }
+            change => unreachable!("{change:?} is tested in disk_and_clock.rs"),
         }
         Ok(())
     }
 
-    async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
-        if self.acts {
-            self.running(node).terminate(nix::sys::signal::Signal::SIGTERM, &[], LOAD_MAX).await?;
-        }
-        Ok(())
+    async fn change_links(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
+        if self.acts { change.apply(&self.network, links).await } else { Ok(()) }
     }
 
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
@@ -140,71 +160,6 @@ impl Testbed for Sleepers {
         let mut command = std::process::Command::new("sh");
         let status = command.args(["-c", line]).current_dir(self.folder.path()).status()?;
         Ok(u16::try_from(status.code().unwrap_or(255)).unwrap())
-    }
-
-    async fn restart(&self, node: NodeId) -> anyhow::Result<()> {
-        if self.acts {
-            self.spawn(node).await;
-        }
-        Ok(())
-    }
-
-    async fn pause(&self, node: NodeId) -> anyhow::Result<()> {
-        if self.acts {
-            self.running(node).pause().await?;
-        }
-        Ok(())
-    }
-
-    async fn resume(&self, node: NodeId) -> anyhow::Result<()> {
-        if self.acts {
-            self.running(node).resume().await?;
-        }
-        Ok(())
-    }
-
-    async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
-        if self.acts { change(&self.data_of(node)) } else { Ok(()) }
-    }
-
-    async fn copy_data(&self, _node: NodeId, _to: PathBuf) -> anyhow::Result<()> {
-        Ok(())
-    }
-
-    async fn launch(&self, node: NodeId) -> anyhow::Result<()> {
-        self.restart(node).await
-    }
-
-    async fn tolerate_end(&self, _node: NodeId) -> anyhow::Result<()> {
-        Ok(())
-    }
-
-    async fn revive(&self, node: NodeId) -> anyhow::Result<()> {
-        match self.process(node) {
-            Some(_) => Ok(()),
-            None => self.restart(node).await,
-        }
-    }
-
-    /// A sleeper has no file layer; `harness/tests/disk_and_clock.rs` has nodes with one.
-    async fn order_disk(&self, _node: NodeId, _orders: DiskOrders) -> anyhow::Result<()> {
-        Ok(())
-    }
-
-    async fn limit_files(&self, _node: NodeId, _limited: bool) -> anyhow::Result<()> {
-        Ok(())
-    }
-
-    async fn clock_rate(&self, _node: NodeId, _rate: f64) -> anyhow::Result<()> {
-        Ok(())
-    }
-
-    async fn wall_clock(&self, _node: NodeId, _offset_ms: i64) -> anyhow::Result<()> {
-        Ok(())
-    }
-
-    async fn steady_clock(&self, _node: NodeId, _by: Duration) -> anyhow::Result<()> {
-        Ok(())
     }
 
     async fn clock(&self, _node: NodeId) -> Option<ClockReading> {
@@ -247,41 +202,6 @@ impl Testbed for Sleepers {
         Ok(())
     }
 
-    async fn cut(&self, links: &[Link], dials: DialPolicy) -> anyhow::Result<()> {
-        if self.acts {
-            self.network.cut(links, dials).await?;
-        }
-        Ok(())
-    }
-
-    async fn heal(&self, links: &[Link], dials: DialPolicy) -> anyhow::Result<()> {
-        if self.acts {
-            self.network.heal(links, dials)?;
-        }
-        Ok(())
-    }
-
-    async fn shape(&self, links: &[Link], shape: LinkProfile) -> anyhow::Result<()> {
-        if self.acts {
-            self.network.shape(links, shape)?;
-        }
-        Ok(())
-    }
-
-    async fn unshape(&self, links: &[Link], shape: LinkProfile) -> anyhow::Result<()> {
-        if self.acts {
-            self.network.unshape(links, shape)?;
-        }
-        Ok(())
-    }
-
-    async fn reset(&self, links: &[Link]) -> anyhow::Result<()> {
-        if self.acts {
-            self.network.reset(links).await?;
-        }
-        Ok(())
-    }
-
     async fn half_open(&self, links: &[Link], who_forgets: &[NodeId]) -> anyhow::Result<HalfOpen> {
         match self.acts {
             true => Ok(self.network.half_open(links, who_forgets).await?),
@@ -289,46 +209,43 @@ impl Testbed for Sleepers {
         }
     }
 
-    async fn install(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
-        if self.acts {
-            let mut installed = self.installed.lock().unwrap();
-            match program {
-                Some(Replacement::File(path)) => installed.insert(node, path.clone()),
-                Some(Replacement::Copy) => installed.insert(node, self.copy_of_sleep()),
-                None => installed.remove(&node),
-            };
-        }
-        Ok(())
-    }
-
     async fn is_ready(&self, node: NodeId) -> bool {
-        self.process(node).is_some()
+        self.process(node).await.is_some()
     }
 
     async fn program(&self, node: NodeId) -> Option<Program> {
-        let path = std::fs::read_link(format!("/proc/{}/exe", self.process(node)?.pid)).ok()?;
-        Some(Program { path, sha256: "0123456789abcdef".to_string() })
+        let path =
+            std::fs::read_link(format!("/proc/{}/exe", self.process(node).await?.pid)).ok()?;
+        Some(Program { path: path.display().to_string(), sha256: "0123456789abcdef".to_string() })
     }
 
-    fn process(&self, node: NodeId) -> Option<ProcessStat> {
-        let pid = self.running.lock().unwrap().get(&node)?.pid();
-        ProcessStat::read(pid).filter(|entry| !entry.is_dead())
+    async fn process(&self, node: NodeId) -> Option<ProcessInfo> {
+        ProcessStat::read(self.running.lock().unwrap().get(&node)?.pid())?.info()
     }
 
-    fn exit(&self, node: NodeId) -> Option<ExitStatus> {
+    async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
+        self.process(node).await.into_iter().collect()
+    }
+
+    async fn exit(&self, node: NodeId) -> Option<ExitStatus> {
         self.running(node).exit_status()
     }
 
-    fn data(&self, node: NodeId) -> PathBuf {
-        self.data_of(node)
+    async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>> {
+        self.files().list_data(node, dir).await
     }
 
-    fn disk_report(&self, _node: NodeId) -> Option<DiskReport> {
+    async fn read_data(
+        &self,
+        node: NodeId,
+        dir: DataDir,
+        file: &FileName,
+    ) -> anyhow::Result<Option<Vec<u8>>> {
+        self.files().read(node, NodeFile::Data(dir, file)).await
+    }
+
+    async fn disk_report(&self, _node: NodeId) -> Option<DiskReport> {
         None
-    }
-
-    fn may_write_no_file(&self, _node: NodeId) -> bool {
-        false
     }
 
     fn traffic(&self, link: Link) -> Option<LinkEvidence> {

@@ -137,7 +137,7 @@ impl Action for Commanded {
         healed
     }
 
-    fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
         let proof = &self.command.proof;
         match (&self.doubt, &self.command.heal) {
             (Some(doubt), _) => Err(doubt.clone()),

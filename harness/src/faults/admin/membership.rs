@@ -12,12 +12,12 @@ use splitbrain_reports::record::TargetFailure;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::disk::wipe::remove_data;
 use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
     ResolvedFault, Selector, Skip,
 };
 use crate::store::{GroupId, MemberChange};
+use crate::testbed::{DataChange, DataDir, NodeChange};
 
 /// Time between two looks at who the members are: a fraction of the time that a change takes.
 const LOOK_INTERVAL: Duration = Duration::from_millis(25);
@@ -178,15 +178,17 @@ impl Changing {
         false
     }
 
-    fn evidence(&self, site: &FaultContext<'_>) -> String {
+    async fn evidence(&self, site: &FaultContext<'_>) -> String {
         let name = |nodes: &BTreeSet<NodeId>| {
             nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
         };
         let now = self.last.clone().unwrap_or_default();
         let mut text =
             format!("the voters are {}, before they were {}", name(&now), name(&self.before));
-        if let Some(process) = self.spare.and_then(|spare| site.process(spare)) {
-            text += &format!(", {} is process {}", self.spare.unwrap_or(NodeId(0)), process.pid);
+        if let Some(spare) = self.spare
+            && let Some(process) = site.process(spare).await
+        {
+            text += &format!(", {spare} is process {}", process.pid);
         }
         text
     }
@@ -200,7 +202,7 @@ impl Action for Changing {
             self.before = replica.voters.iter().copied().collect();
         }
         if let Some(spare) = self.spare {
-            site.restart(spare).await?;
+            site.change(spare, NodeChange::Restart).await?;
         }
         if let (Change::Abandon, Some(stays)) = (self.change, self.victim) {
             let others = self.before.iter().filter(|node| **node != stays);
@@ -235,7 +237,7 @@ impl Action for Changing {
             };
             // Removing a node that is no voter is done at once, and changes nothing.
             if done && self.last.as_ref() != Some(&self.before) {
-                self.seen = Some(self.evidence(site));
+                self.seen = Some(self.evidence(site).await);
                 force.end().await;
                 return Ok(());
             }
@@ -267,15 +269,15 @@ impl Action for Changing {
             ))
         })?;
         if let Some(spare) = self.spare
-            && site.process(spare).is_some()
+            && site.process(spare).await.is_some()
         {
-            site.kill(spare).await?;
-            remove_data(site, spare).await?;
+            site.change(spare, NodeChange::Kill).await?;
+            site.change(spare, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
         }
         Ok(())
     }
 
-    fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
         match (&self.seen, &self.last) {
             (Some(seen), _) => Ok(seen.clone()),
             (None, Some(last)) => {

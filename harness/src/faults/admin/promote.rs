@@ -92,7 +92,7 @@ impl Action for Promoting {
         }
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let Some((leader, epoch)) = self.leads else {
             let mut why = match (self.before.latest_epoch(GroupId::DEFAULT), self.led_already) {
                 (None, _) => "no follower became the leader".to_string(),

@@ -13,7 +13,7 @@ use crate::faults::{
     Selector, Skip,
 };
 use crate::store::clock::ClockReading;
-use crate::testbed::interface::at_all;
+use crate::testbed::NodeChange;
 
 /// Makes the clocks of nodes run too slow or too fast.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,7 +102,7 @@ struct Drifting {
 
 impl Drifting {
     async fn run_at(&self, site: &FaultContext<'_>, rate: f64) -> anyhow::Result<()> {
-        at_all(site.victims, |node| site.clock_rate(node, rate)).await
+        site.change_victims(NodeChange::ClockRate(rate)).await
     }
 
     async fn read(&self, site: &FaultContext<'_>) -> Vec<Option<ClockReading>> {
@@ -127,7 +127,7 @@ impl Action for Drifting {
         self.run_at(site, ClockRate::REAL_TIME.factor()).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let mut seen = Vec::new();
         let asked = self.rate.factor();
         for (node, (began, ended)) in site.victims.iter().zip(self.began.iter().zip(&self.ended)) {

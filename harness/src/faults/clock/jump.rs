@@ -11,7 +11,7 @@ use crate::faults::{
     Selector, Skip,
 };
 use crate::store::clock::ClockReading;
-use crate::testbed::interface::at_all;
+use crate::testbed::NodeChange;
 
 /// The smallest jump that exceeds the noise of two clock readings on a busy machine.
 const STEP_MIN: Time = Time::from_millis(200);
@@ -125,8 +125,12 @@ impl Jumping {
 
     async fn jump(&self, site: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
         match self.fault.clock {
-            ClockKind::Wall => site.wall_clock(node, self.wall_offset_ms()).await,
-            ClockKind::Steady => site.steady_clock(node, self.fault.by.duration()).await,
+            ClockKind::Wall => {
+                site.change(node, NodeChange::WallClockOffset(self.wall_offset_ms())).await
+            }
+            ClockKind::Steady => {
+                site.change(node, NodeChange::AdvanceMonotonicClock(self.fault.by.duration())).await
+            }
         }
     }
 }
@@ -145,12 +149,12 @@ impl Action for Jumping {
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         if self.fault.clock == ClockKind::Wall {
-            at_all(site.victims, |node| site.wall_clock(node, 0)).await?;
+            site.change_victims(NodeChange::WallClockOffset(0)).await?;
         }
         Ok(())
     }
 
-    fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
         let asked = self.wall_offset_ms() as f64 / 1000.0;
         let mut seen = Vec::new();
         for (node, before, after) in &self.readings {

@@ -11,7 +11,7 @@ use crate::faults::{
     Skip,
 };
 use crate::store::disk::{DiskOrders, DiskReport, Fails};
-use crate::testbed::interface::at_all;
+use crate::testbed::NodeChange;
 
 /// Makes the writes or syncs of nodes fail with EIO.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,22 +77,22 @@ impl Failing {
 #[async_trait]
 impl Action for Failing {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.watch = DiskWatch::look(site);
-        at_all(site.victims, |node| site.tolerate_end(node)).await?;
+        self.watch = DiskWatch::look(site).await;
+        site.change_victims(NodeChange::ExpectExit).await?;
         order_disks(site, DiskOrders { fail: Some(self.on), ..DiskOrders::default() }).await
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         order_disks(site, DiskOrders::default()).await?;
-        let told = self.watch.met(site, |now| self.failed(now));
+        let told = self.watch.met(site, |now| self.failed(now)).await;
         self.watch.await_ends(site, &told).await;
-        self.watch.note_ends(site);
-        at_all(site.victims, |node| site.revive(node)).await
+        self.watch.note_ends(site).await;
+        site.change_victims(NodeChange::Revive).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let what = call_name(self.on);
-        let failed = self.watch.met_by_all(site, |now| self.failed(now));
+        let failed = self.watch.met_by_all(site, |now| self.failed(now)).await;
         let failed = failed.map_err(|node| format!("no {what} of {node} failed"))?;
         let told = failed.into_iter().map(|(node, calls)| {
             format!("{} failed and {}", units::counted(calls, what), self.watch.fate(node))

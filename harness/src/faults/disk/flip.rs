@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::is_default;
-use crate::faults::support::damage::{self, Damage, Damaging};
+use crate::faults::support::damage::{self, Damage, DamageAction};
 use crate::faults::support::stored_byte::Bytes;
 use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 use crate::store::files::Files;
@@ -56,6 +56,6 @@ impl Fault for DiskFlip {
         let node = self.node.pick_one(view, rng)?;
         let seed = self.seed.unwrap_or_else(|| rng.random_range(0..u32::MAX));
         let damage = Damage::Flip(self.of, seed);
-        Ok(ResolvedFault::new(vec![node], Damaging::new(node, damage, self.files.clone())))
+        Ok(ResolvedFault::new(vec![node], DamageAction::new(node, damage, self.files.clone())))
     }
 }

@@ -1,6 +1,7 @@
 //! The `disk-full` fault: a node runs out of disk space.
 
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
@@ -12,7 +13,7 @@ use crate::faults::{
     Skip,
 };
 use crate::store::disk::{DiskOrders, Refuses};
-use crate::testbed::interface::at_all;
+use crate::testbed::NodeChange;
 
 /// Leaves no free space on the disks of nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,7 +78,7 @@ impl Filling {
     async fn order(&self, site: &FaultContext<'_>, full: Option<Refuses>) -> anyhow::Result<()> {
         match self.layered {
             true => order_disks(site, DiskOrders { full, ..DiskOrders::default() }).await,
-            false => at_all(site.victims, |node| site.limit_files(node, full.is_some())).await,
+            false => site.change_victims(NodeChange::ForbidWrites(full.is_some())).await,
         }
     }
 }
@@ -85,27 +86,31 @@ impl Filling {
 #[async_trait]
 impl Action for Filling {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.layered = site.victims.iter().all(|node| site.disk_report(*node).is_some());
-        self.watch = DiskWatch::look(site);
-        at_all(site.victims, |node| site.tolerate_end(node)).await?;
+        let reports = join_all(site.victims.iter().map(|node| site.disk_report(*node))).await;
+        self.layered = reports.iter().all(Option::is_some);
+        self.watch = DiskWatch::look(site).await;
+        site.change_victims(NodeChange::ExpectExit).await?;
         self.order(site, Some(self.refuses)).await?;
-        let limited = site.victims.iter().copied().filter(|node| site.may_write_no_file(*node));
-        self.limited = limited.collect();
+        for &node in site.victims {
+            if site.process(node).await.is_some_and(|process| !process.may_write_files) {
+                self.limited.push(node);
+            }
+        }
         Ok(())
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.order(site, None).await?;
-        self.watch.await_ends(site, &self.doomed(site)).await;
-        self.watch.note_ends(site);
-        at_all(site.victims, |node| site.revive(node)).await
+        self.watch.await_ends(site, &self.doomed(site).await).await;
+        self.watch.note_ends(site).await;
+        site.change_victims(NodeChange::Revive).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         if !self.layered {
             return self.effect_of_limits(site);
         }
-        let refused = self.watch.met_by_all(site, |now| now.refused);
+        let refused = self.watch.met_by_all(site, |now| now.refused).await;
         let refused =
             refused.map_err(|node| format!("{node} needed no disk space during the fault"))?;
         let told = refused.into_iter().map(|(node, calls)| {
@@ -119,11 +124,11 @@ impl Action for Filling {
 impl Filling {
     /// Returns the victims that may be about to exit because a write failed. A node that is only
     /// denied new space usually keeps running.
-    fn doomed(&self, site: &FaultContext<'_>) -> Vec<NodeId> {
+    async fn doomed(&self, site: &FaultContext<'_>) -> Vec<NodeId> {
         match (self.layered, self.refuses) {
             (false, _) => self.limited.clone(),
             (true, Refuses::Growth) => Vec::new(),
-            (true, Refuses::Writes) => self.watch.met(site, |now| now.refused),
+            (true, Refuses::Writes) => self.watch.met(site, |now| now.refused).await,
         }
     }
 

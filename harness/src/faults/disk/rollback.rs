@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
-use crate::faults::support::damage::{self, Damage, Damaging};
+use crate::faults::support::damage::{self, Damage, DamageAction};
 use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 use crate::store::files::Files;
 
@@ -48,6 +48,6 @@ impl Fault for DiskRollback {
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let node = self.node.pick_one(view, rng)?;
         let damage = Damage::Rollback(self.age.duration());
-        Ok(ResolvedFault::new(vec![node], Damaging::new(node, damage, self.files.clone())))
+        Ok(ResolvedFault::new(vec![node], DamageAction::new(node, damage, self.files.clone())))
     }
 }

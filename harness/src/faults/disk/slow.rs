@@ -59,7 +59,7 @@ struct Delaying {
 #[async_trait]
 impl Action for Delaying {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.watch = DiskWatch::look(site);
+        self.watch = DiskWatch::look(site).await;
         let sync_delay_ms = self.by.as_millis().into();
         order_disks(site, DiskOrders { sync_delay_ms, ..DiskOrders::default() }).await
     }
@@ -68,10 +68,10 @@ impl Action for Delaying {
         order_disks(site, DiskOrders::default()).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let late = self.watch.met_by_all(site, |now| now.late_syncs);
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+        let late = self.watch.met_by_all(site, |now| now.late_syncs).await;
         let late = late.map_err(|node| format!("no sync of {node} was delayed"))?;
-        let by = self.watch.total(site, |now| now.late_ms);
+        let by = self.watch.total(site, |now| now.late_ms).await;
         let syncs: u64 = late.iter().map(|(_, syncs)| syncs).sum();
         Ok(format!("{syncs} syncs were delayed, by {by} ms together"))
     }

@@ -4,7 +4,7 @@ use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::support::damage::{self, Damage, Damaging};
+use crate::faults::support::damage::{self, Damage, DamageAction};
 use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 use crate::store::files::Files;
 
@@ -47,6 +47,6 @@ impl Fault for DiskTruncate {
         let node = self.node.pick_one(view, rng)?;
         let seed = self.seed.unwrap_or_else(|| rng.random_range(0..u32::MAX));
         let damage = Damage::Truncate(seed);
-        Ok(ResolvedFault::new(vec![node], Damaging::new(node, damage, self.files.clone())))
+        Ok(ResolvedFault::new(vec![node], DamageAction::new(node, damage, self.files.clone())))
     }
 }

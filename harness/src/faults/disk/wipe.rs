@@ -1,20 +1,16 @@
 //! The `wipe` fault: a node loses its disk, and rejoins with an empty one.
 
-use std::path::{Path, PathBuf};
-
-use anyhow::Context as _;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::support::replaced::Replaced;
+use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
     Selector, Skip,
 };
-use crate::results::nofollow;
-use crate::testbed::DataDirectory;
+use crate::testbed::{DataChange, DataDir, Listing, NodeChange};
 
 /// Kills a node, deletes its data, and restarts it with an empty disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,83 +48,60 @@ impl Fault for Wipe {
             )));
         }
         let node = self.node.pick_one(view, rng)?;
-        let before = Replaced::default();
-        let wiping = Wiping { node, before, data: None, while_down: None, outside: None };
+        let before = ProcessSnapshot::default();
+        let action = WipeAction { node, before, data: None, survived: false };
         // Reserve all nodes: another fault could break the majority from which the node recovers.
-        Ok(ResolvedFault { reserves: view.nodes.clone(), ..ResolvedFault::new(vec![node], wiping) })
+        Ok(ResolvedFault { reserves: view.nodes.clone(), ..ResolvedFault::new(vec![node], action) })
     }
 }
 
-struct Wiping {
+struct WipeAction {
     node: NodeId,
-    before: Replaced,
-    data: Option<DataDirectory>,
-    while_down: Option<DataDirectory>,
-    /// A link in the old data to something outside of it, and its target.
-    outside: Option<(PathBuf, PathBuf)>,
-}
-
-/// Finds a link below `folder` whose target exists outside of `data`.
-fn link_to_outside(data: &Path, folder: &Path) -> Option<(PathBuf, PathBuf)> {
-    std::fs::read_dir(folder).ok()?.flatten().find_map(|entry| {
-        let (kind, path) = (entry.file_type().ok()?, entry.path());
-        if kind.is_dir() {
-            return link_to_outside(data, &path);
-        }
-        let target = kind.is_symlink().then(|| path.canonicalize().ok())??;
-        let is_stored = target.is_dir() || target.is_file();
-        let is_outside = !target.starts_with(data.canonicalize().ok()?);
-        (is_stored && is_outside).then_some((path, target))
-    })
-}
-
-/// Removes the data of a node that is down.
-pub(crate) async fn remove_data(site: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
-    let remove = |data: &Path| {
-        nofollow::remove(data).with_context(|| format!("cannot remove {}", data.display()))
-    };
-    site.change_data(node, Box::new(remove)).await
+    before: ProcessSnapshot,
+    /// The data directory after the kill.
+    data: Option<Listing>,
+    /// Whether the directory still existed after the deletion.
+    survived: bool,
 }
 
 #[async_trait]
-impl Action for Wiping {
+impl Action for WipeAction {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = Replaced::look(site, site.victims);
-        self.data = DataDirectory::of(&site.data(self.node));
-        site.kill(self.node).await?;
-        let data = site.data(self.node);
-        self.outside = link_to_outside(&data, &data);
-        remove_data(site, self.node).await?;
-        self.while_down = DataDirectory::of(&site.data(self.node));
+        self.before = ProcessSnapshot::take(site, site.victims).await;
+        site.change(self.node, NodeChange::Kill).await?;
+        self.data = site.list_data(self.node, DataDir::Live).await?;
+        site.change(self.node, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
+        self.survived = site.list_data(self.node, DataDir::Live).await?.is_some();
         Ok(())
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         site.replicated_without(self.node).await?;
-        site.restart(self.node).await
+        site.change(self.node, NodeChange::Restart).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let (node, seen) = (self.node, self.before.seen(site)?);
-        let (Some(old), None) = (self.data, self.while_down) else {
-            return Err(match self.data {
-                Some(_) => format!("the data of {node} was still there while it was down"),
-                None => format!("{node} had no data to delete: it has not created `{{data}}`"),
-            });
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+        let (node, replaced) = (self.node, self.before.evidence(site).await?);
+        let Some(old) = &self.data else {
+            return Err(format!("{node} had no data to delete: it has not created `{{data}}`"));
         };
-        if let Some((link, target)) = &self.outside
-            && link.canonicalize().is_ok_and(|now| now == *target)
+        if self.survived {
+            return Err(format!("the data of {node} was still there while it was down"));
+        }
+        if let Some(new) =
+            site.list_data(node, DataDir::Live).await.map_err(|error| format!("{error:#}"))?
         {
-            let (link, target) = (link.file_name().unwrap_or_default().display(), target.display());
-            return Err(format!(
-                "{node} kept `{link}`: it is a link to {target}, and links are not followed"
-            ));
-        }
-        match DataDirectory::of(&site.data(node)) {
-            Some(new) if new.identity == old.identity => {
-                Err(format!("{node} still has its old data directory"))
+            if let Some((link, target)) =
+                old.outside_links.iter().find(|link| new.outside_links.contains(link))
+            {
+                return Err(format!(
+                    "{node} kept `{link}`: it is a link to {target}, and links are not followed"
+                ));
             }
-            _ => Ok(format!("{} bytes of {node} deleted, {seen}", old.bytes)),
+            if new.identity == old.identity {
+                return Err(format!("{node} still has its old data directory"));
+            }
         }
+        Ok(format!("{} bytes of {node} deleted, {replaced}", old.bytes))
     }
 }

@@ -79,7 +79,7 @@ impl Action for Forgetting {
         Ok(())
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let seen = self.before.since(site)?;
         let nothing = "no connection was left half open";
         let count = connections(&seen, |link| link.connections_half_open);

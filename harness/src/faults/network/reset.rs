@@ -13,6 +13,7 @@ use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, Problem,
     ResolvedFault, Selector, Skip,
 };
+use crate::testbed::LinkChange;
 
 /// The shortest interval between resets that still lets a connection carry a request.
 const AGAIN_MIN: Time = Time::from_millis(10);
@@ -75,7 +76,7 @@ struct Resetting {
 impl Action for Resetting {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = Counters::look(site, site.links);
-        site.reset(site.links).await
+        site.change_links(site.links, LinkChange::Reset).await
     }
 
     async fn sustain(
@@ -88,12 +89,12 @@ impl Action for Resetting {
             return Ok(());
         };
         while force.lasts(again.duration()).await {
-            site.reset(site.links).await?;
+            site.change_links(site.links, LinkChange::Reset).await?;
         }
         Ok(())
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let (seen, nothing) = (self.before.since(site)?, "no connection was reset");
         let count = connections(&seen, |link| link.connections_reset);
         if count == 0 {

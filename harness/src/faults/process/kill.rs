@@ -5,12 +5,12 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::support::replaced::Replaced;
+use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
     Skip, Victims,
 };
-use crate::testbed::interface::at_all;
+use crate::testbed::NodeChange;
 
 /// Kills nodes with SIGKILL, and restarts them on the same data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ impl Fault for Kill {
 
 #[derive(Default)]
 struct Killing {
-    before: Replaced,
+    before: ProcessSnapshot,
     /// Processes of the victims that survived the kill.
     left: Vec<(NodeId, u32)>,
 }
@@ -46,23 +46,21 @@ struct Killing {
 #[async_trait]
 impl Action for Killing {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = Replaced::look(site, site.victims);
-        at_all(site.victims, |node| site.kill(node)).await?;
-        let left = |node: &NodeId| {
-            let node = *node;
-            site.processes(node).into_iter().map(move |process| (node, process.pid))
-        };
-        self.left = site.victims.iter().flat_map(left).collect();
+        self.before = ProcessSnapshot::take(site, site.victims).await;
+        site.change_victims(NodeChange::Kill).await?;
+        for &node in site.victims {
+            self.left.extend(site.processes(node).await.iter().map(|process| (node, process.pid)));
+        }
         Ok(())
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         // Restart concurrently: a node may not become ready until a majority is running.
-        at_all(site.victims, |node| site.restart(node)).await
+        site.change_victims(NodeChange::Restart).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let seen = self.before.seen(site)?;
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+        let seen = self.before.evidence(site).await?;
         match self.left.first() {
             Some((node, pid)) => Err(format!("process {pid} of {node} outlived the kill")),
             None => Ok(seen),

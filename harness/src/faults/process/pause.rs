@@ -9,7 +9,7 @@ use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
     Skip, Victims,
 };
-use crate::testbed::interface::at_all;
+use crate::testbed::NodeChange;
 
 /// Freezes nodes with SIGSTOP, and resumes them with SIGCONT.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,52 +29,54 @@ impl Fault for Pause {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Pausing::default()))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, PauseAction::default()))
     }
 }
 
 #[derive(Default)]
-struct Pausing {
-    /// Of how many processes each node consisted, and how many of them were not stopped: once all
-    /// were, and just before the resume.
-    seen: Vec<(NodeId, &'static str, usize, usize)>,
+struct PauseAction {
+    /// For each victim, once after the pause and once before the resume: the moment, the number of its
+    /// processes, and how many of them were not stopped.
+    observations: Vec<(NodeId, &'static str, usize, usize)>,
 }
 
-impl Pausing {
-    fn look(&mut self, site: &FaultContext<'_>, when: &'static str) {
+impl PauseAction {
+    async fn observe(&mut self, site: &FaultContext<'_>, when: &'static str) {
         for node in site.victims {
-            let processes = site.processes(*node);
-            let running = processes.iter().filter(|process| !process.is_stopped()).count();
-            self.seen.push((*node, when, processes.len(), running));
+            let processes = site.processes(*node).await;
+            let running = processes.iter().filter(|process| !process.is_stopped).count();
+            self.observations.push((*node, when, processes.len(), running));
         }
     }
 }
 
 #[async_trait]
-impl Action for Pausing {
+impl Action for PauseAction {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        at_all(site.victims, |node| site.pause(node)).await?;
-        self.look(site, "after the pause began");
+        site.change_victims(NodeChange::Pause).await?;
+        self.observe(site, "after the pause began").await;
         Ok(())
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.look(site, "before the resume");
-        at_all(site.victims, |node| site.resume(node)).await
+        self.observe(site, "before the resume").await;
+        site.change_victims(NodeChange::Resume).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let moved = self.seen.iter().find(|(_, _, count, running)| *count == 0 || *running > 0);
-        if let Some((node, when, count, running)) = moved {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+        let escaped =
+            self.observations.iter().find(|(_, _, count, running)| *count == 0 || *running > 0);
+        if let Some((node, when, count, running)) = escaped {
             return Err(match count {
                 0 | 1 => format!("{node} was not stopped {when}"),
                 _ => format!("{running} of {count} processes of {node} were not stopped {when}"),
             });
         }
-        let names = self.seen[..site.victims.len()].iter().map(|(node, _, count, _)| match count {
-            1 => node.to_string(),
-            _ => format!("{node} ({count} processes)"),
-        });
+        let names =
+            self.observations[..site.victims.len()].iter().map(|(node, _, count, _)| match count {
+                1 => node.to_string(),
+                _ => format!("{node} ({count} processes)"),
+            });
         let names: Vec<String> = names.collect();
         Ok(format!("the kernel reported {} as stopped", names.join(", ")))
     }

@@ -7,12 +7,12 @@ use splitbrain_workloads::seed::Stream;
 
 use super::stop::stopped;
 use crate::config::units::Time;
-use crate::faults::support::replaced::Replaced;
+use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, HasSelector, Needs,
     ResolvedFault, Selector, Skip,
 };
-use crate::testbed::host::local::ExitStatus;
+use crate::testbed::{ExitStatus, NodeChange};
 
 /// Restarts every node with SIGTERM, one after the other, the leader last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,14 +57,14 @@ struct Rolling {
     order: Vec<NodeId>,
     is_down: Option<NodeId>,
     /// Each stopped node, with its old process and that process's exit status.
-    rolled: Vec<(NodeId, Replaced, Option<ExitStatus>)>,
+    rolled: Vec<(NodeId, ProcessSnapshot, Option<ExitStatus>)>,
 }
 
 impl Rolling {
     async fn stop(&mut self, site: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
-        let before = Replaced::look(site, &[node]);
-        site.terminate(node).await?;
-        let end = site.exit(node);
+        let before = ProcessSnapshot::take(site, &[node]).await;
+        site.change(node, NodeChange::Terminate).await?;
+        let end = site.exit(node).await;
         self.is_down = end.map(|_| node);
         self.rolled.push((node, before, end));
         Ok(())
@@ -72,7 +72,7 @@ impl Rolling {
 
     async fn start(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         if let Some(node) = self.is_down.take() {
-            site.restart(node).await?;
+            site.change(node, NodeChange::Restart).await?;
         }
         Ok(())
     }
@@ -108,10 +108,10 @@ impl Action for Rolling {
         self.start(site).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         let mut seen = Vec::new();
         for (node, before, end) in &self.rolled {
-            seen.extend(stopped(&[(*node, *end)], before, site)?);
+            seen.extend(stopped(&[(*node, *end)], before, site).await?);
         }
         if seen.len() < self.order.len() {
             let (seen, of) = (seen.len(), self.order.len());

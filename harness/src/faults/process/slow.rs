@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
-use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
@@ -12,15 +11,14 @@ use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
     ResolvedFault, Selector, Skip, Victims,
 };
-use crate::testbed::host::local::process_table::ProcessStat;
-use crate::testbed::interface::at_all;
+use crate::testbed::NodeChange;
 
 /// The shortest phase. Delivering a signal takes up to milliseconds on a busy machine, which would
 /// dominate a shorter one.
-const TURN_MIN: Time = Time::from_millis(5);
+const PHASE_MIN: Time = Time::from_millis(5);
 
 /// The longest phase. Beyond it, `pause` is the better fault.
-const TURN_MAX: Time = Time::from_secs(10);
+const PHASE_MAX: Time = Time::from_secs(10);
 
 /// Slows nodes down by stopping and resuming them many times a second.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,40 +51,40 @@ impl Fault for Slow {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        let turns = [("stopped", self.stopped), ("running", self.running)];
-        let problems = turns.map(|(key, turn)| {
-            let is_wrong = !(TURN_MIN..=TURN_MAX).contains(&turn);
-            let what = format!("a phase of {turn} is out of range: {TURN_MIN} to {TURN_MAX}");
+        let phases = [("stopped", self.stopped), ("running", self.running)];
+        let problems = phases.map(|(key, phase)| {
+            let is_wrong = !(PHASE_MIN..=PHASE_MAX).contains(&phase);
+            let what = format!("a phase of {phase} is out of range: {PHASE_MIN} to {PHASE_MAX}");
             Problem::found(&[(is_wrong, &[key], &what, "for one long stop, use `pause`")])
         });
         problems.concat()
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let (fault, stops, runs) = (self.clone(), Turns::default(), Turns::default());
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Slowing { fault, stops, runs }))
+        let (fault, stops, runs) = (self.clone(), PhaseStats::default(), PhaseStats::default());
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, SlowAction { fault, stops, runs }))
     }
 }
 
-struct Slowing {
+struct SlowAction {
     fault: Slow,
-    stops: Turns,
-    runs: Turns,
+    stops: PhaseStats,
+    runs: PhaseStats,
 }
 
 /// Statistics of the stopped phases, or of the running phases.
 #[derive(Default)]
-struct Turns {
+struct PhaseStats {
     count: u32,
     /// The number of phases at whose end every victim was in the expected state.
-    as_asked: u32,
+    confirmed: u32,
     /// The total duration of the phases.
     lasted: Duration,
 }
 
-impl Slowing {
+impl SlowAction {
     /// Waits for the end of one phase and records it. Returns whether the fault is still active.
-    async fn turn(
+    async fn phase(
         &mut self,
         site: &FaultContext<'_>,
         force: &mut ActivePeriod,
@@ -94,24 +92,25 @@ impl Slowing {
     ) -> bool {
         let began = Instant::now();
         let time = if stopped { self.fault.stopped } else { self.fault.running };
-        let goes_on = force.lasts(time.duration()).await;
-        let is_stopped = |node: &NodeId| match site.processes(*node) {
-            all if stopped => !all.is_empty() && all.iter().all(ProcessStat::is_stopped),
-            all => all.iter().any(ProcessStat::is_stopped),
-        };
-        let as_asked = site.victims.iter().all(|node| is_stopped(node) == stopped);
-        let turns = if stopped { &mut self.stops } else { &mut self.runs };
-        turns.count += 1;
-        turns.as_asked += u32::from(as_asked);
-        turns.lasted += began.elapsed();
-        goes_on
+        let is_active = force.lasts(time.duration()).await;
+        let mut confirmed = true;
+        for node in site.victims {
+            let processes = site.processes(*node).await;
+            confirmed &= processes.iter().all(|process| process.is_stopped == stopped)
+                && !(stopped && processes.is_empty());
+        }
+        let phases = if stopped { &mut self.stops } else { &mut self.runs };
+        phases.count += 1;
+        phases.confirmed += u32::from(confirmed);
+        phases.lasted += began.elapsed();
+        is_active
     }
 }
 
 #[async_trait]
-impl Action for Slowing {
+impl Action for SlowAction {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        at_all(site.victims, |node| site.pause(node)).await
+        site.change_victims(NodeChange::Pause).await
     }
 
     async fn sustain(
@@ -119,25 +118,25 @@ impl Action for Slowing {
         site: &FaultContext<'_>,
         force: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
-        while self.turn(site, force, true).await {
-            at_all(site.victims, |node| site.resume(node)).await?;
-            if !self.turn(site, force, false).await {
+        while self.phase(site, force, true).await {
+            site.change_victims(NodeChange::Resume).await?;
+            if !self.phase(site, force, false).await {
                 break;
             }
-            at_all(site.victims, |node| site.pause(node)).await?;
+            site.change_victims(NodeChange::Pause).await?;
         }
         Ok(())
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        at_all(site.victims, |node| site.resume(node)).await
+        site.change_victims(NodeChange::Resume).await
     }
 
-    fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
-        let Slowing { stops, runs, .. } = self;
-        for (turns, what) in [(stops, "stopped"), (runs, "running")] {
-            if turns.as_asked < turns.count {
-                let (seen, of) = (turns.as_asked, turns.count);
+    async fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
+        let SlowAction { stops, runs, .. } = self;
+        for (phases, what) in [(stops, "stopped"), (runs, "running")] {
+            if phases.confirmed < phases.count {
+                let (seen, of) = (phases.confirmed, phases.count);
                 return Err(format!("was {what} at the end of only {seen} of {of} phases"));
             }
         }

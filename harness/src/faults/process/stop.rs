@@ -5,13 +5,12 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::support::replaced::Replaced;
+use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
     Skip, Victims,
 };
-use crate::testbed::host::local::ExitStatus;
-use crate::testbed::interface::at_all;
+use crate::testbed::{ExitStatus, NodeChange};
 
 /// Stops nodes with SIGTERM, and restarts them on the same data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,39 +40,44 @@ impl Fault for Stop {
 
 #[derive(Default)]
 struct Stopping {
-    before: Replaced,
+    before: ProcessSnapshot,
     ends: Vec<(NodeId, Option<ExitStatus>)>,
 }
 
 #[async_trait]
 impl Action for Stopping {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = Replaced::look(site, site.victims);
-        at_all(site.victims, |node| site.terminate(node)).await?;
-        self.ends = site.victims.iter().map(|node| (*node, site.exit(*node))).collect();
+        self.before = ProcessSnapshot::take(site, site.victims).await;
+        site.change_victims(NodeChange::Terminate).await?;
+        for &node in site.victims {
+            self.ends.push((node, site.exit(node).await));
+        }
         Ok(())
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         // Skip nodes that ignored SIGTERM: two processes must not share a data directory.
-        let ended = site.victims.iter().filter(|node| site.exit(**node).is_some());
-        at_all(ended, |node| site.restart(node)).await
+        let mut ended = Vec::new();
+        for &node in site.victims {
+            ended.extend(site.exit(node).await.map(|_| node));
+        }
+        site.change_all(&ended, NodeChange::Restart).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        Ok(stopped(&self.ends, &self.before, site)?.join(", "))
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+        Ok(stopped(&self.ends, &self.before, site).await?.join(", "))
     }
 }
 
 /// Verifies that each node exited without SIGKILL and was restarted. Returns one line of evidence
 /// per node.
-pub(crate) fn stopped(
+pub(crate) async fn stopped(
     ends: &[(NodeId, Option<ExitStatus>)],
-    before: &Replaced,
+    before: &ProcessSnapshot,
     site: &FaultContext<'_>,
 ) -> Result<Vec<String>, String> {
     const SIGKILL: i32 = nix::sys::signal::Signal::SIGKILL as i32;
-    let mut seen = before.each(site)?;
+    let mut seen = before.replacements(site).await?;
     for ((node, end), seen) in ends.iter().zip(&mut seen) {
         match end {
             None => return Err(format!("{node} did not end")),

@@ -11,13 +11,13 @@ use splitbrain_workloads::seed::Stream;
 
 use super::stop::stopped;
 use crate::config::units::Time;
-use crate::faults::support::replaced::Replaced;
+use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
     ResolvedFault, Selector, Skip,
 };
 use crate::store::program::program_of;
-use crate::testbed::host::local::ExitStatus;
+use crate::testbed::{ExitStatus, NodeChange};
 use crate::testbed::{Program, Replacement};
 
 /// The value of `to` that means a copy of the target's own program.
@@ -112,7 +112,7 @@ struct Upgrading {
 /// The upgrade of one node.
 struct Swap {
     node: NodeId,
-    process: Replaced,
+    process: ProcessSnapshot,
     end: Option<ExitStatus>,
     before: Option<Program>,
     /// The program that ran after the upgrade.
@@ -130,16 +130,16 @@ impl Upgrading {
         force: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         let before = site.program(node).await;
-        let process = Replaced::look(site, &[node]);
-        site.terminate(node).await?;
-        let end = site.exit(node);
+        let process = ProcessSnapshot::take(site, &[node]).await;
+        site.change(node, NodeChange::Terminate).await?;
+        let end = site.exit(node).await;
         self.swaps.push(Swap { node, process, end, before, other: None, after: None });
         if end.is_none() {
             return Ok(());
         }
-        site.install(node, Some(&self.fault.replacement())).await?;
+        site.change(node, NodeChange::Install(Some(self.fault.replacement()))).await?;
         force.lasts(self.fault.down.duration()).await;
-        site.restart(node).await?;
+        site.change(node, NodeChange::Restart).await?;
         if let Some(swap) = self.swaps.last_mut() {
             swap.other = site.program(node).await;
         }
@@ -175,13 +175,13 @@ impl Action for Upgrading {
         }
         let mut back = Ok(());
         for swap in self.swaps.iter_mut().filter(|swap| swap.end.is_some()) {
-            site.terminate(swap.node).await?;
-            site.install(swap.node, None).await?;
+            site.change(swap.node, NodeChange::Terminate).await?;
+            site.change(swap.node, NodeChange::Install(None)).await?;
             tokio::time::sleep(self.fault.down.duration()).await;
             // Skip a node that ignored SIGTERM: two processes must not share a data directory.
-            if site.exit(swap.node).is_some() {
+            if site.exit(swap.node).await.is_some() {
                 // Downgrade the remaining nodes even if this one fails to start.
-                back = back.and(site.restart(swap.node).await);
+                back = back.and(site.change(swap.node, NodeChange::Restart).await);
             }
             swap.after = site.program(swap.node).await;
             tokio::time::sleep(self.fault.apart.duration()).await;
@@ -189,45 +189,44 @@ impl Action for Upgrading {
         back
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         if self.swaps.len() < self.order.len() {
             let (seen, of) = (self.swaps.len(), self.order.len());
             return Err(format!(
                 "only {seen} of {of} nodes were restarted in time; `for` is too short"
             ));
         }
-        let seen = self.swaps.iter().map(|swap| swap.seen(self.fault.back, site));
-        Ok(seen.collect::<Result<Vec<String>, String>>()?.join("; "))
+        let mut seen = Vec::new();
+        for swap in &self.swaps {
+            seen.push(swap.seen(self.fault.back, site).await?);
+        }
+        Ok(seen.join("; "))
     }
 }
 
 impl Swap {
     /// Returns the evidence for this node: the programs that the kernel reported for it.
-    fn seen(&self, back: bool, site: &FaultContext<'_>) -> Evidence {
+    async fn seen(&self, back: bool, site: &FaultContext<'_>) -> Evidence {
         let node = self.node;
-        let [process] = &stopped(&[(node, self.end)], &self.process, site)?[..] else {
+        let [process] = &stopped(&[(node, self.end)], &self.process, site).await?[..] else {
             return Err(format!("no process of {node} was found"));
         };
         let (Some(before), Some(other)) = (&self.before, &self.other) else {
             return Err(format!("the program of {node} could not be seen"));
         };
         if before.path == other.path {
-            return Err(format!("{node} still runs {}", before.path.display()));
+            return Err(format!("{node} still runs {}", before.path));
         }
         let contents = match before.sha256 == other.sha256 {
             true => "the same contents".to_string(),
             false => format!("sha256 {} -> {}", short(before), short(other)),
         };
-        let mut text =
-            format!("{process}, {} -> {}, {contents}", before.path.display(), other.path.display());
+        let mut text = format!("{process}, {} -> {}, {contents}", before.path, other.path);
         if back {
             match &self.after {
                 Some(after) if after == before => text.push_str(", and back"),
                 Some(after) => {
-                    return Err(format!(
-                        "{node} still runs {} after the downgrade",
-                        after.path.display()
-                    ));
+                    return Err(format!("{node} still runs {} after the downgrade", after.path));
                 }
                 None => return Err(format!("{node} did not start again")),
             }

@@ -1,14 +1,10 @@
-//! Damage to the data of a node while it is down, and the node's answer to it: the action of the
-//! faults `disk-flip`, `disk-truncate` and `disk-rollback`.
+//! The action of `disk-flip`, `disk-truncate` and `disk-rollback`: damage the data of a node while it is down.
 //!
-//! A node can refuse its data loudly, take what it lacks from the others, or serve what is wrong.
-//! The first is seen here. Between the other two the checkers decide.
-//!
-//! What has changed is read from the files, held against a copy from before the damage.
+//! The node can then refuse to start, repair itself from its peers, or serve wrong data. The action observes
+//! the first case, and the checkers tell the other two apart. The evidence is the difference between the data
+//! and a copy from just before the damage.
 
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -16,28 +12,29 @@ use async_trait::async_trait;
 use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
 
-use super::disk_counters::DiskWatch;
-use super::replaced::Replaced;
-use super::stored_byte::{Bytes, LEAST, StoredByte};
+use super::process_snapshot::ProcessSnapshot;
+use super::stored_byte::{Bytes, StoredByte};
 use crate::faults::{Action, Evidence, FaultContext, Feature, Needs, Problem, Selector};
-use crate::results::nofollow::{self, Dir};
-use crate::results::sparse::{self, Links};
-use crate::store::files::{FilePattern, FileRole, Files, files_of};
+use crate::store::files::{FilePattern, FileRole, Files};
+use crate::testbed::{DataChange, DataDir, NodeChange};
 
-/// How long a node may take to start on its damaged data or to end of it, beyond its time in force.
-const STARTS_WITHIN: Duration = Duration::from_secs(10);
+/// How long after the heal a node may take to become ready on its damaged data, or to exit.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How many changed files are named.
-const NAMED: usize = 2;
+/// The fewest non-zero bytes in a file that is damaged. In a shorter log, even the first half may be unsynced.
+const BYTES_MIN: usize = 1024;
 
-/// What is done to the data.
-#[derive(Clone, Debug)]
+/// The number of files that the evidence names.
+const FILES_SHOWN: usize = 2;
+
+/// The kind of damage.
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Damage {
-    /// A bit of a byte is flipped.
+    /// Flip one bit, chosen by the seed.
     Flip(Bytes, u32),
-    /// A file ends at a byte in its first half.
+    /// Truncate a file at a byte in its first half, chosen by the seed.
     Truncate(u32),
-    /// Files are as they were so long before.
+    /// Restore a copy of this age.
     Rollback(Duration),
 }
 
@@ -47,14 +44,14 @@ pub(crate) fn needs(files: Option<&Files>) -> Needs {
     Needs { files, blocks_clients: true, ..Needs::of(&[Feature::OwnProcesses]) }
 }
 
-/// Only one node may be damaged: no store can survive damage on a majority of disks.
+/// Refuses a selector of several nodes: no store can survive damage on a majority of disks.
 pub(crate) fn problems(node: &Selector) -> Vec<Problem> {
     let many = node.several("only one disk can be damaged");
     let help = "name one node or a role: `leader`, `follower`, `random`";
     Problem::found(&[(node.is_many(), &["node"], &many, help)])
 }
 
-/// The files that are meant, in words.
+/// Describes the selected files, as the end of a phrase.
 pub(crate) fn in_files(files: Option<&Files>) -> String {
     match files {
         None => String::new(),
@@ -63,79 +60,86 @@ pub(crate) fn in_files(files: Option<&Files>) -> String {
     }
 }
 
-/// The action.
-pub(crate) struct Damaging {
+/// One injection of damage.
+pub(crate) struct DamageAction {
     node: NodeId,
     damage: Damage,
     files: Option<Files>,
-    /// Their names.
+    /// The pattern for `files`, known from the injection on.
     pattern: Option<FilePattern>,
-    before: Replaced,
-    watch: DiskWatch,
-    /// Where a file was damaged, with the byte that stood there.
-    place: Option<StoredByte>,
-    /// How files differ from what they were before the damage.
-    changes: Vec<String>,
-    /// What the node made of it.
-    answer: String,
+    before: ProcessSnapshot,
+    /// The damaged byte, unless the damage is a rollback.
+    byte: Option<StoredByte>,
+    /// The observed differences from the undamaged copy, one per file.
+    differences: Vec<String>,
+    /// A description of how the node reacted.
+    reaction: String,
 }
 
-impl Damaging {
-    pub(crate) fn new(node: NodeId, damage: Damage, files: Option<Files>) -> Damaging {
-        let (before, watch) = (Replaced::default(), DiskWatch::default());
-        let (pattern, place, changes, answer) = (None, None, Vec::new(), String::new());
-        Damaging { node, damage, files, pattern, before, watch, place, changes, answer }
+impl DamageAction {
+    pub(crate) fn new(node: NodeId, damage: Damage, files: Option<Files>) -> DamageAction {
+        let (before, differences, reaction) = Default::default();
+        DamageAction {
+            node,
+            damage,
+            files,
+            pattern: None,
+            before,
+            byte: None,
+            differences,
+            reaction,
+        }
     }
 
-    /// Damages the data, and keeps a copy of what it was.
-    async fn damage(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        let data = site.data(self.node);
-        let (files, kept, older) = (self.pattern.clone(), undamaged(&data), older(&data));
-        let (of, seed) = match self.damage {
-            Damage::Flip(of, seed) => (of, seed),
+    async fn change_data(&self, site: &FaultContext<'_>, change: DataChange) -> anyhow::Result<()> {
+        site.change(self.node, NodeChange::Data(change)).await
+    }
+
+    /// Chooses the change that realizes the damage; `None` if there is too little data.
+    async fn choose_change(
+        &mut self,
+        site: &FaultContext<'_>,
+    ) -> anyhow::Result<Option<DataChange>> {
+        let (kind, seed) = match self.damage {
+            Damage::Flip(kind, seed) => (kind, seed),
             Damage::Truncate(seed) => (Bytes::Any, seed),
-            Damage::Rollback(_) => (Bytes::Any, 0),
+            Damage::Rollback(_) => return Ok(Some(DataChange::Rollback(self.pattern.clone()))),
         };
-        let found = {
-            let (data, files) = (data.clone(), files.clone());
-            // These are written as a whole, and may be small.
-            let role = self.files.as_ref().and_then(Files::role);
-            let is_whole = matches!(role, Some(FileRole::Snapshot | FileRole::Metadata));
-            let least = if is_whole { 1 } else { LEAST };
-            let draw = u64::from(seed >> 3);
-            aside(move || StoredByte::find(&data, draw, of, (files.as_ref(), least))).await?
+        let minimum = match self.files.as_ref().and_then(Files::role) {
+            // These files are written as a whole, and may be small.
+            Some(FileRole::Snapshot | FileRole::Metadata) => 1,
+            _ => BYTES_MIN,
         };
-        // What cannot be read is missing, and the evidence says so.
-        let place = found.ok().flatten();
-        let (damage, at) = (self.damage.clone(), place.clone());
-        let change = move |data: &Path| {
-            if !data.exists() {
-                return Ok(());
+        let files = (self.pattern.as_ref(), minimum);
+        self.byte = StoredByte::choose(site, self.node, files, kind, u64::from(seed >> 3)).await?;
+        Ok(self.byte.clone().map(|StoredByte { file, offset, value }| match self.damage {
+            Damage::Flip(Bytes::Any, _) => {
+                DataChange::WriteByte(file, offset, value ^ (1 << (seed & 7)))
             }
-            sparse::copy(data, &undamaged(data), Links::Keep)?;
-            match (damage, at) {
-                (Damage::Rollback(_), _) => put_back(&older, data, files.as_ref())?,
-                (Damage::Flip(Bytes::Any, seed), Some(at)) => {
-                    at.write(data, at.byte ^ (1 << (seed & 7)))?;
-                }
-                // With this bit a digit becomes its neighbour.
-                (Damage::Flip(Bytes::Digits, _), Some(at)) => at.write(data, at.byte ^ 1)?,
-                (Damage::Truncate(_), Some(at)) => at.end_file(data)?,
-                (_, None) => {}
-            }
-            Ok(())
+            // Flipping the lowest bit turns a digit into another digit.
+            Damage::Flip(Bytes::Digits, _) => DataChange::WriteByte(file, offset, value ^ 1),
+            _ => DataChange::Truncate(file, offset),
+        }))
+    }
+
+    /// Compares the live data with the undamaged copy. Without a copy, there is no difference.
+    async fn compare(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+        let Some(copy) = site.list_data(self.node, DataDir::Undamaged).await? else {
+            return Ok(());
         };
-        site.change_data(self.node, Box::new(change)).await?;
-        self.changes = aside(move || changes(&kept, &data)).await??;
-        self.place = place.filter(|_| !matches!(self.damage, Damage::Rollback(_)));
+        let live = site.list_data(self.node, DataDir::Live).await?.unwrap_or_default();
+        for file in copy.files.iter().chain(&live.files).collect::<BTreeSet<_>>() {
+            let old = site.read_data(self.node, DataDir::Undamaged, file).await?;
+            let new = site.read_data(self.node, DataDir::Live, file).await?;
+            self.differences.extend(difference(&file.to_string(), old.as_deref(), new.as_deref()));
+        }
         Ok(())
     }
 
-    /// Waits, bounded, until the node answers or has ended: only then is it known what it made of its
-    /// data. Whether it serves.
-    async fn starts(&self, site: &FaultContext<'_>) -> bool {
-        let deadline = tokio::time::Instant::now() + STARTS_WITHIN;
-        while site.exit(self.node).is_none() && tokio::time::Instant::now() < deadline {
+    /// Waits a bounded time until the node is ready or has exited. Returns whether it is ready.
+    async fn becomes_ready(&self, site: &FaultContext<'_>) -> bool {
+        let deadline = tokio::time::Instant::now() + START_TIMEOUT;
+        while site.exit(self.node).await.is_none() && tokio::time::Instant::now() < deadline {
             if site.is_ready(self.node).await {
                 return true;
             }
@@ -143,170 +147,131 @@ impl Damaging {
         }
         false
     }
+
+    /// Explains why no file was changed.
+    async fn why_unchanged(&self, site: &FaultContext<'_>) -> String {
+        let node = self.node;
+        if let Some(pattern) = &self.pattern
+            && let Ok(Some(live)) = site.list_data(node, DataDir::Live).await
+            && !live.files.iter().any(|file| file.matches(Some(pattern)))
+        {
+            let others: Vec<String> =
+                live.files.iter().take(FILES_SHOWN).map(ToString::to_string).collect();
+            let (pattern, others) = (String::from(pattern.clone()), others.join(", "));
+            return format!("no file of {node} is called {pattern}, but there are {others}");
+        }
+        match self.damage {
+            Damage::Rollback(age) => {
+                format!("the data of {node} was the same as {} s before", age.as_secs_f64())
+            }
+            _ => format!("{node} had too little data to damage in these files"),
+        }
+    }
 }
 
 #[async_trait]
-impl Action for Damaging {
+impl Action for DamageAction {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let node = self.node;
-        self.before = Replaced::look(site, site.victims);
-        self.watch = DiskWatch::look(site);
+        self.before = ProcessSnapshot::take(site, site.victims).await;
         self.pattern = match self.files.clone() {
             None => None,
             Some(Files::Pattern(pattern)) => Some(pattern),
             Some(Files::Role(role)) => {
                 let pattern = site.files_with(role);
-                let name = role.name();
-                Some(pattern.with_context(|| format!("the target has no files for {name}"))?)
+                Some(
+                    pattern
+                        .with_context(|| format!("the target has no files for {}", role.name()))?,
+                )
             }
         };
         if let Damage::Rollback(age) = self.damage {
-            site.copy_data(node, older(&site.data(node))).await?;
+            site.change(node, NodeChange::Pause).await?;
+            let copied = self.change_data(site, DataChange::Copy(DataDir::Older)).await;
+            site.change(node, NodeChange::Resume).await?;
+            copied?;
             tokio::time::sleep(age).await;
         }
-        site.kill(node).await?;
-        self.damage(site).await?;
-        site.tolerate_end(node).await?;
-        site.launch(node).await
+        site.change(node, NodeChange::Kill).await?;
+        if site.list_data(node, DataDir::Live).await?.is_some() {
+            self.change_data(site, DataChange::Copy(DataDir::Undamaged)).await?;
+            if let Some(change) = self.choose_change(site).await? {
+                self.change_data(site, change).await?;
+            }
+            self.compare(site).await?;
+        }
+        site.change(node, NodeChange::ExpectExit).await?;
+        site.change(node, NodeChange::Start).await
     }
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         let node = self.node;
-        let serves = self.starts(site).await;
-        self.watch.note_ends(site);
-        let place = self.place.clone();
-        self.answer = match (serves, self.watch.ended(node)) {
-            (_, true) => {
-                format!("{} when it was started on the damaged data", self.watch.fate(node))
+        let is_ready = self.becomes_ready(site).await;
+        self.reaction = match (site.exit(node).await, &self.byte) {
+            (Some(status), _) => {
+                format!("{node} ended with {status} when it was started on the damaged data")
             }
-            (false, false) => format!("{node} did not answer on the damaged data"),
-            (true, false) => match place.map(|at| at.read(&site.data(node)) == Some(at.byte)) {
-                Some(true) => format!("{node} started on the damaged data and has mended it"),
-                Some(false) => {
+            _ if !is_ready => format!("{node} did not answer on the damaged data"),
+            (None, None) => format!("{node} started on the damaged data"),
+            (None, Some(byte)) => match byte.is_intact(site, node).await {
+                true => format!("{node} started on the damaged data and has repaired it"),
+                false => {
                     format!("{node} started on the damaged data, and the damage is still there")
                 }
-                None => format!("{node} started on the damaged data"),
             },
         };
-        if !serves {
-            site.kill(node).await?;
-            site.change_data(node, Box::new(restore)).await?;
+        if !is_ready {
+            site.change(node, NodeChange::Kill).await?;
+            self.change_data(site, DataChange::RestoreUndamaged).await?;
         }
-        for copy in [undamaged(&site.data(node)), older(&site.data(node))] {
-            aside(move || nofollow::remove(&copy)).await??;
+        for copy in [DataDir::Undamaged, DataDir::Older] {
+            self.change_data(site, DataChange::Delete(copy)).await?;
         }
-        site.revive(node).await
+        site.change(node, NodeChange::Revive).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        self.before.seen(site)?;
-        let (node, answer) = (self.node, &self.answer);
-        if self.changes.is_empty() {
-            let data = site.data(node);
-            if let Some(files) = &self.pattern
-                && files_of(&data, Some(files)).is_ok_and(|found| found.is_empty())
-            {
-                let all = files_of(&data, None).unwrap_or_default();
-                let all = all.iter().take(NAMED).map(|file| file.display().to_string());
-                let (files, all) =
-                    (String::from(files.clone()), all.collect::<Vec<_>>().join(", "));
-                return Err(format!("no file of {node} is called {files}, but there are {all}"));
-            }
-            return Err(match self.damage {
-                Damage::Rollback(age) => {
-                    format!("the data of {node} was the same as {} s before", age.as_secs_f64())
-                }
-                _ => format!("{node} had too little data to damage in these files"),
-            });
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+        self.before.evidence(site).await?;
+        if self.differences.is_empty() {
+            return Err(self.why_unchanged(site).await);
         }
-        let named = self.changes[..self.changes.len().min(NAMED)].join(", ");
-        let more = match self.changes.len().saturating_sub(NAMED) {
+        let (shown, more) = self.differences.split_at(self.differences.len().min(FILES_SHOWN));
+        let more = match more.len() {
             0 => String::new(),
-            more => format!(", and {} changed", units::counted(more as u64, "more file")),
+            count => format!(", and {} changed", units::counted(count as u64, "more file")),
         };
-        Ok(format!("{named}{more}; {answer}"))
+        Ok(format!("{}{more}; {}", shown.join(", "), self.reaction))
     }
 }
 
-/// The copy of a data directory from before the damage.
-fn undamaged(data: &Path) -> PathBuf {
-    data.with_file_name("undamaged")
-}
-
-/// The copy that a rollback puts back.
-fn older(data: &Path) -> PathBuf {
-    data.with_file_name("older")
-}
-
-/// Does what takes long without keeping the proxies waiting.
-async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> anyhow::Result<T> {
-    Ok(tokio::task::spawn_blocking(work).await?)
-}
-
-/// Gives a node the data that it had before the damage, if it came to that.
-fn restore(data: &Path) -> anyhow::Result<()> {
-    if undamaged(data).exists() {
-        nofollow::remove(data)?;
-        fs::rename(undamaged(data), data)?;
-    }
-    Ok(())
-}
-
-/// Makes some files of a data directory what they are in an older copy of it.
-fn put_back(older: &Path, data: &Path, pattern: Option<&FilePattern>) -> anyhow::Result<()> {
-    let (from, to) = (Dir::open(older)?, Dir::open(data)?);
-    for file in files_of(data, pattern)? {
-        to.remove(file)?;
-    }
-    for file in files_of(older, pattern)? {
-        sparse::copy_into(&from, &to, &file)?;
-    }
-    Ok(())
-}
-
-/// How the files of a data directory differ from a copy of it, in words; nothing where there is no copy.
-fn changes(copy: &Path, data: &Path) -> io::Result<Vec<String>> {
-    if !copy.exists() {
-        return Ok(Vec::new());
-    }
-    let mut files = [files_of(copy, None)?, files_of(data, None)?].concat();
-    files.sort();
-    files.dedup();
-    let read = |path: PathBuf| match fs::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        bytes => bytes.map(Some),
-    };
-    let mut changes = Vec::new();
-    for file in files {
-        let name = file.display();
-        changes.push(match (read(copy.join(&file))?, read(data.join(&file))?) {
-            (was, is) if was == is => continue,
-            (Some(_), None) => format!("{name} is gone"),
-            (None, _) => format!("{name} is there again"),
-            (Some(was), Some(is)) if was.starts_with(&is) => {
-                format!("{name} has only {} of its {} bytes", is.len(), was.len())
-            }
-            (Some(was), Some(is)) => {
-                let mut differ = differences(&was, &is);
-                match (differ.next(), differ.next()) {
-                    (Some(at), None) if was.len() == is.len() => {
-                        format!("byte {at} of {name} was {:02x} and became {:02x}", was[at], is[at])
-                    }
-                    _ => format!("{name} has other contents"),
+/// Describes how a file has changed, if it has. `None` stands for a missing file.
+fn difference(name: &str, old: Option<&[u8]>, new: Option<&[u8]>) -> Option<String> {
+    Some(match (old, new) {
+        _ if old == new => return None,
+        (Some(_), None) => format!("{name} is gone"),
+        (None, _) => format!("{name} is there again"),
+        (Some(old), Some(new)) if old.starts_with(new) => {
+            format!("{name} has only {} of its {} bytes", new.len(), old.len())
+        }
+        (Some(old), Some(new)) => {
+            let mut offsets = differing_offsets(old, new);
+            match (offsets.next(), offsets.next()) {
+                (Some(at), None) if old.len() == new.len() => {
+                    format!("byte {at} of {name} was {:02x} and became {:02x}", old[at], new[at])
                 }
+                _ => format!("{name} has other contents"),
             }
-        });
-    }
-    Ok(changes)
+        }
+    })
 }
 
-/// The places where two files differ, as far as both go. Logs are large, and mostly the same.
-fn differences(was: &[u8], is: &[u8]) -> impl Iterator<Item = usize> {
+/// Returns the offsets at which two files differ. It compares blocks first, because logs are large.
+fn differing_offsets(old: &[u8], new: &[u8]) -> impl Iterator<Item = usize> {
     const BLOCK: usize = 4096;
-    let blocks = was.chunks(BLOCK).zip(is.chunks(BLOCK)).enumerate();
-    blocks.filter(|(_, (was, is))| was != is).flat_map(|(number, (was, is))| {
-        let pairs = was.iter().zip(is).enumerate();
-        pairs.filter(|(_, (was, is))| was != is).map(move |(at, _)| number * BLOCK + at)
+    let blocks = old.chunks(BLOCK).zip(new.chunks(BLOCK)).enumerate();
+    blocks.filter(|(_, (old, new))| old != new).flat_map(|(block, (old, new))| {
+        let bytes = old.iter().zip(new).enumerate();
+        bytes.filter(|(_, (old, new))| old != new).map(move |(at, _)| block * BLOCK + at)
     })
 }
 
@@ -315,35 +280,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_changed_is_read_from_the_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let data = folder.path().join("data");
-        fs::create_dir_all(data.join("log")).unwrap();
-        for (file, text) in [("log/1", "12345"), ("log/2", "abc"), ("same", "same"), ("old", "")] {
-            fs::write(data.join(file), text).unwrap();
+    fn each_kind_of_difference_is_described() {
+        for (old, new, expected) in [
+            (Some("same"), Some("same"), None),
+            (Some("1234567"), Some("12345"), Some("f has only 5 of its 7 bytes")),
+            (Some("abd"), Some("abc"), Some("byte 2 of f was 64 and became 63")),
+            (Some("other"), Some("same"), Some("f has other contents")),
+            (Some("new"), None, Some("f is gone")),
+            (None, Some(""), Some("f is there again")),
+        ] {
+            let found = difference("f", old.map(str::as_bytes), new.map(str::as_bytes));
+            assert_eq!(found.as_deref(), expected);
         }
-        assert!(changes(&undamaged(&data), &data).unwrap().is_empty(), "there is no copy");
-        sparse::copy(&data, &older(&data), Links::Keep).unwrap();
-        fs::write(data.join("log/1"), "1234567").unwrap();
-        fs::write(data.join("log/2"), "abd").unwrap();
-        fs::write(data.join("log/3"), "new").unwrap();
-        fs::write(data.join("same"), "other").unwrap();
-        fs::remove_file(data.join("old")).unwrap();
-        sparse::copy(&data, &undamaged(&data), Links::Keep).unwrap();
-        assert!(changes(&undamaged(&data), &data).unwrap().is_empty(), "nothing was done");
-        let log = FilePattern::try_from("log/*".to_string()).unwrap();
-        put_back(&older(&data), &data, Some(&log)).unwrap();
-        let found = changes(&undamaged(&data), &data).unwrap();
-        let expected = [
-            "log/1 has only 5 of its 7 bytes",
-            "byte 2 of log/2 was 64 and became 63",
-            "log/3 is gone",
-        ];
-        assert_eq!(found, expected);
-        put_back(&older(&data), &data, None).unwrap();
-        let found = changes(&undamaged(&data), &data).unwrap();
-        assert_eq!(found[3..], ["old is there again", "same has other contents"]);
-        restore(&data).unwrap();
-        assert_eq!(fs::read_to_string(data.join("same")).unwrap(), "other");
     }
 }

@@ -7,14 +7,14 @@ use splitbrain_workloads::operation::NodeId;
 
 use crate::faults::FaultContext;
 use crate::store::disk::{DiskOrders, DiskReport};
-use crate::testbed::interface::at_all;
+use crate::testbed::NodeChange;
 
 /// How long to wait for a node to exit after an I/O error, before reporting that it kept running.
 const END_WITHIN: Duration = Duration::from_secs(1);
 
 /// Replaces the orders of all victims' file layers.
 pub(crate) async fn order_disks(site: &FaultContext<'_>, orders: DiskOrders) -> anyhow::Result<()> {
-    at_all(site.victims, |node| site.order_disk(node, orders.clone())).await
+    site.change_victims(NodeChange::Disk(orders)).await
 }
 
 /// A snapshot of the counters of the victims' file layers.
@@ -27,63 +27,76 @@ pub(crate) struct DiskWatch {
 
 impl DiskWatch {
     /// Reads the current counters.
-    pub(crate) fn look(site: &FaultContext<'_>) -> DiskWatch {
-        let report = |node: &NodeId| (*node, site.disk_report(*node).unwrap_or_default());
-        DiskWatch { before: site.victims.iter().map(report).collect(), ended: Vec::new() }
+    pub(crate) async fn look(site: &FaultContext<'_>) -> DiskWatch {
+        let mut before = Vec::new();
+        for &node in site.victims {
+            before.push((node, site.disk_report(node).await.unwrap_or_default()));
+        }
+        DiskWatch { before, ended: Vec::new() }
     }
 
     /// Waits briefly for `nodes` to exit. They have hit an I/O error that is likely to be fatal.
     pub(crate) async fn await_ends(&self, site: &FaultContext<'_>, nodes: &[NodeId]) {
         let deadline = tokio::time::Instant::now() + END_WITHIN;
-        while nodes.iter().any(|node| site.exit(*node).is_none())
-            && tokio::time::Instant::now() < deadline
-        {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+        for node in nodes {
+            while site.exit(*node).await.is_none() && tokio::time::Instant::now() < deadline {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
         }
     }
 
     /// Records which victims have exited, and how.
-    pub(crate) fn note_ends(&mut self, site: &FaultContext<'_>) {
-        let nodes = self.before.iter().map(|(node, _)| *node);
-        let ends = nodes.filter_map(|node| Some((node, site.exit(node)?.to_string())));
-        self.ended = ends.collect();
+    pub(crate) async fn note_ends(&mut self, site: &FaultContext<'_>) {
+        for &(node, _) in &self.before {
+            self.ended.extend(site.exit(node).await.map(|status| (node, status.to_string())));
+        }
     }
 
     /// Returns the growth of a counter since the snapshot, for each victim.
-    pub(crate) fn grown<'a>(
-        &'a self,
-        site: &'a FaultContext<'a>,
-        counter: impl Fn(&DiskReport) -> u64 + 'a,
-    ) -> impl Iterator<Item = (NodeId, u64)> + 'a {
-        self.before.iter().map(move |(node, before)| {
-            let now = site.disk_report(*node).unwrap_or_default();
-            (*node, counter(&now).saturating_sub(counter(before)))
-        })
+    async fn grown(
+        &self,
+        site: &FaultContext<'_>,
+        counter: impl Fn(&DiskReport) -> u64,
+    ) -> impl Iterator<Item = (NodeId, u64)> {
+        let mut growth = Vec::new();
+        for (node, before) in &self.before {
+            let now = site.disk_report(*node).await.unwrap_or_default();
+            growth.push((*node, counter(&now).saturating_sub(counter(before))));
+        }
+        growth.into_iter()
     }
 
     /// Returns the growth of a counter since the snapshot, summed over all victims.
-    pub(crate) fn total(&self, site: &FaultContext<'_>, counter: fn(&DiskReport) -> u64) -> u64 {
-        self.grown(site, counter).map(|(_, growth)| growth).sum()
+    pub(crate) async fn total(
+        &self,
+        site: &FaultContext<'_>,
+        counter: fn(&DiskReport) -> u64,
+    ) -> u64 {
+        self.grown(site, counter).await.map(|(_, growth)| growth).sum()
     }
 
     /// Returns the growth of a counter for each victim, or the first victim whose counter did not
     /// grow.
-    pub(crate) fn met_by_all(
+    pub(crate) async fn met_by_all(
         &self,
         site: &FaultContext<'_>,
         counter: impl Fn(&DiskReport) -> u64,
     ) -> Result<Vec<(NodeId, u64)>, NodeId> {
-        let grown = self.grown(site, counter);
+        let grown = self.grown(site, counter).await;
         grown.map(|(node, calls)| if calls > 0 { Ok((node, calls)) } else { Err(node) }).collect()
     }
 
     /// Returns the victims whose counter has grown.
-    pub(crate) fn met(
+    pub(crate) async fn met(
         &self,
         site: &FaultContext<'_>,
         counter: impl Fn(&DiskReport) -> u64,
     ) -> Vec<NodeId> {
-        self.grown(site, counter).filter(|(_, calls)| *calls > 0).map(|(node, _)| node).collect()
+        self.grown(site, counter)
+            .await
+            .filter(|(_, calls)| *calls > 0)
+            .map(|(node, _)| node)
+            .collect()
     }
 
     /// Returns whether `node` had exited when the exits were recorded.

@@ -13,11 +13,11 @@ use async_trait::async_trait;
 use splitbrain_reports::units;
 
 use super::disk_counters::{DiskWatch, order_disks};
-use super::replaced::Replaced;
+use super::process_snapshot::ProcessSnapshot;
 use crate::config::units::Time;
 use crate::faults::{Action, ActivePeriod, Evidence, FaultContext, Problem, Selector};
 use crate::store::disk::{DiskOrders, PowerCut};
-use crate::testbed::interface::at_all;
+use crate::testbed::NodeChange;
 
 /// The default of `down`: long enough for the other nodes to notice.
 const DOWN: Time = Time::from_millis(200);
@@ -48,13 +48,13 @@ pub(crate) struct Cutting {
     down: Duration,
     /// The seed that chooses the unsynced sectors that survive. With `None`, none survives.
     torn: Option<u64>,
-    before: Replaced,
+    before: ProcessSnapshot,
     watch: DiskWatch,
 }
 
 impl Cutting {
     pub(crate) fn new(down: Time, torn: Option<u64>) -> Cutting {
-        let (before, watch) = (Replaced::default(), DiskWatch::default());
+        let (before, watch) = (ProcessSnapshot::default(), DiskWatch::default());
         Cutting { down: down.duration(), torn, before, watch }
     }
 }
@@ -62,8 +62,8 @@ impl Cutting {
 #[async_trait]
 impl Action for Cutting {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = Replaced::look(site, site.victims);
-        self.watch = DiskWatch::look(site);
+        self.before = ProcessSnapshot::take(site, site.victims).await;
+        self.watch = DiskWatch::look(site).await;
         order_disks(site, DiskOrders { stall_syncs: true, ..DiskOrders::default() }).await
     }
 
@@ -73,16 +73,16 @@ impl Action for Cutting {
         force: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         force.end().await;
-        at_all(site.victims, |node| site.kill(node)).await?;
+        site.change_victims(NodeChange::Kill).await?;
         for node in site.victims {
-            let done = site.disk_report(*node).unwrap_or_default().power_cuts;
+            let done = site.disk_report(*node).await.unwrap_or_default().power_cuts;
             let cut = PowerCut {
                 number: done + 1,
                 // Give each node its own seed.
                 torn: self.torn.map(|seed| seed.wrapping_add(u64::from(node.0))),
             };
             let orders = DiskOrders { power_cut: Some(cut), ..DiskOrders::default() };
-            site.order_disk(*node, orders).await?;
+            site.change(*node, NodeChange::Disk(orders)).await?;
         }
         tokio::time::sleep(self.down).await;
         Ok(())
@@ -90,22 +90,26 @@ impl Action for Cutting {
 
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         // Restart concurrently: a node may not become ready until a majority is running.
-        at_all(site.victims, |node| site.restart(node)).await
+        site.change_victims(NodeChange::Restart).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let replaced = self.before.each(site);
-        self.watch.met_by_all(site, |now| now.power_cuts).map_err(|node| match &replaced {
-            Err(why) => why.clone(),
-            Ok(_) => {
-                format!("{node} was killed, but its file layer did not simulate a power failure")
-            }
-        })?;
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+        let replaced = self.before.replacements(site).await;
+        self.watch.met_by_all(site, |now| now.power_cuts).await.map_err(
+            |node| match &replaced {
+                Err(why) => why.clone(),
+                Ok(_) => {
+                    format!(
+                        "{node} was killed, but its file layer did not simulate a power failure"
+                    )
+                }
+            },
+        )?;
         // The fault also took effect if a node refuses to start on the remaining data.
         let mut seen = replaced.unwrap_or_else(|refused| vec![refused]);
-        let bytes = self.watch.total(site, |now| now.lost_bytes);
-        let names = self.watch.total(site, |now| now.lost_names);
-        let kept = self.watch.total(site, |now| now.kept_sectors);
+        let bytes = self.watch.total(site, |now| now.lost_bytes).await;
+        let names = self.watch.total(site, |now| now.lost_names).await;
+        let kept = self.watch.total(site, |now| now.kept_sectors).await;
         if bytes + names + kept == 0 {
             return Err("all data had been synced, so nothing was lost".to_string());
         }

@@ -9,6 +9,7 @@ use splitbrain_workloads::seed::Stream;
 use super::links::NodeLinks;
 use super::traffic::{Counters, each_part};
 use crate::faults::{Action, ClusterView, Evidence, FaultContext, ResolvedFault, Skip};
+use crate::testbed::LinkChange;
 use crate::testbed::network::{DelayStats, LinkProfile};
 use splitbrain_reports::record::Link;
 
@@ -85,7 +86,7 @@ impl Slowing {
 #[async_trait]
 impl Action for Slowing {
     async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        site.shape(site.links, self.profile).await?;
+        site.change_links(site.links, LinkChange::AddProfile(self.profile)).await?;
         self.before = Counters::look(site, site.links);
         self.began = Instant::now();
         Ok(())
@@ -94,10 +95,10 @@ impl Action for Slowing {
     async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
         self.lasted = self.began.elapsed();
         self.seen = self.measure(site);
-        site.unshape(site.links, self.profile).await
+        site.change_links(site.links, LinkChange::RemoveProfile(self.profile)).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         match self.seen.clone()? {
             (DelayStats { chunks: 0, ends: 0, .. }, 0) => {
                 Err("no bytes were sent on the links".to_string())

@@ -1,133 +1,94 @@
-//! One byte in the data of a node that is down: where there is one whose change must be noticed, what
-//! it is, and how it is changed. Used by the faults that damage files.
+//! Chooses the byte of a node's data that `disk-flip` and `disk-truncate` damage.
 //!
-//! Nothing is known of what stands in the files. Zeros may be space that was prepared and never
-//! used, and the last bytes that were written may be half of a write, which a store rightly cuts. So
-//! the byte is drawn from the first half of those that are not zero, in the file that has most of
-//! them.
-
-use std::fs;
-use std::io;
-use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+//! The file formats are unknown. Zeros may be preallocated space, and the last bytes may be a torn write that
+//! a store is right to discard. So the byte comes from the first half of the non-zero bytes, in the file that
+//! has most of them.
 
 use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::NodeId;
+use tokio::task::spawn_blocking;
 
-use crate::results::nofollow::Dir;
-use crate::results::sparse::open_unshared;
-use crate::store::files::{FilePattern, files_of};
+use crate::faults::FaultContext;
+use crate::store::files::FilePattern;
+use crate::testbed::{DataDir, FileName};
 
-/// With fewer bytes than this a half of a log is still being written.
-pub(crate) const LEAST: usize = 1024;
+/// The number of consecutive digits that are taken for a decimal number. Shorter runs occur randomly in
+/// lengths and checksums; three do so at one offset in fifteen thousand.
+const DIGITS: usize = 3;
 
-/// Which bytes of a file may be drawn.
+/// The kind of byte that may be damaged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Bytes {
-    /// All that are not zero.
+    /// Any non-zero byte.
     #[default]
     Any,
-    /// Digits of written numbers.
+    /// A digit of a decimal number.
     Digits,
 }
 
-/// Digits in a row that are taken for a written number. Fewer turn up by chance in lengths and
-/// checksums: three do at one place in fifteen thousand.
-const DIGITS: usize = 3;
-
 impl Bytes {
-    /// The places of such bytes, in order.
-    fn places(self, bytes: &[u8]) -> Vec<usize> {
+    /// Picks the offset of such a byte from the first half of all that `contents` has.
+    fn pick(self, contents: &[u8], random: u64) -> Option<usize> {
+        let mut offsets = Vec::new();
         match self {
-            Bytes::Any => (0..bytes.len()).filter(|at| bytes[*at] != 0).collect(),
+            Bytes::Any => offsets.extend((0..contents.len()).filter(|at| contents[*at] != 0)),
             Bytes::Digits => {
-                let mut places = Vec::new();
-                let mut from = 0;
-                for run in bytes.split(|byte| !byte.is_ascii_digit()) {
+                let mut start = 0;
+                for run in contents.split(|byte| !byte.is_ascii_digit()) {
                     if run.len() >= DIGITS {
-                        places.extend(from..from + run.len());
+                        offsets.extend(start..start + run.len());
                     }
-                    from += run.len() + 1;
+                    start += run.len() + 1;
                 }
-                places
             }
         }
+        Some(offsets[random.checked_rem(offsets.len().div_ceil(2) as u64)? as usize])
     }
 }
 
-/// A place in a file and what stood there.
+/// A byte of a data file, with its original value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredByte {
-    /// The file, from the data directory on.
-    pub(crate) file: PathBuf,
-    /// Where in it.
-    pub(crate) at: u64,
-    /// The byte.
-    pub(crate) byte: u8,
+    pub(crate) file: FileName,
+    pub(crate) offset: u64,
+    pub(crate) value: u8,
 }
 
 impl StoredByte {
-    /// Chooses a byte of a data directory, or of some files in it; `draw` decides which. `None` when none of
-    /// them has `least` bytes that are not zero.
-    ///
-    /// # Errors
-    ///
-    /// When a file cannot be read.
-    pub(crate) fn find(
-        data: &Path,
-        draw: u64,
-        of: Bytes,
-        (pattern, least): (Option<&FilePattern>, usize),
-    ) -> io::Result<Option<StoredByte>> {
-        let mut most: Option<(usize, PathBuf, Vec<u8>)> = None;
-        for file in files_of(data, pattern)? {
-            let bytes = match fs::read(data.join(&file)) {
-                // A node that is still up, since its kill failed, removes files that it needs no more.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                bytes => bytes?,
+    /// Chooses a byte in the matching files. Returns `None` if none of them has `minimum` non-zero bytes.
+    pub(crate) async fn choose(
+        site: &FaultContext<'_>,
+        node: NodeId,
+        (pattern, minimum): (Option<&FilePattern>, usize),
+        kind: Bytes,
+        random: u64,
+    ) -> anyhow::Result<Option<StoredByte>> {
+        let mut fullest: Option<(usize, FileName, Vec<u8>)> = None;
+        let files = site.list_data(node, DataDir::Live).await?.unwrap_or_default().files;
+        for file in files.into_iter().filter(|file| file.matches(pattern)) {
+            // If the kill had no effect, the node may have deleted the file.
+            let Some(contents) = site.read_data(node, DataDir::Live, &file).await? else {
+                continue;
             };
-            let count = bytes.iter().filter(|byte| **byte != 0).count();
-            if most.as_ref().is_none_or(|(most, ..)| count > *most) {
-                most = Some((count, file, bytes));
+            let count = move || (contents.iter().filter(|byte| **byte != 0).count(), contents);
+            let (count, contents) = spawn_blocking(count).await?;
+            if count >= minimum && fullest.as_ref().is_none_or(|(most, ..)| count > *most) {
+                fullest = Some((count, file, contents));
             }
         }
-        let Some((_, file, bytes)) = most.filter(|(count, ..)| *count >= least) else {
-            return Ok(None);
+        let pick = move || {
+            let (_, file, contents) = fullest?;
+            let offset = kind.pick(&contents, random)?;
+            Some(StoredByte { file, offset: offset as u64, value: contents[offset] })
         };
-        let places = of.places(&bytes);
-        let first_half = &places[..places.len().div_ceil(2)];
-        if first_half.is_empty() {
-            return Ok(None);
-        }
-        let at = first_half[(draw % first_half.len() as u64) as usize];
-        Ok(Some(StoredByte { file, at: at as u64, byte: bytes[at] }))
+        Ok(spawn_blocking(pick).await?)
     }
 
-    /// What stands there now; `None` when the place is gone.
-    pub(crate) fn read(&self, data: &Path) -> Option<u8> {
-        let mut byte = [0];
-        let file = fs::File::open(data.join(&self.file)).ok()?;
-        file.read_exact_at(&mut byte, self.at).ok()?;
-        Some(byte[0])
-    }
-
-    /// Puts another byte there.
-    ///
-    /// # Errors
-    ///
-    /// When the file cannot be written.
-    pub(crate) fn write(&self, data: &Path, byte: u8) -> io::Result<()> {
-        let file = open_unshared(&Dir::open(data)?, &self.file)?;
-        file.write_all_at(&[byte], self.at)
-    }
-
-    /// Lets the file end before it.
-    ///
-    /// # Errors
-    ///
-    /// When the file cannot be written.
-    pub(crate) fn end_file(&self, data: &Path) -> io::Result<()> {
-        open_unshared(&Dir::open(data)?, &self.file)?.set_len(self.at)
+    /// Returns whether the byte has its original value.
+    pub(crate) async fn is_intact(&self, site: &FaultContext<'_>, node: NodeId) -> bool {
+        let contents = site.read_data(node, DataDir::Live, &self.file).await.ok().flatten();
+        contents.is_some_and(|contents| contents.get(self.offset as usize) == Some(&self.value))
     }
 }
 
@@ -136,57 +97,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_and_sockets_have_no_byte() {
-        let data = tempfile::tempdir().unwrap();
-        std::os::unix::fs::symlink("gone", data.path().join("a")).unwrap();
-        let _socket = std::os::unix::net::UnixListener::bind(data.path().join("c")).unwrap();
-        fs::write(data.path().join("b"), vec![7; 2000]).unwrap();
-        let place = StoredByte::find(data.path(), 5, Bytes::Any, (None, LEAST)).unwrap().unwrap();
-        assert_eq!((place.file, place.at), (PathBuf::from("b"), 5));
-    }
-
-    #[test]
-    fn the_byte_is_in_the_first_half_of_what_was_written_to_the_fullest_file() {
-        let data = tempfile::tempdir().unwrap();
-        fs::create_dir(data.path().join("log")).unwrap();
-        fs::write(data.path().join("large-and-empty"), vec![0; 100_000]).unwrap();
-        fs::write(data.path().join("small"), vec![7; 1999]).unwrap();
+    fn the_byte_is_in_the_first_half_of_the_non_zero_bytes() {
         let mut log = vec![0; 50_000];
+        assert_eq!(Bytes::Any.pick(&log, 1), None);
         log[4096..6096].fill(9);
-        fs::write(data.path().join("log/1"), &log).unwrap();
-        for draw in [0, 1, 999, 1000, u64::MAX] {
-            let place =
-                StoredByte::find(data.path(), draw, Bytes::Any, (None, LEAST)).unwrap().unwrap();
-            assert_eq!((&*place.file, place.byte), (Path::new("log/1"), 9));
-            assert!((4096..5096).contains(&place.at), "{}", place.at);
-            place.write(data.path(), 11).unwrap();
-            assert_eq!(place.read(data.path()), Some(11));
-            place.write(data.path(), 9).unwrap();
+        for random in [0, 1, 999, 1000, u64::MAX] {
+            assert!((4096..5096).contains(&Bytes::Any.pick(&log, random).unwrap()), "{random}");
         }
-        let small = FilePattern::try_from("s*".to_string()).unwrap();
-        let place =
-            StoredByte::find(data.path(), 0, Bytes::Any, (Some(&small), LEAST)).unwrap().unwrap();
-        assert_eq!(&*place.file, Path::new("small"));
-        let little = tempfile::tempdir().unwrap();
-        fs::write(little.path().join("a"), vec![1; LEAST - 1]).unwrap();
-        assert_eq!(StoredByte::find(little.path(), 1, Bytes::Any, (None, LEAST)).unwrap(), None);
-        assert!(StoredByte::find(little.path(), 1, Bytes::Any, (None, 1)).unwrap().is_some());
     }
 
     #[test]
-    fn a_digit_is_one_of_a_written_number() {
-        let data = tempfile::tempdir().unwrap();
+    fn a_digit_is_part_of_a_decimal_number() {
         let mut log = vec![200; 2000];
         log[100..102].copy_from_slice(b"17");
+        assert_eq!(Bytes::Digits.pick(&log, 1), None);
         log[300..305].copy_from_slice(b"12345");
         log[900..903].copy_from_slice(b"678");
-        fs::write(data.path().join("log"), &log).unwrap();
-        for draw in 0..20 {
-            let place =
-                StoredByte::find(data.path(), draw, Bytes::Digits, (None, LEAST)).unwrap().unwrap();
-            assert!((300..304).contains(&place.at), "{place:?}");
+        for random in 0..20 {
+            assert!((300..304).contains(&Bytes::Digits.pick(&log, random).unwrap()), "{random}");
         }
-        fs::write(data.path().join("log"), vec![200; 2000]).unwrap();
-        assert_eq!(StoredByte::find(data.path(), 1, Bytes::Digits, (None, LEAST)).unwrap(), None);
     }
 }

@@ -1,8 +1,7 @@
-//! The addresses of a run's cluster: where each process listens, and where it finds the others.
+//! Assigns the addresses of a cluster: where each process listens, and where it connects to the others.
 //!
-//! Most stores are told where to dial each of their peers, and each of these addresses is a proxy's. Where
-//! nodes tell each other the address at which they listen, each has a network of its own: there the
-//! proxies have the addresses of the others.
+//! Most stores are configured with an address for each peer, and get those of proxies. If nodes advertise
+//! their own addresses instead, each gets a network namespace in which proxies listen at the others' addresses.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -16,7 +15,6 @@ use rand::rngs::SysRng;
 use splitbrain_workloads::operation::NodeId;
 use tempfile::TempDir;
 
-use super::launch;
 use crate::results::directory::RunDirectory;
 use crate::store::description::Links;
 use crate::store::{Endpoints, Target, Topology, template};
@@ -24,8 +22,8 @@ use crate::testbed::host::local::address::RunAddress;
 use crate::testbed::host::local::namespace::Namespace;
 use crate::testbed::network::Network;
 
-/// Gives every process its addresses, and opens the proxies between them.
-pub(super) async fn wire(
+/// Allocates the ports of every process, and opens the proxies between them.
+pub(super) async fn assign(
     target: &Target,
     network: &Network,
     address: &RunAddress,
@@ -34,7 +32,7 @@ pub(super) async fn wire(
 ) -> anyhow::Result<Topology> {
     let description = target.description();
     let (members, has_peer_port) = (target.nodes() + target.spares(), description.has_peer_port());
-    let (root, link_directory) = plain_path(launch::absolute(directory.path())?)?;
+    let (root, link_directory) = plain_path(std::path::absolute(directory.path())?)?;
     let password =
         description.mentions(|name| name == "cluster.password").then(password).transpose()?;
     let beside = target.beside();
@@ -45,31 +43,31 @@ pub(super) async fn wire(
         if description.links == Links::Namespaces && owner == node {
             network.set_namespace(node, Namespace::make()?);
         }
-        let home = network.namespace(owner);
-        let address = home.as_ref().map_or(address, Namespace::address);
+        let namespace = network.namespace(owner);
+        let address = namespace.as_ref().map_or(address, Namespace::address);
         let client = match description.addresses.get(usize::from(node.0) - 1) {
             Some(given) => *given,
             None => address.port_at(description.host, format!("{node} client"))?,
         };
-        let has_one = !has_peer_port || node.0 > members;
-        let peer = if has_one {
+        let has_one_port = !has_peer_port || node.0 > members;
+        let peer = if has_one_port {
             client
         } else {
             address.port_at(description.host, format!("{node} peer"))?
         };
-        // The links of an agent are those of its node.
+        // The links of a sidecar are those of its node.
         if owner == node {
             network.add_node(node, peer, client);
         }
         nodes.insert(node, Endpoints::at(client, peer));
     }
     let listening: Vec<(NodeId, SocketAddr, SocketAddr)> =
-        nodes.iter().map(|(id, at)| (*id, at.peer, at.client)).collect();
+        nodes.iter().map(|(id, endpoints)| (*id, endpoints.peer, endpoints.client)).collect();
     for (node, endpoints) in &mut nodes {
         let owner = topology.owner(*node);
         endpoints.folder = root.join(directory.node(*node).strip_prefix(directory.path())?);
-        let is_apart = network.namespace(owner).is_some();
-        endpoints.advertised = Some(if is_apart {
+        let has_namespace = network.namespace(owner).is_some();
+        endpoints.advertised = Some(if has_namespace {
             network.open_bypass(owner, endpoints.client).await?;
             network.open_bypass(owner, endpoints.peer).await?;
             endpoints.peer
@@ -81,7 +79,7 @@ pub(super) async fn wire(
             if acceptor == owner {
                 continue;
             }
-            let dial = if is_apart {
+            let dial = if has_namespace {
                 network.open_inside(owner, acceptor, *peer).await?;
                 network.open_inside(owner, acceptor, *client).await?;
                 *peer
@@ -95,14 +93,14 @@ pub(super) async fn wire(
     Ok(topology)
 }
 
-/// 128 random bits in hexadecimal. They do not come from the seed, which reports publish.
+/// Returns 128 random bits in hexadecimal. They do not come from the seed, which reports publish.
 fn password() -> anyhow::Result<String> {
     let mut bytes = [0; 16];
     SysRng.try_fill_bytes(&mut bytes).context("the kernel gives no random bytes")?;
     Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
 }
 
-/// A path to a directory that needs no quoting: its own, or a link in a temporary directory.
+/// Returns a path to `directory` that needs no quoting: its own, or a link in a temporary directory.
 ///
 /// Descriptions put `{folder}` into configuration files of any syntax, into `LD_PRELOAD` and into shell
 /// variables, and the scripts of stores pass it on. No quoting would be right in all of these places.

@@ -1,84 +1,83 @@
-//! Processes of a run's cluster that ended: what is written down of each, and which of them nobody
-//! asked to.
+//! Records the exits of nodes as events, and notices unexpected ones.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use splitbrain_reports::record::{Event, ExitCause, ProcessChange, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
-use super::Cluster;
-use crate::testbed::Testbed as _;
+use super::expected_exits::ExpectedExits;
+use super::{Cluster, lock};
 use crate::testbed::events::EventLog;
-use crate::testbed::expected_exits::Tolerance;
-use crate::testbed::host::local::ExitStatus;
-use crate::testbed::host::local::process::{Exit, Owner, Process};
-use crate::testbed::log_tail::node_failure;
+use crate::testbed::host::local::process::{Exit, Owner};
+use crate::testbed::host::{ExitStatus, Replacement};
 
-impl Cluster {
-    /// Whether a node that we started has ended. After the last heal nothing starts it again.
-    pub fn has_ended(&self, node: NodeId) -> bool {
-        !self.is_elsewhere() && self.process(node).is_none()
+/// The exits of one cluster's nodes.
+pub(super) struct ExitLog {
+    events: Arc<EventLog>,
+    expected: Mutex<ExpectedExits>,
+    /// The first exit that neither a signal from the harness nor a fault explains.
+    unexpected: watch::Sender<Option<(NodeId, ExitStatus)>>,
+}
+
+impl ExitLog {
+    pub(super) fn new(events: Arc<EventLog>) -> ExitLog {
+        ExitLog { events, expected: Mutex::default(), unexpected: watch::Sender::default() }
     }
 
-    /// Waits until one of them has ended without our doing, and says so in the words of an error,
-    /// with what the process wrote last.
-    pub async fn unasked_end(&self) -> String {
-        let mut ends = self.ends.subscribe();
-        let ended = match ends.wait_for(|ends| ends.iter().any(is_unasked)).await {
-            Ok(ends) => ends.iter().find(|exit| is_unasked(exit)).cloned(),
-            Err(_) => None,
-        };
-        match ended {
-            Some(exit) => {
-                self.ended_by_itself(exit.owner, exit.status, "before it was ready").to_string()
-            }
-            // The sender is the cluster's own, and lives as long.
-            None => std::future::pending().await,
+    pub(super) fn expected(&self) -> MutexGuard<'_, ExpectedExits> {
+        lock(&self.expected)
+    }
+
+    /// Classifies an exit and emits its event. The exit of a command concerns only its caller.
+    pub(super) fn record(&self, exit: Exit) {
+        let Owner::Node(node) = exit.owner else { return };
+        let exit = self.expected().classify(exit);
+
+        let change = ProcessChange::Exited { status: exit.status.to_string(), cause: exit.cause };
+        self.events.emit(Event::Process { node, pid: exit.pid, change });
+        if !matches!(exit.cause, ExitCause::Requested | ExitCause::Fault) {
+            self.unexpected.send_modify(|first| *first = first.or(Some((node, exit.status))));
         }
     }
+}
 
-    /// The error of a process that ended though nobody asked it to.
-    pub(super) fn ended_by_itself(
+impl Cluster {
+    /// Returns the members that are known to be down. After the last heal, nothing starts them again.
+    pub async fn exited_nodes(&self) -> Vec<NodeId> {
+        let mut exited = Vec::new();
+        for node in NodeId::first(self.target.nodes()) {
+            if self.host.owns_nodes() && self.host.main_process(node).await.is_none() {
+                exited.push(node);
+            }
+        }
+        exited
+    }
+
+    /// Waits for an unexpected exit during the start of the cluster, and returns an error message for it.
+    pub async fn exit_before_ready(&self) -> String {
+        let mut exits = self.exits.unexpected.subscribe();
+        let first = exits.wait_for(Option::is_some).await.ok().and_then(|first| *first);
+        let (node, status) = first.expect("the cluster owns the sender");
+        self.describe_exit(node, status, "before it was ready").await.to_string()
+    }
+
+    /// Describes an unexpected exit, with the node's program and the end of its logs.
+    pub(super) async fn describe_exit(
         &self,
-        owner: Owner,
+        node: NodeId,
         status: ExitStatus,
         when: &str,
     ) -> TargetFailure {
-        let Owner::Node(node) = owner else {
-            return TargetFailure::new(format!("{owner} ended ({status}) {when}"));
+        let program = match lock(&self.replacements).get(&node) {
+            None => self.target.program().to_path_buf(),
+            Some(Replacement::Copy) => self.directory.copy_of_program(),
+            Some(Replacement::File(path)) => path.clone(),
         };
-        let (folder, program) = (self.directory.node(node), self.program_of(node));
-        let summary =
-            format!("{owner} ended by itself ({status}) {when}; it was {}", program.display());
-        node_failure(summary, "", &folder)
-    }
-
-    /// Writes down what became of a process.
-    pub(super) fn changed(&self, process: &Process, change: ProcessChange) {
-        if let Owner::Node(node) = process.owner() {
-            self.events.emit(Event::Process { node, pid: process.pid(), change });
-        }
-    }
-}
-
-/// Whether nobody asked for this end, and no fault explains it.
-fn is_unasked(exit: &Exit) -> bool {
-    !matches!(exit.cause, ExitCause::Requested | ExitCause::Fault)
-}
-
-/// Writes down the end of a process, as it is to be judged.
-pub(super) fn write_down(
-    events: Arc<EventLog>,
-    ends: Arc<watch::Sender<Vec<Exit>>>,
-    tolerance: Arc<Tolerance>,
-) -> impl FnMut(Exit) + Send + 'static {
-    move |exit| {
-        // Whoever ran a command waits for its end.
-        let Owner::Node(node) = exit.owner else { return };
-        let exit = tolerance.judge(exit);
-        let change = ProcessChange::Exited { status: exit.status.to_string(), cause: exit.cause };
-        events.emit(Event::Process { node, pid: exit.pid, change });
-        ends.send_modify(|ends| ends.push(exit));
+        let tail = self.host.files().log_tail(node).await;
+        tail.failure(
+            format!("{node} ended by itself ({status}) {when}; it was {}", program.display()),
+            "",
+        )
     }
 }

@@ -1,52 +1,46 @@
-//! The cluster of one run: a target's nodes, and what they share, as processes behind their links.
-//!
-//! It joins what the others keep apart: the target's command lines, the reaper's processes and
-//! the network's proxies. How a process is started stands in `launching`, what is known of those that
-//! ended in `ends`, and what the injector may do in `testbed`.
+//! The owner of one run's cluster. It joins a target, a host, the network of proxies and the status poller.
 
 mod addresses;
 mod control;
 mod exits;
+mod expected_exits;
 mod freeze;
-mod hashes;
 mod launch;
 mod monitor;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{anyhow, ensure};
 use splitbrain_reports::record::{Event, Link};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
-use tokio::sync::{RwLock, mpsc, watch};
+use tokio::sync::{RwLock, watch};
 
-use addresses::wire;
+use exits::ExitLog;
 pub use freeze::Frozen;
-use hashes::Hashes;
 
 use super::events::EventLog;
-use super::expected_exits::Tolerance;
-use super::log_tail::log_tail;
+use super::host::external::ExternalHost;
+use super::host::files::NodeFile;
+use super::host::local::command::Commands;
+use super::host::local::files::LocalFiles;
+use super::host::local::process::Processes;
+use super::host::local::{LocalHost, RunAddress};
+use super::host::log_tail::log_tail;
+use super::host::{Host, Instrument, Replacement};
+use super::interface::Testbed as _;
+use super::network::{self, ClientProxy, LinkProfile, Network, UnknownPeer};
 use super::status::{ClusterStatus, StatusPoller};
 use crate::results::directory::RunDirectory;
+use crate::results::secret;
 use crate::store::clock::ClockControl;
 use crate::store::driver::Driver;
 use crate::store::{Target, Topology};
-use crate::testbed::host::local::address::RunAddress;
-use crate::testbed::host::local::command::Commands;
-use crate::testbed::network::{self, ClientProxy, LinkProfile, Network, UnknownPeer};
-use crate::testbed::host::local::process::{Exit, Process, ProcessError, Processes};
-use crate::testbed::{Instrument, Testbed};
 
-/// How long one question to a node may take.
-const ASK_BOUND: Duration = Duration::from_millis(500);
-
-/// How often a node is asked for its time, which is all the evidence there is of a fault of its clock. One
-/// that is kept from running for a moment answers the next time.
-const CLOCK_TRIES: usize = 4;
+/// The timeout of a readiness check, a clock reading or a membership request.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The parts of a run's plan that decide how its cluster is set up.
 #[derive(Clone, Debug, Default)]
@@ -61,104 +55,129 @@ pub struct ClusterSpec {
 pub struct Cluster {
     target: Arc<Target>,
     topology: Arc<Topology>,
+    host: Box<dyn Host>,
     network: Network,
-    processes: Arc<Processes>,
+    poller: StatusPoller,
     directory: RunDirectory,
     events: Arc<EventLog>,
-    /// The last process of each node, and of whatever runs beside them.
-    running: Mutex<BTreeMap<NodeId, Arc<Process>>>,
-    /// What nodes run that do not run the target's own program.
-    installed: Mutex<BTreeMap<NodeId, PathBuf>>,
-    hashes: Hashes,
-    /// Every process that ended, as it is to be judged.
-    ends: Arc<watch::Sender<Vec<Exit>>>,
-    tolerance: Arc<Tolerance>,
-    /// Held for writing while nobody may start or continue a node, or touch its data.
-    stillness: RwLock<()>,
-    /// How wrong the clocks of nodes are.
-    clocks: Mutex<BTreeMap<NodeId, ClockControl>>,
-    /// What the nodes are started with.
+    exits: Arc<ExitLog>,
     instruments: BTreeSet<Instrument>,
-    watch: Mutex<Option<monitor::Watch>>,
-    poller: StatusPoller,
+    /// The nodes that run another program than the target's own.
+    replacements: Mutex<BTreeMap<NodeId, Replacement>>,
+    /// The current skew of each node's clocks.
+    clocks: Mutex<BTreeMap<NodeId, ClockControl>>,
+    /// Held for reading to start or resume a node or to touch its data, and for writing to prevent that.
+    activity: RwLock<()>,
+    bypass_monitor: Mutex<Option<monitor::BypassMonitor>>,
 }
 
 impl Cluster {
-    /// Lays the links and starts everything. When it fails, nothing of it is left.
-    ///
-    /// # Errors
-    ///
-    /// When an address, a port or a process cannot be had.
+    /// Opens the proxies, starts all processes, and begins polling. On failure, no process is left running.
     pub async fn start(
         target: Arc<Target>,
         spec: ClusterSpec,
-        processes: Arc<Processes>,
+        reaper: Arc<Processes>,
         directory: RunDirectory,
         events: Arc<EventLog>,
         token: String,
         mut interrupt: watch::Receiver<bool>,
     ) -> anyhow::Result<Cluster> {
-        network::check_peer_identification()?;
-        let address = Arc::new(RunAddress::take()?);
-        let (network, strangers) = Network::new(address.clone());
-        tokio::spawn(report_strangers(strangers, events.clone()));
-        let mut topology = wire(&*target, &network, &address, &directory, token).await?;
-        for (link, distance) in spec.distances {
-            network.set_distance(link, distance)?;
-        }
-        let folder = directory.path().to_path_buf();
-        let commands = Arc::new(Commands::new(processes.clone(), folder, topology.environment()));
-        topology.commands = Some(commands.clone());
-        if let Some(line) = &target.description().driver {
-            let words = target.argv(line, NodeId(1), &topology)?;
-            let driver = Driver::start(&*commands, directory.path(), &words).await?;
-            network.set_client(driver.pid());
-            topology.driver = Some(driver);
-        }
-        let ends = Arc::new(watch::Sender::new(Vec::new()));
-        let tolerance = Arc::new(Tolerance::default());
-        let at_end = exits::write_down(events.clone(), ends.clone(), tolerance.clone());
-        processes.on_exit(at_end);
-        let cluster = Cluster {
-            target,
-            topology: Arc::new(topology),
-            network,
-            processes,
-            directory,
-            events,
-            running: Mutex::default(),
-            installed: Mutex::default(),
-            hashes: Hashes::default(),
-            ends,
-            tolerance,
-            stillness: RwLock::default(),
-            clocks: Mutex::default(),
-            instruments: spec.instruments,
-            watch: Mutex::default(),
-            poller: StatusPoller::default(),
-        };
-        // A process that is being started is known to nobody yet, so nobody could end it.
+        let cluster = Cluster::create(target, spec, reaper, directory, events, token).await?;
+        // Let a start in progress finish first: until then, the host could not kill that process.
         let interrupted = async {
             interrupt.wait_for(|stop| *stop).await.ok();
-            cluster.stillness.write().await
+            cluster.activity.write().await
         };
         let launched = tokio::select! {
             launched = cluster.launch_all() => launched,
-            _still = interrupted => Err(anyhow::anyhow!("interrupted")),
+            _guard = interrupted => Err(anyhow!("interrupted")),
         };
-        match launched {
-            Ok(()) => {
-                cluster.poller.start(&cluster.target, &cluster.topology, &cluster.events).await;
-                Ok(cluster)
-            }
-            Err(error) => {
-                cluster.stop().await.ok();
-                Err(match cluster.dropped_udp().first() {
-                    Some(dropped) => anyhow::anyhow!("{error:#}\n  = note: {dropped}"),
-                    None => error,
-                })
-            }
+        if let Err(error) = launched {
+            cluster.stop().await.ok();
+            return Err(match cluster.dropped_udp().first() {
+                Some(dropped) => anyhow!("{error:#}\n  = note: {dropped}"),
+                None => error,
+            });
         }
+        cluster.poller.start(&cluster.target, &cluster.topology, &cluster.events).await;
+        Ok(cluster)
+    }
+
+    /// Sets up the network, the driver and the host, without starting a node.
+    async fn create(
+        target: Arc<Target>,
+        ClusterSpec { instruments, distances }: ClusterSpec,
+        reaper: Arc<Processes>,
+        directory: RunDirectory,
+        events: Arc<EventLog>,
+        token: String,
+    ) -> anyhow::Result<Cluster> {
+        network::check_peer_identification()?;
+        let address = Arc::new(RunAddress::take()?);
+        let (network, mut unknown_peers) = Network::new(address.clone());
+        let log = events.clone();
+        tokio::spawn(async move {
+            while let Some(UnknownPeer { link, caller }) = unknown_peers.recv().await {
+                log.emit(Event::UnknownPeer { link, caller });
+            }
+        });
+        let mut topology =
+            addresses::assign(&target, &network, &address, &directory, token).await?;
+        for (link, distance) in distances {
+            network.set_distance(link, distance)?;
+        }
+        let commands =
+            Commands::new(reaper.clone(), directory.path().into(), topology.environment());
+        topology.commands = Some(Arc::new(commands.clone()));
+        if let Some(line) = &target.description().driver {
+            let argv = target.argv(line, NodeId(1), &topology)?;
+            let driver = Driver::start(&commands, directory.path(), &argv).await?;
+            network.set_client(driver.pid());
+            topology.driver = Some(driver);
+        }
+        let (topology, exits) = (Arc::new(topology), Arc::new(ExitLog::new(events.clone())));
+        let host: Box<dyn Host> = {
+            let (target, topology, files) =
+                (target.clone(), topology.clone(), LocalFiles(directory.clone()));
+            if target.description().addresses.is_empty() {
+                let (network, forks, exits) = (network.clone(), exits.clone(), exits.clone());
+                reaper.on_exit(move |exit| exits.record(exit));
+                let namespace = |node: &NodeId| Some((*node, network.namespace(*node)?));
+                Box::new(LocalHost {
+                    namespaces: topology.nodes.keys().filter_map(namespace).collect(),
+                    topology: topology.clone(),
+                    on_fork: Box::new(move |node, pid, roots| {
+                        // The proxies must recognize the node's very first connection.
+                        network.set_processes(topology.owner(node), roots);
+                        forks.expected().started(node, pid);
+                    }),
+                    events: events.clone(),
+                    instruments: instruments.clone(),
+                    state: Default::default(),
+                    target,
+                    files,
+                    commands,
+                    reaper,
+                })
+            } else {
+                Box::new(ExternalHost { target, topology, files, commands })
+            }
+        };
+        Ok(Cluster {
+            target,
+            topology,
+            host,
+            network,
+            poller: StatusPoller::default(),
+            directory,
+            events,
+            exits,
+            instruments,
+            replacements: Mutex::default(),
+            clocks: Mutex::default(),
+            activity: RwLock::default(),
+            bypass_monitor: Mutex::default(),
+        })
     }
 
     /// Returns a receiver of the latest status, to read or to wait on.
@@ -166,22 +185,28 @@ impl Cluster {
         self.poller.watch()
     }
 
-    /// Its addresses.
+    /// Returns the addresses of all processes.
     pub fn topology(&self) -> Arc<Topology> {
         self.topology.clone()
     }
 
-    /// A new lane for one client to one node.
-    ///
-    /// # Errors
-    ///
-    /// When no port can be had.
-    pub async fn lane(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
+    /// Opens a proxy for one client of a node.
+    pub async fn client_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
         Ok(self.network.client_proxy(node).await?)
     }
 
-    /// Returns the mean delay that the proxies measured for the distance on these links, or `None`
-    /// if the links carried nothing.
+    /// Lets programs other than the harness and its driver connect to the client proxies.
+    pub fn allow_unknown_clients(&self) {
+        self.network.allow_unknown_clients();
+    }
+
+    /// Closes all client connections, so that no pending request reaches a node.
+    pub async fn close_clients(&self) -> anyhow::Result<()> {
+        Ok(self.network.close_clients().await?)
+    }
+
+    /// Returns the mean delay that the proxies measured for the distance on these links, or `None` if the
+    /// links carried nothing.
     pub fn measured_delay(&self, links: &[Link]) -> Option<Micros> {
         let counters = links.iter().filter_map(|link| self.network.evidence(*link).ok());
         let (chunks, total) = counters
@@ -189,108 +214,76 @@ impl Cluster {
         total.checked_div(chunks).map(Micros)
     }
 
-    /// Lets processes of others call nodes, over lanes.
-    pub fn allow_unknown_clients(&self) {
-        self.network.allow_unknown_clients();
-    }
-
-    /// Ends every connection of every client; nothing of them reaches a node any more.
+    /// Stops polling, kills all processes and closes the proxies. All exits are events when it returns.
     ///
     /// # Errors
     ///
-    /// When a lane cannot be used again.
-    pub async fn close_clients(&self) -> anyhow::Result<()> {
-        Ok(self.network.close_clients().await?)
-    }
-
-    /// Kills what runs, and takes the links down. How each process ended is then written down.
-    ///
-    /// # Errors
-    ///
-    /// When something of the machine has kept the cluster from working before, so that what was seen
-    /// of it says nothing of the target.
+    /// If the host, the driver or the proxies failed during the run, which then says nothing about the store.
     pub async fn stop(&self) -> anyhow::Result<()> {
         self.poller.stop().await;
-        // What the nodes share comes last, so that none of them complains of its absence.
-        let processes: Vec<Arc<Process>> = {
-            let running = self.running.lock().expect("no holder of this lock panics");
-            running.values().cloned().collect()
-        };
-        let mut trouble = Ok(());
-        for process in &processes {
-            // What cannot be killed is found when the reaper is to end; without a reaper the nodes
-            // were gone before.
-            if let Err(lost @ ProcessError::ReaperLost) = process.kill().await {
-                trouble = Err(lost.into());
-            }
-        }
+        let mut result = self.host.shutdown().await;
         if let Some(driver) = &self.topology.driver {
             if let Some(fault) = driver.fault() {
-                let log = self.directory.path().join("driver.log");
-                let what = format!("the driver is broken: {fault}{}", log_tail(&log));
-                trouble = trouble.and(Err(anyhow::anyhow!(what)));
+                let tail = log_tail(&self.directory.path().join("driver.log"));
+                result = result.and(Err(anyhow!("the driver is broken: {fault}{tail}")));
             }
             driver.stop().await;
         }
-        self.processes.on_exit(|_| {});
         self.network.shutdown().await;
         if let Err(error) = self.directory.erase_secrets() {
             tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());
         }
-        if let Some(what) = self.network.exhausted() {
-            trouble = trouble.and(Err(anyhow::anyhow!("a connection was not carried: {what}")));
+        if let Some(why) = self.network.exhausted() {
+            result = result.and(Err(anyhow!("a connection was not carried: {why}")));
         }
-        trouble
+        result
     }
 
-    fn running(&self, node: NodeId) -> anyhow::Result<Arc<Process>> {
-        let running = self.running.lock().expect("no holder of this lock panics");
-        running.get(&node).cloned().with_context(|| format!("{node} was never started"))
-    }
-
-    /// A process, and its agents if it is a node.
-    fn parts(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
-        let agents = self.topology.beside.iter().filter(move |(_, it)| it.of == Some(node));
-        std::iter::once(node).chain(agents.map(|(agent, _)| *agent))
-    }
-
-    /// The processes of a node.
-    fn all_of(&self, node: NodeId) -> anyhow::Result<Vec<Arc<Process>>> {
-        self.parts(node).map(|part| self.running(part)).collect()
-    }
-
-    /// Fetches the logs of nodes that somebody else started: what is new since the last time.
-    ///
-    /// # Errors
-    ///
-    /// When their command fails, or a file cannot be written.
+    /// Runs the description's `logs` command for each node, and saves the output that is new since the last
+    /// call as the node's log.
     pub async fn fetch_logs(&self) -> anyhow::Result<()> {
         let Some(line) = &self.target.description().logs else { return Ok(()) };
-        for (node, endpoints) in &self.topology.nodes {
-            let (status, log) = Testbed::run(self, *node, line).await?;
-            anyhow::ensure!(status == 0, "`{line}` failed for {node} ({status}): {log}");
-            let file = endpoints.folder.join("stdout.log");
-            let before = std::fs::read_to_string(&file).unwrap_or_default();
-            crate::results::nofollow::write(&file, log.strip_prefix(&before).unwrap_or(&log))?;
+        let files = self.host.files();
+        for &node in self.topology.nodes.keys() {
+            let (code, log) = self.run(node, line).await?;
+            ensure!(code == 0, "`{line}` failed for {node} ({code}): {log}");
+            let before = files.read(node, NodeFile::Stdout).await?.unwrap_or_default();
+            let new = log.as_bytes().strip_prefix(&before[..]).unwrap_or(log.as_bytes());
+            files.write(node, NodeFile::Stdout, new).await?;
         }
         Ok(())
     }
 
-    /// What the logs of the nodes say that means a crash or a failed assertion. A node whose disk failed
-    /// may say so.
-    pub fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
-        let wanted = &self.target.description().crash;
-        let found = self.topology.nodes.iter().flat_map(|(node, endpoints)| {
-            let mut lines = endpoints.lines_with(wanted);
-            lines.retain(|line| !self.tolerance.excuses(*node, line));
-            lines.into_iter().take(1).map(move |line| (*node, line))
-        });
-        found.collect()
+    /// Returns each node's first log line that contains one of the description's `crash` strings. Errors
+    /// that a disk fault explains are skipped.
+    pub async fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
+        let markers = &self.target.description().crash;
+        let mut crashes = Vec::new();
+        for &node in self.topology.nodes.keys() {
+            for file in
+                [NodeFile::Stdout, NodeFile::Stderr].into_iter().filter(|_| !markers.is_empty())
+            {
+                let Ok(Some(log)) = self.host.files().read(node, file).await else { continue };
+                let is_crash = |line: &&str| {
+                    markers.iter().any(|marker| line.contains(marker))
+                        && !self.exits.expected().excuses(node, line)
+                };
+                if let Some(line) = String::from_utf8_lossy(&log).lines().find(is_crash) {
+                    crashes.push((node, secret::masked(line)));
+                    break;
+                }
+            }
+        }
+        crashes
+    }
+
+    /// Returns a node followed by its sidecars.
+    fn with_sidecars(&self, node: NodeId) -> Vec<NodeId> {
+        let sidecars = self.topology.beside.iter().filter(|(_, sidecar)| sidecar.of == Some(node));
+        std::iter::once(node).chain(sidecars.map(|(id, _)| *id)).collect()
     }
 }
 
-async fn report_strangers(mut strangers: mpsc::Receiver<UnknownPeer>, events: Arc<EventLog>) {
-    while let Some(UnknownPeer { link, caller }) = strangers.recv().await {
-        events.emit(Event::UnknownPeer { link, caller });
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("no holder of this lock panics")
 }

@@ -1,47 +1,40 @@
-//! The watch for traffic past the proxies, from the start of the load to the end of the run.
+//! Monitoring for traffic that bypasses the proxies, from the start of the load to the end of the run.
 
 use anyhow::Context as _;
 use splitbrain_reports::record::{Bypass, DroppedUdp};
 
-use super::Cluster;
+use super::{Cluster, lock};
 use crate::testbed::network::Monitor;
 
-/// A watch that has begun.
-pub(super) struct Watch {
+/// A running monitor.
+pub(super) struct BypassMonitor {
     monitor: Monitor,
-    /// How many commands had been started by then.
+    /// The number of commands that had been started when it began.
     commands: Option<u64>,
 }
 
 impl Cluster {
-    /// Begins the watch. Nodes may have talked directly while the cluster was set up.
-    ///
-    /// # Errors
-    ///
-    /// When no thread can be started.
+    /// Starts monitoring. Nodes may connect directly before that, while the cluster is set up.
     pub fn watch_traffic(&self) -> anyhow::Result<()> {
-        let watch = Watch { monitor: self.network.monitor()?, commands: self.commands_started() };
-        *self.watch.lock().expect("no holder of this lock panics") = Some(watch);
+        let monitor = self.network.monitor()?;
+        *lock(&self.bypass_monitor) =
+            Some(BypassMonitor { monitor, commands: self.commands_started() });
         Ok(())
     }
 
-    /// Ends the watch, and returns what it found; `None` if none had begun.
-    ///
-    /// # Errors
-    ///
-    /// When the kernel's tables could not be read.
+    /// Stops monitoring, and returns the bypasses; `None` if monitoring was never started.
     pub async fn bypasses(&self) -> anyhow::Result<Option<Vec<Bypass>>> {
-        let watch = self.watch.lock().expect("no holder of this lock panics").take();
-        let Some(Watch { monitor, commands }) = watch else { return Ok(None) };
+        let running = lock(&self.bypass_monitor).take();
+        let Some(BypassMonitor { monitor, commands }) = running else { return Ok(None) };
         let mut found = monitor.finish().await.context("cannot watch the connections of nodes")?;
-        // Commands may call any address, and leave the same traces as an unknown node.
+        // Commands may connect to any address, and cannot be told from an unidentified node.
         if self.commands_started() != commands {
             found.retain(|bypass| !matches!(bypass, Bypass::Unidentified { .. }));
         }
         Ok(Some(found))
     }
 
-    /// The datagrams that were lost at the proxies so far.
+    /// Returns the UDP datagrams that were lost at the proxies so far.
     pub fn dropped_udp(&self) -> Vec<DroppedUdp> {
         self.network.dropped_udp()
     }

@@ -1,3 +1,174 @@
-//! The machines on which nodes run.
+//! The boundary between a cluster and the place where its nodes run.
+//!
+//! A [`Host`] starts, signals and lists processes, runs commands, and gives access to files. No path,
+//! `/proc` entry or closure crosses it, and every call is async, so a host may be remote. [`local`] runs
+//! nodes as children of the reaper; `external` controls, with the user's commands, nodes that another
+//! program has started.
 
+pub(super) mod external;
+pub mod files;
 pub mod local;
+pub mod log_tail;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::NodeId;
+
+use crate::results::secret;
+use crate::store::{Target, Topology};
+use files::NodeFiles;
+
+/// How long a node may take to exit after its stop signal, and a user's command to finish. Stores that
+/// flush or hand over leadership need a few seconds.
+pub(super) const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The time between two checks while waiting for a node to change its state.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The machines that run a cluster. Here a "node" is anything that the description starts: a member, a
+/// spare, a sidecar or a service.
+#[async_trait]
+pub trait Host: Send + Sync {
+    /// Returns whether the nodes are the run's own: started by it, watched for exits, and killed at its end.
+    fn owns_nodes(&self) -> bool;
+
+    /// Returns whether the nodes run on a file layer that injects disk faults.
+    fn has_file_layer(&self) -> bool;
+
+    /// Starts a node, with the target's own program unless a replacement is given.
+    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()>;
+
+    /// Signals all processes of a node, and waits a bounded time for the effect.
+    ///
+    /// # Errors
+    ///
+    /// [`TargetFailure`](splitbrain_reports::record::TargetFailure) if a node that has exited is paused or resumed.
+    async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()>;
+
+    /// Forbids or allows all file writes by a node's main process, if there is one.
+    async fn forbid_writes(&self, node: NodeId, forbid: bool) -> anyhow::Result<()>;
+
+    /// Returns a node's main process, if it is alive and visible.
+    async fn main_process(&self, node: NodeId) -> Option<ProcessInfo>;
+
+    /// Returns all live processes of a node.
+    async fn processes(&self, node: NodeId) -> Vec<ProcessInfo>;
+
+    /// Returns the exit status of a node's latest main process, waiting at most `timeout` for it.
+    async fn exit_status(&self, node: NodeId, timeout: Duration) -> Option<ExitStatus>;
+
+    /// Returns the executable that a node's main process runs.
+    async fn program(&self, node: NodeId) -> Option<Program>;
+
+    /// Runs a command that concerns a node, and returns its exit code and output.
+    async fn run(
+        &self,
+        node: NodeId,
+        argv: &[String],
+        timeout: Duration,
+    ) -> anyhow::Result<(u16, String)>;
+
+    /// Returns the files of the nodes.
+    fn files(&self) -> &dyn NodeFiles;
+
+    /// Kills the nodes that the host owns, and reports their exits.
+    ///
+    /// # Errors
+    ///
+    /// If the host lost control of its nodes, so that the run says nothing about the store.
+    async fn shutdown(&self) -> anyhow::Result<()>;
+}
+
+/// Expands the placeholders in a user's command line, including `{pid}`, and runs it. Secrets in the output
+/// are masked.
+pub(super) async fn run_line(
+    host: &dyn Host,
+    target: &Target,
+    topology: &Topology,
+    node: NodeId,
+    line: &str,
+) -> anyhow::Result<(u16, String)> {
+    let pid = host.main_process(node).await.map_or(0, |process| process.pid);
+    let argv = target.argv(&line.replace("{pid}", &pid.to_string()), node, topology)?;
+    let (code, output) = host.run(node, &argv, EXIT_TIMEOUT).await?;
+    Ok((code, secret::masked(&output)))
+}
+
+/// A signal to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signal {
+    /// SIGKILL.
+    Kill,
+    /// The description's stop signal, SIGTERM by default. It is not an error if the node keeps running.
+    Terminate,
+    /// SIGSTOP.
+    Pause,
+    /// SIGCONT.
+    Resume,
+}
+
+/// Instrumentation that a node must be started with, so that a fault can reach it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Instrument {
+    /// A file layer that injects disk faults.
+    Disk,
+    /// Clocks that can be skewed.
+    Clock,
+}
+
+/// A live process, as the kernel of its host reports it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProcessInfo {
+    /// The process ID on its host.
+    pub pid: u32,
+    /// The start time in the host's own unit. It tells apart processes that had the same ID.
+    pub started: u64,
+    /// Whether the process is stopped.
+    pub is_stopped: bool,
+    /// Whether its file size limit allows any write.
+    pub may_write_files: bool,
+}
+
+/// A program that a node runs instead of the target's own.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Replacement {
+    /// A copy of the target's own program, in the run directory.
+    Copy,
+    /// The executable that the suite names.
+    File(PathBuf),
+}
+
+/// The executable of a running process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Program {
+    /// Its path on the host, for display.
+    pub path: String,
+    /// The SHA-256 of its contents, in hexadecimal.
+    pub sha256: String,
+}
+
+/// The way in which a process exited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ExitStatus {
+    /// It returned this exit code.
+    Code(i32),
+    /// It died from the signal with this number.
+    Signal(i32),
+}
+
+impl fmt::Display for ExitStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            ExitStatus::Code(code) => write!(f, "exit code {code}"),
+            ExitStatus::Signal(number) => match nix::sys::signal::Signal::try_from(number) {
+                Ok(signal) => write!(f, "signal {}", signal.as_str()),
+                Err(_) => write!(f, "signal {number}"),
+            },
+        }
+    }
+}

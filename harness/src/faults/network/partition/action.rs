@@ -10,10 +10,11 @@ use splitbrain_reports::units;
 use super::Flap;
 use crate::faults::support::traffic::{Counters, each_part, has_carried};
 use crate::faults::{Action, ActivePeriod, Evidence, FaultContext};
+use crate::testbed::LinkChange;
 use crate::testbed::network::{DialPolicy, LinkEvidence};
 
 /// Chooses the links of the next cut at random.
-pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send>;
+pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send + Sync>;
 
 pub(super) struct Cutting {
     /// The links of the current or most recent cut.
@@ -57,7 +58,7 @@ impl Cutting {
         if let Some(redraw) = &mut self.redraw {
             self.cut = redraw();
         }
-        site.cut(&self.cut, self.dials).await?;
+        site.change_links(&self.cut, LinkChange::Cut(self.dials)).await?;
         self.begun = Some(Counters::look(site, &self.cut));
         Ok(())
     }
@@ -70,7 +71,7 @@ impl Cutting {
             Ok(links) => links.into_iter().for_each(|(link, seen)| self.seen.add(link, seen)),
             Err(why) => self.seen.unknown = Some(why),
         }
-        site.heal(&self.cut, self.dials).await
+        site.change_links(&self.cut, LinkChange::Heal(self.dials)).await
     }
 }
 
@@ -159,7 +160,7 @@ impl Action for Cutting {
         self.heal(site).await
     }
 
-    fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
         self.seen.effect(site, self.flap)
     }
 }

@@ -9,10 +9,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use async_trait::async_trait;
 
-use super::ExitStatus;
 use super::process::{Owner, Process, ProcessSpec, Processes};
 use crate::results::secret;
 use crate::store::{Child, Launcher};
+use crate::testbed::host::ExitStatus;
 
 /// The launcher for the commands of one run. Cheap to clone.
 #[derive(Clone)]

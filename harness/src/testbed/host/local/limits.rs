@@ -32,7 +32,7 @@ pub fn set_file_size(pid: u32, limited: bool) -> io::Result<()> {
 }
 
 /// Returns the soft `RLIMIT_FSIZE` of a process in bytes; `None` if it is unlimited or the process is gone.
-pub fn file_size(pid: u32) -> Option<u64> {
+pub(super) fn file_size(pid: u32) -> Option<u64> {
     bytes(file_size_limit(pid)?.soft_limit)
 }
 

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
 use super::process_table::Root;
 use super::stopping::StopRequest;
+use crate::testbed::host::ExitStatus;
 
 /// The longest line that either side accepts, in bytes. It fits any command line and environment,
 /// and bounds the memory that a broken peer can consume.
@@ -55,12 +55,12 @@ pub(crate) enum Report {
     Empty,
 }
 
-/// Whose a process is.
+/// The owner of a supervised process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Owner {
-    /// That of a node of the target.
+    /// A node, a sidecar or a service.
     Node(NodeId),
-    /// That of a command which somebody gave us to run.
+    /// A user's command or a driver.
     Command,
 }
 
@@ -106,28 +106,6 @@ impl ProcessSpec {
         match self.owner {
             Owner::Node(_) => Root { pid, directory: self.cwd.clone(), reaper: Some(reaper) },
             Owner::Command => Root::alone(pid),
-        }
-    }
-}
-
-/// How a process ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ExitStatus {
-    /// It returned this code.
-    Code(i32),
-    /// The signal with this number ended it.
-    Signal(i32),
-}
-
-impl fmt::Display for ExitStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            ExitStatus::Code(code) => write!(f, "exit code {code}"),
-            ExitStatus::Signal(number) => match Signal::try_from(number) {
-                Ok(signal) => write!(f, "signal {}", signal.as_str()),
-                Err(_) => write!(f, "signal {number}"),
-            },
         }
     }
 }

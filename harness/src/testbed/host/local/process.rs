@@ -17,12 +17,13 @@ use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::message::{ExitStatus, Request};
+use super::message::Request;
 pub use super::message::{Owner, ProcessSpec};
 use super::process_table::{ProcessStat, ProcessTable, Root};
 use super::reaper;
 use super::reaper_client::{Connection, Disconnect, State, lock};
 use super::stopping::StopRequest;
+use crate::testbed::host::ExitStatus;
 
 /// The timeout for operations that usually take a millisecond. It allows for a fully loaded
 /// machine.
@@ -223,11 +224,6 @@ pub struct Process {
 }
 
 impl Process {
-    /// Returns the owner of the process.
-    pub fn owner(&self) -> Owner {
-        self.owner
-    }
-
     /// Returns the process ID, which is also the ID of its process group.
     pub fn pid(&self) -> u32 {
         self.root.pid
@@ -384,16 +380,16 @@ impl Process {
     }
 }
 
-/// The end of a process.
+/// The exit of a process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {
-    /// Whose process.
+    /// The owner of the process.
     pub owner: Owner,
-    /// Its process id.
+    /// The process ID.
     pub pid: u32,
-    /// How it ended.
+    /// The exit status.
     pub status: ExitStatus,
-    /// Who ended it.
+    /// The cause of the exit.
     pub cause: ExitCause,
 }
 

@@ -14,6 +14,9 @@ use nix::unistd::Pid;
 use procfs::net::TcpState;
 use procfs::process::{Process, Status};
 
+use super::limits;
+use crate::testbed::host::ProcessInfo;
+
 /// The environment variable that holds a node's directory in all of its processes. It is empty in
 /// commands and drivers.
 pub(super) const DIRECTORY_VARIABLE: &str = "SPLITBRAIN_FOLDER";
@@ -69,6 +72,16 @@ impl ProcessStat {
         matches!(self.state, 'Z' | 'X' | 'x')
     }
 
+    /// Returns the process as a host reports it; `None` if it is dead.
+    pub fn info(self) -> Option<ProcessInfo> {
+        (!self.is_dead()).then(|| ProcessInfo {
+            pid: self.pid,
+            started: self.started,
+            is_stopped: self.is_stopped(),
+            may_write_files: limits::file_size(self.pid) != Some(0),
+        })
+    }
+
     /// Returns whether the process catches, ignores or blocks a signal.
     pub(super) fn handles(&self, signal: Signal) -> bool {
         status(self.pid)
@@ -76,7 +89,7 @@ impl ProcessStat {
     }
 
     /// Sends a signal, unless the process has exited and its ID has been reused.
-    pub(crate) fn signal(&self, signal: Signal) {
+    pub(super) fn signal(&self, signal: Signal) {
         if ProcessStat::read(self.pid).is_some_and(|now| now.started == self.started) {
             // The process may exit at any moment.
             let _ = kill(Pid::from_raw(self.pid as i32), signal);

@@ -28,11 +28,12 @@ use nix::unistd::{Pid, setsid};
 
 use super::ipc_cleanup;
 use super::launch;
-use super::message::{ExitStatus, LINE_LIMIT, ProcessSpec, Report, Request};
+use super::message::{LINE_LIMIT, ProcessSpec, Report, Request};
 use super::namespace;
 use super::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
 use super::stopping::{StopRequest, is_by_kill, is_program_error};
 use crate::results::nofollow::{self, Access};
+use crate::testbed::host::ExitStatus;
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__reaper";

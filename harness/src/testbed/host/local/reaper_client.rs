@@ -12,8 +12,9 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
-use super::message::{ExitStatus, LINE_LIMIT, Report, Request};
-use super::process::{TIMEOUT, ProcessError, Exit, Owner, exit_cause};
+use super::message::{LINE_LIMIT, Report, Request};
+use super::process::{Exit, Owner, ProcessError, TIMEOUT, exit_cause};
+use crate::testbed::host::ExitStatus;
 
 /// The callback for every exit.
 pub(super) type OnExit = Box<dyn FnMut(Exit) + Send>;
@@ -174,7 +175,12 @@ fn dispatch(connection: &Connection, report: Report) {
             drop(table);
             if let Some(owner) = owner {
                 tracing::info!("{owner}: process {member} has crashed ({status})");
-                lock(&connection.on_exit)(Exit { owner, pid: member, status, cause: ExitCause::Crash });
+                lock(&connection.on_exit)(Exit {
+                    owner,
+                    pid: member,
+                    status,
+                    cause: ExitCause::Crash,
+                });
             }
         }
         Report::Gone { pid } => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
-use super::ExitStatus;
+use crate::testbed::host::ExitStatus;
 
 /// A shell reports a child that died of signal N as exit code 128 + N (POSIX, "Exit Status for
 /// Commands").

@@ -1,0 +1,47 @@
+//! Evidence that processes were replaced, for the faults that end a node and start it again.
+
+use splitbrain_workloads::operation::NodeId;
+
+use crate::faults::{Evidence, FaultContext};
+use crate::testbed::ProcessInfo;
+
+/// The main processes of some nodes before a fault.
+#[derive(Debug, Default)]
+pub(crate) struct ProcessSnapshot(Vec<(NodeId, Option<ProcessInfo>)>);
+
+impl ProcessSnapshot {
+    /// Records the current main processes of `nodes`.
+    pub(crate) async fn take(site: &FaultContext<'_>, nodes: &[NodeId]) -> ProcessSnapshot {
+        let mut processes = Vec::new();
+        for &node in nodes {
+            processes.push((node, site.process(node).await));
+        }
+        ProcessSnapshot(processes)
+    }
+
+    /// Verifies that every node now has another process. Returns one line of evidence per node.
+    pub(crate) async fn replacements(
+        &self,
+        site: &FaultContext<'_>,
+    ) -> Result<Vec<String>, String> {
+        let mut lines = Vec::new();
+        for &(node, old) in &self.0 {
+            let old = old.ok_or_else(|| format!("{node} had no process to end"))?;
+            let new =
+                site.process(node).await.ok_or_else(|| format!("{node} did not start again"))?;
+            if (old.pid, old.started) == (new.pid, new.started) {
+                return Err(format!("{node} is still process {}", old.pid));
+            }
+            lines.push(format!(
+                "process {} of {node} ended, process {} replaced it",
+                old.pid, new.pid
+            ));
+        }
+        Ok(lines)
+    }
+
+    /// Joins the lines of [`ProcessSnapshot::replacements`].
+    pub(crate) async fn evidence(&self, site: &FaultContext<'_>) -> Evidence {
+        Ok(self.replacements(site).await?.join(", "))
+    }
+}

@@ -1,0 +1,137 @@
+//! [`Host`] for a cluster that another program has started, controlled by the description's commands.
+//!
+//! A node's process is the one that listens at its client address. If that is not visible on this machine,
+//! faults find no evidence and report no effect.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use async_trait::async_trait;
+use splitbrain_workloads::operation::NodeId;
+use tokio::time::Instant;
+
+use super::files::NodeFiles;
+use super::local::command::Commands;
+use super::local::files::LocalFiles;
+use super::local::process_table::{ProcessStat, ProcessTable, listening_at};
+use super::{
+    EXIT_TIMEOUT, ExitStatus, Host, POLL_INTERVAL, ProcessInfo, Program, Replacement, Signal,
+    run_line,
+};
+use crate::store::{Launcher as _, Target, Topology};
+
+/// The error for operations that validation refuses for such a cluster.
+const UNSUPPORTED: &str =
+    "this needs nodes that Splitbrain starts, but the target uses `addresses`";
+
+/// The nodes at the `addresses` of a description.
+pub(crate) struct ExternalHost {
+    pub(crate) target: Arc<Target>,
+    pub(crate) topology: Arc<Topology>,
+    /// Holds the files for the user's commands, and the logs that were fetched.
+    pub(crate) files: LocalFiles,
+    pub(crate) commands: Commands,
+}
+
+#[async_trait]
+impl Host for ExternalHost {
+    fn owns_nodes(&self) -> bool {
+        false
+    }
+
+    fn has_file_layer(&self) -> bool {
+        false
+    }
+
+    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
+        ensure!(program.is_none(), UNSUPPORTED);
+        self.operate(node, &self.target.description().start, |process| process.is_some()).await
+    }
+
+    async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
+        let description = self.target.description();
+        let is_stopped =
+            |process: Option<ProcessInfo>| process.is_some_and(|process| process.is_stopped);
+        match signal {
+            Signal::Kill => {
+                self.operate(node, &description.kill, |process| process.is_none()).await
+            }
+            Signal::Terminate => bail!(UNSUPPORTED),
+            Signal::Pause => self.operate(node, &description.pause, is_stopped).await,
+            Signal::Resume => {
+                let runs = |process: Option<ProcessInfo>| {
+                    process.is_some_and(|process| !process.is_stopped)
+                };
+                self.operate(node, &description.resume, runs).await?;
+                let process = self.main_process(node).await;
+                ensure!(!is_stopped(process), "{node} is still stopped after the command `resume`");
+                Ok(())
+            }
+        }
+    }
+
+    async fn forbid_writes(&self, _: NodeId, _: bool) -> anyhow::Result<()> {
+        bail!(UNSUPPORTED)
+    }
+
+    async fn main_process(&self, node: NodeId) -> Option<ProcessInfo> {
+        listening_at(self.topology.nodes[&node].client)?.info()
+    }
+
+    async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
+        let main = self.main_process(node).await.into_iter();
+        main.flat_map(|main| ProcessTable::read().family(main.pid))
+            .filter_map(ProcessStat::info)
+            .collect()
+    }
+
+    async fn exit_status(&self, _: NodeId, _: Duration) -> Option<ExitStatus> {
+        // The kernel reports an exit status only to the parent.
+        None
+    }
+
+    async fn program(&self, _: NodeId) -> Option<Program> {
+        None
+    }
+
+    async fn run(
+        &self,
+        _: NodeId,
+        argv: &[String],
+        timeout: Duration,
+    ) -> anyhow::Result<(u16, String)> {
+        self.commands.run(argv, timeout).await
+    }
+
+    fn files(&self) -> &dyn NodeFiles {
+        &self.files
+    }
+
+    async fn shutdown(&self) -> anyhow::Result<()> {
+        Ok(())
+    }
+}
+
+impl ExternalHost {
+    /// Runs a command of the description, and waits a bounded time until the node's process shows its effect.
+    async fn operate(
+        &self,
+        node: NodeId,
+        line: &Option<String>,
+        is_done: fn(Option<ProcessInfo>) -> bool,
+    ) -> anyhow::Result<()> {
+        let line = line.as_deref().context("the description has no command for that")?;
+        if line.contains("{pid}") && self.main_process(node).await.is_none() {
+            // `kill 0` would signal the command's own process group.
+            bail!("`{line}` needs `{{pid}}`, but no process of {node} was found on this machine");
+        }
+        let (code, output) = run_line(self, &self.target, &self.topology, node, line).await?;
+        ensure!(code == 0, "`{line}` failed for {node} with exit code {code}: {output}");
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        while !is_done(self.main_process(node).await) && Instant::now() < deadline {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,225 @@
+//! [`Host`] for nodes that run under the reaper: their command lines, signals and processes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{PathBuf, absolute};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use async_trait::async_trait;
+use nix::sys::signal::Signal as UnixSignal;
+use splitbrain_reports::record::{Event, ProcessChange, TargetFailure};
+use splitbrain_workloads::operation::NodeId;
+
+use super::command::Commands;
+use super::files::LocalFiles;
+use super::hashes::Hashes;
+use super::limits;
+use super::namespace::Namespace;
+use super::process::{Owner, Process, ProcessError, ProcessSpec, Processes};
+use super::process_table::{ProcessStat, Root};
+use super::reaper_client::lock;
+use crate::store::{Launcher as _, Target, Topology, disk};
+use crate::testbed::events::EventLog;
+use crate::testbed::host::files::NodeFiles;
+use crate::testbed::host::{
+    EXIT_TIMEOUT, ExitStatus, Host, Instrument, ProcessInfo, Program, Replacement, Signal,
+};
+
+/// A callback that runs before a node executes its program. It gets the node, its process ID, and the roots
+/// of all processes that share its links.
+pub(crate) type OnFork = Box<dyn Fn(NodeId, u32, &[Root]) + Send + Sync>;
+
+/// The nodes of one run on this machine.
+pub(crate) struct LocalHost {
+    pub(crate) target: Arc<Target>,
+    pub(crate) topology: Arc<Topology>,
+    pub(crate) files: LocalFiles,
+    pub(crate) commands: Commands,
+    pub(crate) reaper: Arc<Processes>,
+    pub(crate) events: Arc<EventLog>,
+    pub(crate) instruments: BTreeSet<Instrument>,
+    /// The network namespaces, if the nodes have any. A sidecar runs in that of its node.
+    pub(crate) namespaces: BTreeMap<NodeId, Namespace>,
+    pub(crate) on_fork: OnFork,
+    pub(crate) state: State,
+}
+
+/// The mutable state of a [`LocalHost`].
+#[derive(Default)]
+pub(crate) struct State {
+    /// The latest main process of each node.
+    latest: Mutex<BTreeMap<NodeId, Process>>,
+    hashes: Hashes,
+}
+
+#[async_trait]
+impl Host for LocalHost {
+    fn owns_nodes(&self) -> bool {
+        true
+    }
+
+    fn has_file_layer(&self) -> bool {
+        self.instruments.contains(&Instrument::Disk)
+            && (self.target.description().disk.is_some() || disk::cannot_mount().is_none())
+    }
+
+    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
+        if self.latest(node).is_some_and(|process| process.exit_status().is_none()) {
+            return Ok(());
+        }
+        let spec = self.spec(node, program)?;
+        self.topology.nodes[&node].begins_log();
+        let prepared = self.reaper.prepare(spec).await?;
+        let owner = self.topology.owner(node);
+        let mut roots: Vec<Root> = lock(&self.state.latest)
+            .iter()
+            .filter(|(other, _)| **other != node && self.topology.owner(**other) == owner)
+            .map(|(_, process)| process.root().clone())
+            .collect();
+        roots.push(prepared.root().clone());
+        (self.on_fork)(node, prepared.pid(), &roots);
+        let process = prepared.run().await?;
+        self.events.emit(Event::Process {
+            node,
+            pid: process.pid(),
+            change: ProcessChange::Started,
+        });
+        lock(&self.state.latest).insert(node, process);
+        Ok(())
+    }
+
+    async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
+        let process = self.latest(node).with_context(|| format!("{node} was never started"))?;
+        let (result, change) = match signal {
+            Signal::Kill => {
+                if process.exit_status().is_some() {
+                    // The reaper forgets a node whose process group is empty, but daemons may remain.
+                    process.family().iter().for_each(|daemon| daemon.signal(UnixSignal::SIGKILL));
+                }
+                return Ok(process.kill().await.map(drop)?);
+            }
+            Signal::Terminate => {
+                let description = self.target.description();
+                let name = description.stop.as_deref().unwrap_or("SIGTERM");
+                let signal = name.parse().with_context(|| format!("there is no signal {name}"))?;
+                return match process.terminate(signal, &description.exits, EXIT_TIMEOUT).await {
+                    Ok(_) | Err(ProcessError::Unconfirmed { .. }) => Ok(()),
+                    Err(error) => Err(error.into()),
+                };
+            }
+            Signal::Pause => (process.pause().await, ProcessChange::Stopped),
+            Signal::Resume => (process.resume().await, ProcessChange::Continued),
+        };
+        if let Err(exited @ ProcessError::Ended { .. }) = result {
+            return Err(TargetFailure::new(exited.to_string()).into());
+        }
+        result?;
+        self.events.emit(Event::Process { node, pid: process.pid(), change });
+        Ok(())
+    }
+
+    async fn forbid_writes(&self, node: NodeId, forbid: bool) -> anyhow::Result<()> {
+        let Some(process) = self.main_process(node).await else { return Ok(()) };
+        limits::set_file_size(process.pid, forbid)
+            .with_context(|| format!("{node}: cannot set its file size limit"))
+    }
+
+    async fn main_process(&self, node: NodeId) -> Option<ProcessInfo> {
+        ProcessStat::read(self.latest(node)?.pid())?.info()
+    }
+
+    async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
+        self.latest(node).iter().flat_map(Process::family).filter_map(ProcessStat::info).collect()
+    }
+
+    async fn exit_status(&self, node: NodeId, timeout: Duration) -> Option<ExitStatus> {
+        let process = self.latest(node)?;
+        if !timeout.is_zero() {
+            process.wait(timeout).await.ok();
+        }
+        process.exit_status()
+    }
+
+    async fn program(&self, node: NodeId) -> Option<Program> {
+        let (pid, hashes) = (self.main_process(node).await?.pid, self.state.hashes.clone());
+        tokio::task::spawn_blocking(move || hashes.program(pid)).await.ok()?
+    }
+
+    async fn run(
+        &self,
+        _: NodeId,
+        argv: &[String],
+        timeout: Duration,
+    ) -> anyhow::Result<(u16, String)> {
+        self.commands.run(argv, timeout).await
+    }
+
+    fn files(&self) -> &dyn NodeFiles {
+        &self.files
+    }
+
+    async fn shutdown(&self) -> anyhow::Result<()> {
+        // Services have the highest IDs and die last, so that no node complains about their absence.
+        let processes: Vec<Process> = lock(&self.state.latest).values().cloned().collect();
+        let mut result = Ok(());
+        for process in processes {
+            // A process that survives its kill is reported when the reaper shuts down.
+            if let Err(lost @ ProcessError::ReaperLost) = process.kill().await {
+                result = Err(lost.into());
+            }
+        }
+        self.reaper.on_exit(|_| {});
+        result
+    }
+}
+
+impl LocalHost {
+    fn latest(&self, node: NodeId) -> Option<Process> {
+        lock(&self.state.latest).get(&node).cloned()
+    }
+
+    /// Builds a node's command line and environment, with the instrumentation and the namespace.
+    fn spec(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<ProcessSpec> {
+        // All paths are absolute, because the node has another working directory.
+        let LocalFiles(run) = &self.files;
+        let mut argv = self.target.command(node, &self.topology, self.latest(node).is_none())?;
+        let mut env = self.target.environment(node, &self.topology);
+        let replacement = program.map(|program| match program {
+            Replacement::Copy => absolute(run.copy_of_program()),
+            Replacement::File(path) => absolute(path),
+        });
+        if let (Some(first), Some(path)) = (argv.first_mut(), replacement) {
+            *first = path?.display().to_string();
+        }
+        let is_store = node.0 <= self.target.nodes() + self.target.spares();
+        if self.instruments.contains(&Instrument::Clock) {
+            let file = absolute(run.clock(node))?;
+            env.extend(self.target.clock_environment(&file));
+            argv.extend(self.target.clock_control(&file).filter(|_| is_store).unwrap_or_default());
+        }
+        if self.instruments.contains(&Instrument::Disk) && is_store {
+            let orders = absolute(run.disk(node))?;
+            std::fs::create_dir_all(&orders)
+                .with_context(|| format!("cannot make {}", orders.display()))?;
+            argv = match self.target.disk_layer(&orders) {
+                Some(arguments) => [argv, arguments].concat(),
+                None => disk::under(&absolute(run.data(node))?, &orders, argv)?,
+            };
+        }
+        if let Some(namespace) = self.namespaces.get(&self.topology.owner(node)) {
+            argv = namespace.wrap(argv)?;
+        }
+        let (program, args) = argv.split_first().context("a node has no program")?;
+        let cwd = absolute(run.node(node))?;
+        Ok(ProcessSpec {
+            owner: Owner::Node(node),
+            program: PathBuf::from(program),
+            args: args.to_vec(),
+            env,
+            stdout: cwd.join("stdout.log"),
+            stderr: cwd.join("stderr.log"),
+            cwd,
+        })
+    }
+}

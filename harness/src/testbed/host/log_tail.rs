@@ -1,0 +1,140 @@
+//! Quotes the end of a log in an error message, so that the user need not open the file.
+
+use std::io::{Read, Seek, SeekFrom};
+use std::path::Path;
+
+use splitbrain_reports::record::TargetFailure;
+
+use crate::results::nofollow::{self, Access};
+
+/// The number of lines quoted. Most programs report an error in one line, and a panic takes three.
+const LINES: usize = 5;
+
+/// The number of bytes searched. Some programs print their whole usage text after the error.
+const BYTES: u64 = 16 * 1024;
+
+/// Substrings that mark a line as an error message.
+const ERROR_MARKERS: [&str; 11] = [
+    "error",
+    "fatal",
+    "panic",
+    "invalid",
+    "unknown",
+    "unrecognized",
+    "unexpected",
+    "not defined",
+    "cannot",
+    "failed",
+    "denied",
+];
+
+/// Returns whether a line looks like an error message.
+fn is_error(line: &str) -> bool {
+    let line = line.to_lowercase();
+    ERROR_MARKERS.iter().any(|error| line.contains(error))
+}
+
+/// Returns the last lines of a log, indented to continue an error message. If none of them looks like an
+/// error, the last earlier line that does is put in front.
+pub fn log_tail(log: &Path) -> String {
+    quote(&last_lines(log))
+}
+
+fn quote(lines: &[String]) -> String {
+    match lines {
+        [] => "\n  it printed nothing".to_string(),
+        _ => lines.iter().map(|line| format!("\n  | {line}")).collect(),
+    }
+}
+
+fn last_lines(log: &Path) -> Vec<String> {
+    let text = crate::results::secret::masked(&tail(log).unwrap_or_default());
+    let is_shown = |line: &&str| {
+        let line = line.trim_start();
+        // Skip the frames of stack traces.
+        !line.is_empty() && !line.starts_with("at ") && !line.starts_with("... ")
+    };
+    let lines: Vec<&str> = text.lines().map(str::trim_end).filter(is_shown).collect();
+    let (before, last) = lines.split_at(lines.len().saturating_sub(LINES));
+    let error = match last.iter().any(|line| is_error(line)) {
+        true => None,
+        false => before.iter().rfind(|line| is_error(line)),
+    };
+    let shown = error.into_iter().flat_map(|line| [*line, "..."]).chain(last.iter().copied());
+    shown.map(str::to_string).collect()
+}
+
+/// The end of a node's logs.
+#[derive(Clone, Debug)]
+pub struct LogTail {
+    /// The line that most likely explains a failure.
+    pub error_line: Option<String>,
+    /// The last lines and a help line that names the files, formatted to end an error message.
+    pub quoted: String,
+}
+
+impl LogTail {
+    /// Reads the logs in a node's directory. Many programs log to standard output and only warn on
+    /// standard error, so neither is enough.
+    pub(super) fn read(directory: &Path) -> LogTail {
+        let logs =
+            ["stdout.log", "stderr.log"].map(|name| (name, last_lines(&directory.join(name))));
+        let (quoted, help) = match &logs {
+            [(_, out), (_, err)] if out.is_empty() && err.is_empty() => {
+                (quote(&[]), directory.display().to_string())
+            }
+            [(name, lines), (_, other)] | [(_, other), (name, lines)] if other.is_empty() => {
+                (quote(lines), directory.join(name).display().to_string())
+            }
+            [(out, _), (err, _)] => (
+                logs.iter().map(|(name, lines)| format!("\n  {name}:{}", quote(lines))).collect(),
+                format!("{} and {err}", directory.join(out).display()),
+            ),
+        };
+        let lines = logs.map(|(_, lines)| lines).concat();
+        let error_line = lines.iter().rfind(|line| is_error(line)).or(lines.last()).cloned();
+        LogTail { error_line, quoted: format!("{quoted}\n  = help: see {help}") }
+    }
+
+    /// Describes a failure of the node. `note` goes between `summary` and the quoted lines.
+    pub(crate) fn failure(self, summary: String, note: &str) -> TargetFailure {
+        TargetFailure {
+            summary,
+            log_line: self.error_line,
+            details: format!("{note}{}", self.quoted),
+        }
+    }
+}
+
+fn tail(log: &Path) -> std::io::Result<String> {
+    let mut file = nofollow::open(log, Access::Read)?;
+    let length = file.metadata()?.len();
+    file.seek(SeekFrom::Start(length.saturating_sub(BYTES)))?;
+    let mut bytes = Vec::new();
+    file.take(BYTES).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tail_has_the_last_lines_and_an_earlier_error() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("stderr.log");
+        assert_eq!(log_tail(&log), "\n  it printed nothing");
+        let lines: String = (1..=9).map(|number| format!("line {number}\n\n")).collect();
+        std::fs::write(&log, lines).unwrap();
+        let last = "\n  | line 5\n  | line 6\n  | line 7\n  | line 8\n  | line 9";
+        assert_eq!(log_tail(&log), last);
+        let options: String = (1..=9).map(|number| format!("  -{number}  an option\n")).collect();
+        std::fs::write(&log, format!("start\nkv: Unknown option -x\n{options}")).unwrap();
+        assert!(log_tail(&log).starts_with("\n  | kv: Unknown option -x\n  | ...\n  |   -5"));
+        std::fs::write(&log, "Error: no data\n\tat Main.main(Main.java:7)\n\t... 4 more\n")
+            .unwrap();
+        assert_eq!(log_tail(&log), "\n  | Error: no data");
+        std::fs::write(&log, "x".repeat(20_000)).unwrap();
+        assert_eq!(log_tail(&log).len(), "\n  | ".len() + BYTES as usize);
+    }
+}
