@@ -39,7 +39,7 @@ pub(crate) fn decode_within<'de, T: Deserialize<'de>>(
     bytes: &'de [u8],
     structure_max: usize,
 ) -> Option<T> {
-    let input = Metered { bytes: Slice::new(bytes), left: structure_max };
+    let input = BoundedInput { bytes: Slice::new(bytes), left: structure_max };
     let mut deserializer = postcard::Deserializer::from_flavor(input);
     let value = T::deserialize(&mut deserializer).ok()?;
     deserializer.finalize().ok()?.is_empty().then_some(value)
@@ -63,12 +63,12 @@ where
 }
 
 /// An input that fails after a number of single-byte reads.
-struct Metered<'de> {
+struct BoundedInput<'de> {
     bytes: Slice<'de>,
     left: usize,
 }
 
-impl<'de> Flavor<'de> for Metered<'de> {
+impl<'de> Flavor<'de> for BoundedInput<'de> {
     type Remainder = &'de [u8];
     type Source = &'de [u8];
 

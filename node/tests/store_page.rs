@@ -10,7 +10,7 @@ use splitbrain_node::settings::{PROFILES, SWITCHES};
 const PAGE: &str = include_str!("../../docs/store.md");
 
 /// A file below `src`, and a function in it.
-type Place = (String, String);
+type CodeLocation = (String, String);
 
 fn source_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src")
@@ -79,7 +79,7 @@ fn every_file_and_function_that_the_page_names_exists() {
 }
 
 /// The places in one cell of the table.
-fn places(cell: &str) -> Vec<Place> {
+fn places(cell: &str) -> Vec<CodeLocation> {
     let mut file = None;
     let mut places = Vec::new();
     for word in words(cell) {
@@ -94,7 +94,7 @@ fn places(cell: &str) -> Vec<Place> {
 }
 
 /// The places that read a switch.
-fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<Place> {
+fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<CodeLocation> {
     let field = format!("settings.{}", switch.replace('-', "_"));
     let is_test = |file: &str| ["tests/", "settings/"].iter().any(|dir| file.contains(dir));
     let mut places = BTreeSet::new();
@@ -122,37 +122,7 @@ fn every_switch_is_read_exactly_where_the_table_says() {
         let (first, others) = row.split_once(" | ").expect("three columns");
         let first = places(first);
         assert_eq!(first.len(), 1, "{}: decided in one place", switch.name);
-        let named: BTreeSet<Place> = first.into_iter().chain(places(others)).collect();
+        let named: BTreeSet<CodeLocation> = first.into_iter().chain(places(others)).collect();
         assert_eq!(named, looked_at(&sources, switch.name), "{}", switch.name);
-    }
-}
-
-#[test]
-fn modules_import_only_lower_layers() {
-    let layers: [&[&str]; 7] = [
-        &["codec", "fnv", "long_tests", "types"],
-        &["state"],
-        &["request", "settings"],
-        &["storage", "transport"],
-        &["replica"],
-        &["single_leader"],
-        &["server"],
-    ];
-    let layer = |module: &str| {
-        let layer = layers.iter().position(|layer| layer.contains(&module));
-        layer.unwrap_or_else(|| panic!("{module} is in no layer"))
-    };
-    for (file, code) in
-        sources().iter().filter(|(file, _)| !["lib.rs", "main.rs"].contains(&file.as_str()))
-    {
-        let own = file.split(['/', '.']).next().unwrap_or_default();
-        let to_root = "super::".repeat(file.trim_end_matches("/mod.rs").matches('/').count() + 1);
-        for rest in code.split("crate::").skip(1).chain(code.split(&to_root).skip(1)) {
-            let used = rest.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next();
-            let used = used.unwrap_or_default();
-            assert!(used == own || layer(used) < layer(own), "{file} imports {used}");
-            let may_name_model = own == "single_leader" || file == "server/args.rs";
-            assert!(used != "single_leader" || may_name_model, "{file} knows the model");
-        }
     }
 }

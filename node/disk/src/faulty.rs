@@ -15,8 +15,8 @@ use tracing::warn;
 
 use super::journal::Journal;
 use super::open_options;
-use super::orders::{Fail, Full, Orders};
-use super::pending::{Event, Kept, Naming};
+use super::orders::{DiskControl, Fail, Full};
+use super::pending::{DirectoryChange, Event, UnlinkedFile};
 use super::report::Report;
 use super::undo::undo;
 
@@ -25,7 +25,7 @@ const LOOK: Duration = Duration::from_millis(1);
 
 /// The disk under one data directory.
 #[derive(Debug)]
-pub struct Faulty {
+pub struct FaultyDisk {
     orders: PathBuf,
     state: Mutex<State>,
 }
@@ -36,15 +36,15 @@ struct State {
     report: Report,
 }
 
-impl Faulty {
+impl FaultyDisk {
     /// Opens the journal of a data directory. If a power failure is ordered, simulates it first.
-    pub fn open(orders: &Path, data: &Path) -> Result<Faulty> {
+    pub fn open(orders: &Path, data: &Path) -> Result<FaultyDisk> {
         ensure!(orders.is_dir(), "expected a directory");
         fs::create_dir_all(data).with_context(|| format!("cannot create {}", data.display()))?;
         let data = std::path::absolute(data).context("no absolute path for the data")?;
         let mut journal = Journal::open(&data)?;
         let mut report = Report::read(orders).context("cannot read the report")?;
-        let cut = Orders::read(orders).context("cannot read the orders")?.power_cut;
+        let cut = DiskControl::read(orders).context("cannot read the orders")?.power_cut;
         warn!("FAULTY DISK: the disk faults of this node are controlled by {}", orders.display());
         if let Some(cut) = cut.filter(|cut| cut.number > report.power_cuts) {
             let loss = undo(&mut journal, &data, cut.torn)?;
@@ -59,11 +59,11 @@ impl Faulty {
                 loss.bytes, loss.names, loss.kept_sectors
             );
         }
-        Ok(Faulty { orders: orders.to_owned(), state: Mutex::new(State { journal, report }) })
+        Ok(FaultyDisk { orders: orders.to_owned(), state: Mutex::new(State { journal, report }) })
     }
 
-    fn orders(&self) -> io::Result<Orders> {
-        Orders::read(&self.orders)
+    fn orders(&self) -> io::Result<DiskControl> {
+        DiskControl::read(&self.orders)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -78,7 +78,7 @@ impl Faulty {
     }
 
     /// Fails with `ENOSPC` if the disk is full.
-    fn find_space(&self, orders: &Orders, grows: bool) -> io::Result<()> {
+    fn find_space(&self, orders: &DiskControl, grows: bool) -> io::Result<()> {
         match orders.full {
             Some(Full::Writes) => {}
             Some(Full::Growth) if grows => {}
@@ -219,7 +219,7 @@ impl Faulty {
         self.find_space(&self.orders()?, true)?;
         let path = std::path::absolute(path)?;
         let mut state = self.state();
-        state.journal.write(Event::Names(Naming::Created { path: path.clone() }))?;
+        state.journal.write(Event::Names(DirectoryChange::Created { path: path.clone() }))?;
         make(&path)
     }
 
@@ -228,7 +228,7 @@ impl Faulty {
         let (from, to) = (std::path::absolute(from)?, std::path::absolute(to)?);
         let mut state = self.state();
         let replaced = state.keep(&to)?;
-        let naming = Naming::Renamed { from: from.clone(), to: to.clone(), replaced };
+        let naming = DirectoryChange::Renamed { from: from.clone(), to: to.clone(), replaced };
         state.journal.write(Event::Names(naming))?;
         if let Some(kept) = replaced {
             let kept = state.journal.path_of(kept);
@@ -248,7 +248,7 @@ impl Faulty {
         let Some(kept) = state.keep(&path)? else {
             return Err(io::ErrorKind::NotFound.into());
         };
-        let naming = Naming::Removed { path: path.clone(), kept };
+        let naming = DirectoryChange::Removed { path: path.clone(), kept };
         state.journal.write(Event::Names(naming))?;
         fs::rename(path, state.journal.path_of(kept))
     }
@@ -256,7 +256,7 @@ impl Faulty {
 
 impl State {
     /// Reserves a number under which the file at `path`, if any, is kept for the undo.
-    fn keep(&self, path: &Path) -> io::Result<Option<Kept>> {
+    fn keep(&self, path: &Path) -> io::Result<Option<UnlinkedFile>> {
         match fs::symlink_metadata(path) {
             Ok(found) if found.is_dir() && fs::read_dir(path)?.next().is_some() => {
                 Err(Errno::ENOTEMPTY.into())

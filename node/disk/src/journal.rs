@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use nix::fcntl::{Flock, FlockArg};
 
-use super::pending::{Event, Kept, Pending};
+use super::pending::{Event, Pending, UnlinkedFile};
 
 const MAGIC: &[u8; 8] = b"SPLITUND";
 const VERSION: u32 = 2;
@@ -98,13 +98,13 @@ impl Journal {
         self.next
     }
 
-    pub(super) fn path_of(&self, kept: Kept) -> PathBuf {
+    pub(super) fn path_of(&self, kept: UnlinkedFile) -> PathBuf {
         self.kept.join(kept.number.to_string())
     }
 
     /// Reserves a number for a file that is about to be unlinked.
-    pub(super) fn keep(&self, inode: u64) -> Kept {
-        Kept { number: self.next_kept, inode }
+    pub(super) fn keep(&self, inode: u64) -> UnlinkedFile {
+        UnlinkedFile { number: self.next_kept, inode }
     }
 
     /// Appends an event and applies it to the pending changes.
@@ -146,7 +146,7 @@ impl Journal {
         self.file.set_len(HEADER)
     }
 
-    fn take(&mut self, event: Event) -> Vec<Kept> {
+    fn take(&mut self, event: Event) -> Vec<UnlinkedFile> {
         if let Event::Names(naming) = &event
             && let Some(kept) = naming.kept()
         {

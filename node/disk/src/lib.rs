@@ -32,7 +32,7 @@ pub mod testing;
 mod tests;
 mod undo;
 
-pub use faulty::Faulty;
+pub use faulty::FaultyDisk;
 pub use journal::{kept_in, path_in as journal_in};
 
 /// The exit code of a node whose disk has failed: `EX_IOERR` of `sysexits.h`.
@@ -45,7 +45,7 @@ pub struct Failed(pub &'static str);
 
 /// Cheap to clone. The default has no faults.
 #[derive(Clone, Debug, Default)]
-pub struct Disk(Option<Arc<Faulty>>);
+pub struct Disk(Option<Arc<FaultyDisk>>);
 
 impl Disk {
     /// A disk without faults. Fails if the directory was last used with faults, because its journal
@@ -64,7 +64,7 @@ impl Disk {
     /// A disk whose faults are controlled through the directory `orders`. An ordered power failure
     /// happens before this returns.
     pub fn faulty(orders: &Path, data: &Path) -> Result<Disk> {
-        let faulty = Faulty::open(orders, data)
+        let faulty = FaultyDisk::open(orders, data)
             .with_context(|| format!("--disk-faults {}", orders.display()))?;
         Ok(Disk(Some(Arc::new(faulty))))
     }
@@ -145,7 +145,7 @@ fn open_options() -> fs::OpenOptions {
 pub struct File {
     real: fs::File,
     /// With the inode number of the file.
-    faulty: Option<(Arc<Faulty>, u64)>,
+    faulty: Option<(Arc<FaultyDisk>, u64)>,
 }
 
 impl From<fs::File> for File {

@@ -22,7 +22,7 @@ const SYNC_DELAY_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub(super) struct Orders {
+pub(super) struct DiskControl {
     version: u32,
     /// The next start loses the unsynced data.
     #[serde(default)]
@@ -66,9 +66,9 @@ pub(super) enum Fail {
     Syncs,
 }
 
-impl Default for Orders {
+impl Default for DiskControl {
     fn default() -> Self {
-        Orders {
+        DiskControl {
             version: VERSION,
             power_cut: None,
             full: None,
@@ -79,23 +79,25 @@ impl Default for Orders {
     }
 }
 
-impl Orders {
+impl DiskControl {
     pub(super) fn sync_delay(&self) -> Duration {
         Duration::from_millis(self.sync_delay_ms)
     }
 
     /// Fails with `InvalidData` if the file is malformed or has another version.
-    pub(super) fn read(dir: &Path) -> io::Result<Orders> {
+    pub(super) fn read(dir: &Path) -> io::Result<DiskControl> {
         let path = path_in(dir);
         let bytes = match fs::read(&path) {
             Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Orders::default()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Ok(DiskControl::default());
+            }
             Err(error) => return Err(error),
         };
         let refuse = |why: String| {
             io::Error::new(io::ErrorKind::InvalidData, format!("{}: {why}", path.display()))
         };
-        let orders: Orders =
+        let orders: DiskControl =
             serde_json::from_slice(&bytes).map_err(|error| refuse(error.to_string()))?;
         if orders.version != VERSION {
             return Err(refuse(format!("expected version {VERSION}, got {}", orders.version)));
@@ -124,12 +126,12 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let read = |text: &str| {
             fs::write(path_in(dir.path()), text).expect("it is written");
-            Orders::read(dir.path())
+            DiskControl::read(dir.path())
         };
-        assert_eq!(Orders::read(dir.path()).expect("none"), Orders::default());
+        assert_eq!(DiskControl::read(dir.path()).expect("none"), DiskControl::default());
         let all = r#"{"version":1,"power-cut":{"number":1,"torn":77},"full":"growth",
             "fail":"syncs","sync-delay-ms":20,"stall-syncs":true}"#;
-        let expected = Orders {
+        let expected = DiskControl {
             version: VERSION,
             power_cut: Some(PowerCut { number: 1, torn: Some(77) }),
             full: Some(Full::Growth),
@@ -138,7 +140,7 @@ mod tests {
             stall_syncs: true,
         };
         assert_eq!(read(all).expect("the example"), expected);
-        assert_eq!(read(r#"{"version":1}"#).expect("nothing"), Orders::default());
+        assert_eq!(read(r#"{"version":1}"#).expect("nothing"), DiskControl::default());
         for bad in [
             "",
             "{}",

@@ -38,7 +38,7 @@ pub(super) enum Event {
     /// The kernel marks the file's pages as clean without writing them.
     SyncFailed { inode: u64 },
     /// A directory is about to change.
-    Names(Naming),
+    Names(DirectoryChange),
     /// The directory's changes before event `upto` are durable.
     NamesSynced { dir: PathBuf, upto: u64 },
     /// All directory changes and truncations before event `upto` are durable.
@@ -49,35 +49,36 @@ pub(super) enum Event {
 
 /// A directory change. A file that it unlinks is kept under a number.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
-pub(super) enum Naming {
+pub(super) enum DirectoryChange {
     Created { path: PathBuf },
-    Removed { path: PathBuf, kept: Kept },
-    Renamed { from: PathBuf, to: PathBuf, replaced: Option<Kept> },
+    Removed { path: PathBuf, kept: UnlinkedFile },
+    Renamed { from: PathBuf, to: PathBuf, replaced: Option<UnlinkedFile> },
 }
 
 /// An unlinked file that a power failure could restore.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
-pub(super) struct Kept {
+pub(super) struct UnlinkedFile {
     pub(super) number: u64,
     /// 0 if the file has other hard links.
     pub(super) inode: u64,
 }
 
-impl Naming {
+impl DirectoryChange {
     fn is_in(&self, dir: &std::path::Path) -> bool {
-        let (Naming::Created { path } | Naming::Removed { path, .. }) = self else {
-            let Naming::Renamed { to, .. } = self else { return false };
+        let (DirectoryChange::Created { path } | DirectoryChange::Removed { path, .. }) = self
+        else {
+            let DirectoryChange::Renamed { to, .. } = self else { return false };
             return super::parent(to) == dir;
         };
         super::parent(path) == dir
     }
 
     /// The file that becomes unreachable when this change is durable.
-    pub(super) fn kept(&self) -> Option<Kept> {
+    pub(super) fn kept(&self) -> Option<UnlinkedFile> {
         match self {
-            Naming::Created { .. } => None,
-            Naming::Removed { kept, .. } => Some(*kept),
-            Naming::Renamed { replaced, .. } => *replaced,
+            DirectoryChange::Created { .. } => None,
+            DirectoryChange::Removed { kept, .. } => Some(*kept),
+            DirectoryChange::Renamed { replaced, .. } => *replaced,
         }
     }
 }
@@ -97,7 +98,7 @@ pub(super) enum Undo {
         to: u64,
         tail: Vec<u8>,
     },
-    Names(Naming),
+    Names(DirectoryChange),
 }
 
 /// The overwritten bytes of one page.
@@ -144,7 +145,7 @@ impl Pending {
     }
 
     /// Applies an event. Returns the kept files that can now be deleted.
-    pub(super) fn take(&mut self, number: u64, event: Event) -> Vec<Kept> {
+    pub(super) fn take(&mut self, number: u64, event: Event) -> Vec<UnlinkedFile> {
         match event {
             Event::Writes { inode, at, bytes, length, before } => {
                 self.writes(number, inode, at, bytes, length, &before);
@@ -229,7 +230,10 @@ impl Pending {
     }
 
     /// Drops the durable directory changes, and the files that they make unreachable.
-    fn names_synced(&mut self, on_disk: impl Fn(u64, &Naming) -> bool) -> Vec<Kept> {
+    fn names_synced(
+        &mut self,
+        on_disk: impl Fn(u64, &DirectoryChange) -> bool,
+    ) -> Vec<UnlinkedFile> {
         let mut gone = Vec::new();
         self.undo.retain(|(number, undo)| match undo {
             Undo::Names(naming) if on_disk(*number, naming) => {

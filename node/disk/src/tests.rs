@@ -259,8 +259,9 @@ fn an_incomplete_event_is_not_undone() {
 #[test]
 fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is_undone() {
     let mut machine = Machine::new();
-    let start =
-        |machine: &Machine| Faulty::open(&machine.orders_dir(), &machine.data()).expect("a layer");
+    let start = |machine: &Machine| {
+        FaultyDisk::open(&machine.orders_dir(), &machine.data()).expect("a layer")
+    };
     let disk = start(&machine);
     let dir = machine.data();
     let inode = |file: &fs::File| file.metadata().expect("it is there").ino();
@@ -297,7 +298,7 @@ fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is
 #[test]
 fn a_sync_that_stalls_ends_when_its_program_is_killed() {
     let machine = Machine::new();
-    let disk = Faulty::open(&machine.orders_dir(), &machine.data()).expect("a layer");
+    let disk = FaultyDisk::open(&machine.orders_dir(), &machine.data()).expect("a layer");
     machine.order(json!({ "stall-syncs": true }));
     let error = disk.sync_journal(None, || true).expect_err("it must not be done");
     assert_eq!(error.raw_os_error(), Some(nix::errno::Errno::EINTR as i32));

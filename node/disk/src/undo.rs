@@ -16,7 +16,7 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 
 use super::journal::Journal;
-use super::pending::{Bytes, Naming, Undo};
+use super::pending::{Bytes, DirectoryChange, Undo};
 
 /// A drive writes a sector atomically.
 const SECTOR: u64 = 512;
@@ -176,12 +176,16 @@ fn put_back(file: &fs::File, from: u64, to: u64, before: &[u8]) -> io::Result<u6
 }
 
 /// Undoes a directory change, which the process may have only partly made.
-fn names(naming: &Naming, journal: &Journal) -> io::Result<()> {
+fn names(naming: &DirectoryChange, journal: &Journal) -> io::Result<()> {
     match naming {
-        Naming::Created { path } if path.is_dir() && !path.is_symlink() => fs::remove_dir(path),
-        Naming::Created { path } => unless_missing(fs::remove_file(path)),
-        Naming::Removed { path, kept } => unless_missing(fs::rename(journal.path_of(*kept), path)),
-        Naming::Renamed { from, to, replaced } => {
+        DirectoryChange::Created { path } if path.is_dir() && !path.is_symlink() => {
+            fs::remove_dir(path)
+        }
+        DirectoryChange::Created { path } => unless_missing(fs::remove_file(path)),
+        DirectoryChange::Removed { path, kept } => {
+            unless_missing(fs::rename(journal.path_of(*kept), path))
+        }
+        DirectoryChange::Renamed { from, to, replaced } => {
             if !from.exists() {
                 unless_missing(fs::rename(to, from))?;
             }

@@ -85,7 +85,7 @@ fn since_boot() -> Result<Now> {
 /// The content of the control file.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-struct Control {
+struct ClockControl {
     version: u32,
     #[serde(default = "one")]
     rate: f64,
@@ -104,7 +104,7 @@ struct Skew {
     file: PathBuf,
     /// The file as it was last read.
     text: Vec<u8>,
-    control: Control,
+    control: ClockControl,
     /// The real time of the last change of rate, and the steady clock at that time, without its
     /// offset.
     since: Now,
@@ -114,7 +114,7 @@ struct Skew {
 impl Skew {
     fn new(file: PathBuf, now: Now) -> Skew {
         let control =
-            Control { version: VERSION, rate: 1.0, wall_offset_ms: 0, steady_offset_ms: 0 };
+            ClockControl { version: VERSION, rate: 1.0, wall_offset_ms: 0, steady_offset_ms: 0 };
         Skew { file, text: Vec::new(), control, since: now, showed: now }
     }
 
@@ -131,11 +131,11 @@ impl Skew {
         let shown = self.file.display();
         let control = match text.is_empty() {
             // The file was deleted. The steady clock keeps its offset, because it cannot go back.
-            true => Control { rate: 1.0, wall_offset_ms: 0, ..self.control },
-            false => serde_json::from_slice::<Control>(&text)
+            true => ClockControl { rate: 1.0, wall_offset_ms: 0, ..self.control },
+            false => serde_json::from_slice::<ClockControl>(&text)
                 .with_context(|| format!("--clock-control {shown}"))?,
         };
-        let Control { version, rate, steady_offset_ms, .. } = control;
+        let ClockControl { version, rate, steady_offset_ms, .. } = control;
         ensure!(
             version == VERSION,
             "--clock-control {shown}: expected version {VERSION}, got {version}"
@@ -186,16 +186,16 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     /// A skew that starts ten seconds after the machine has booted.
-    struct Told {
+    struct SkewFixture {
         dir: tempfile::TempDir,
         skew: Skew,
     }
 
-    impl Told {
-        fn new() -> Told {
+    impl SkewFixture {
+        fn new() -> SkewFixture {
             let dir = tempfile::tempdir().expect("a directory");
             let skew = Skew::new(dir.path().join("clock"), 10 * SECOND);
-            Told { dir, skew }
+            SkewFixture { dir, skew }
         }
 
         fn tell(&mut self, at: Duration, text: &str) -> Result<()> {
@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_clock_without_a_control_file_shows_the_true_time() {
-        let mut told = Told::new();
+        let mut told = SkewFixture::new();
         told.skew.look(11 * SECOND).expect("there is no file");
         assert_eq!(
             (told.skew.shows(12 * SECOND), told.skew.wall_ahead(12 * SECOND)),
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_rate_applies_from_its_change_and_the_steady_clock_never_goes_back() {
-        let mut told = Told::new();
+        let mut told = SkewFixture::new();
         told.tell(20 * SECOND, r#"{"version":1,"rate":0.25}"#).expect("a rate");
         assert_eq!(told.skew.shows(28 * SECOND), 22 * SECOND);
         assert_eq!(told.skew.wall_ahead(28 * SECOND), -6_000_000);
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn offsets_move_the_wall_clock_both_ways_and_the_steady_clock_only_forward() {
-        let mut told = Told::new();
+        let mut told = SkewFixture::new();
         let text = r#"{"version":1,"wall-offset-ms":-3600000,"steady-offset-ms":5000}"#;
         told.tell(20 * SECOND, text).expect("offsets");
         assert_eq!(told.skew.shows(21 * SECOND), 26 * SECOND);
@@ -257,7 +257,7 @@ mod tests {
             (r#"{"version":1,"rate":0}"#, "expected a rate of 0.01 to 100"),
             (r#"{"version":1,"speed":2}"#, "unknown field `speed`"),
         ] {
-            let error = format!("{:#}", Told::new().tell(SECOND, text).expect_err(text));
+            let error = format!("{:#}", SkewFixture::new().tell(SECOND, text).expect_err(text));
             assert!(error.contains(reason) && error.contains("--clock-control"), "{text}: {error}");
         }
     }

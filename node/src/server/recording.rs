@@ -116,16 +116,16 @@ fn take_frame<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 /// The counts of a successful replay.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Replayed {
+pub(crate) struct ReplayCounts {
     batches: usize,
     inputs: usize,
     effect_bytes: usize,
     torn_bytes: usize,
 }
 
-impl fmt::Display for Replayed {
+impl fmt::Display for ReplayCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Replayed { batches, inputs, effect_bytes, torn_bytes } = self;
+        let ReplayCounts { batches, inputs, effect_bytes, torn_bytes } = self;
         write!(
             f,
             "same result as recorded: {effect_bytes} bytes of effects from {inputs} inputs in \
@@ -142,12 +142,12 @@ impl fmt::Display for Replayed {
 }
 
 /// Fails if the file is no recording of this version, or if any effect differs.
-pub(crate) fn replay(path: &Path, open: Open) -> Result<Replayed> {
+pub(crate) fn replay(path: &Path, open: Open) -> Result<ReplayCounts> {
     let file = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     replay_bytes(&file, open).with_context(|| format!("in {}", path.display()))
 }
 
-fn replay_bytes(file: &[u8], open: Open) -> Result<Replayed> {
+fn replay_bytes(file: &[u8], open: Open) -> Result<ReplayCounts> {
     let rest = file.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk::<4>());
     let (version, mut rest) =
         rest.context("expected a recording, which begins with SPLITREC, got other bytes")?;
@@ -166,7 +166,7 @@ fn replay_bytes(file: &[u8], open: Open) -> Result<Replayed> {
         settings.bugs = settings.bugs.with(bug.parse().map_err(anyhow::Error::msg)?);
     }
     let mut replica = open(&startup, &settings)?;
-    let mut replayed = Replayed::default();
+    let mut replayed = ReplayCounts::default();
     while let Some(batch) = take_frame(&mut rest) {
         replayed.batches += 1;
         let number = replayed.batches;
@@ -192,7 +192,7 @@ fn replay_bytes(file: &[u8], open: Open) -> Result<Replayed> {
             }
         }
     }
-    Ok(Replayed { torn_bytes: rest.len(), ..replayed })
+    Ok(ReplayCounts { torn_bytes: rest.len(), ..replayed })
 }
 
 #[cfg(test)]

@@ -40,7 +40,7 @@ pub enum Bug {
 
 /// The description of a bug.
 #[derive(Clone, Copy, Debug)]
-pub struct Seeded {
+pub struct BugSpec {
     /// The variant.
     pub bug: Bug,
     /// Its name on the command line.
@@ -54,8 +54,8 @@ pub struct Seeded {
 }
 
 /// In the order of [`Bug`].
-pub const BUGS: [Seeded; 25] = [
-    Seeded {
+pub const BUGS: [BugSpec; 25] = [
+    BugSpec {
         bug: Bug::AcknowledgeBeforeFsync,
         name: "acknowledge-before-fsync",
         meaning: "a node confirms an entry before it is synced to disk; the leader counts its own \
@@ -63,7 +63,7 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/context.rs, hold",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::AcknowledgeBeforeReplication,
         name: "acknowledge-before-replication",
         meaning: "the leader acknowledges a write once its own disk has it, without waiting for a \
@@ -71,7 +71,7 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/leader/commit.rs, confirmed_index",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::CompareBeforeReplication,
         name: "compare-before-replication",
         meaning: "a compare-and-set is answered from the leader's data when it arrives, not when \
@@ -79,7 +79,7 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/leader/mod.rs, propose",
         anomaly: "lost-update",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::CommitOlderEpoch,
         name: "commit-older-epoch",
         meaning: "a new leader writes no entry of its own, and commits entries of an earlier epoch \
@@ -87,7 +87,7 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/leader/commit.rs, commits_own_epoch",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::CommitUnmatched,
         name: "commit-unmatched",
         meaning: "a follower commits its log up to the leader's commit position, even if the \
@@ -95,35 +95,35 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/follower/mod.rs, on_stored",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::VoteNotPersisted,
         name: "vote-not-persisted",
         meaning: "a node gives a vote and does not write down which node it voted for",
         place: "single_leader/context.rs, durable_hard",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::VoteTwice,
         name: "vote-twice",
         meaning: "a node votes for every candidate that asks, even for two in the same epoch",
         place: "single_leader/election/raft.rs, on_vote",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::ElectByHalf,
         name: "elect-by-half",
         meaning: "half of the nodes is enough to elect a leader",
         place: "single_leader/election/mod.rs, votes_needed",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::ChangeTwiceAtOnce,
         name: "change-twice-at-once",
         meaning: "a change of members begins before the previous change is committed",
         place: "single_leader/leader/membership.rs, next_configuration",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::ChangeBeforeOwnCommit,
         name: "change-before-own-commit",
         meaning: "a new leader changes the members before it has committed an entry of its own \
@@ -131,7 +131,7 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/leader/membership.rs, may_change_members",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::LongerLogWins,
         name: "longer-log-wins",
         meaning: "voters compare logs by length only, so a long outdated log beats a short recent \
@@ -139,7 +139,7 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/election/raft.rs, is_up_to_date",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::AcceptLowerEpoch,
         name: "accept-lower-epoch",
         meaning: "a follower obeys every leader that sends it a message, even one of an earlier \
@@ -147,7 +147,7 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/fencing.rs, recognize_leader",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::TruncateWithoutConflict,
         name: "truncate-without-conflict",
         meaning: "a follower cuts off the entries after those of a message, although they match \
@@ -155,7 +155,7 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/follower/mod.rs, store",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::StaleReadIndex,
         name: "stale-read-index",
         meaning: "a read uses a quorum round that began earlier, so its answers can be older than \
@@ -163,14 +163,14 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/leader/reads.rs, queue_read",
         anomaly: "stale-read",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::ReadBeforeOwnCommit,
         name: "read-before-own-commit",
         meaning: "a new leader serves reads before it knows which entries are committed",
         place: "single_leader/leader/reads.rs, knows_commit_index",
         anomaly: "stale-read",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::LeaseWithoutMargin,
         name: "lease-without-margin",
         meaning: "a leader uses its read lease to the last moment, without a margin for other \
@@ -178,14 +178,14 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/leader/reads.rs, holds_lease",
         anomaly: "stale-read",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::StaleFollowerRead,
         name: "stale-follower-read",
         meaning: "a follower answers a linearizable read from its own data",
         place: "single_leader/routing.rs, execute",
         anomaly: "stale-read",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::DefiniteWhenUnknown,
         name: "definite-when-unknown",
         meaning: "a leader that steps down reports unfinished writes as certainly failed, although \
@@ -193,7 +193,7 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/leader/mod.rs, step_down",
         anomaly: "aborted-read",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::ReuseRequestNumber,
         name: "reuse-request-number",
         meaning: "a restarted node numbers the requests that it forwards from zero again, so a \
@@ -201,42 +201,42 @@ pub const BUGS: [Seeded; 25] = [
         place: "single_leader/mod.rs, new",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::ApplyTwice,
         name: "apply-twice",
         meaning: "a restarted node applies the entries of its log twice",
         place: "single_leader/mod.rs, new",
         anomaly: "divergence",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::SnapshotWithoutKeys,
         name: "snapshot-without-keys",
         meaning: "a snapshot does not contain the idempotency keys",
         place: "single_leader/log/compaction.rs, maybe_snapshot",
         anomaly: "divergence",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::SnapshotWithoutLastEntry,
         name: "snapshot-without-last-entry",
         meaning: "a snapshot does not contain the change made by its last entry",
         place: "single_leader/log/compaction.rs, maybe_snapshot",
         anomaly: "divergence",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::LoseEntryAtSegmentEnd,
         name: "lose-entry-at-segment-end",
         meaning: "entries that do not fit into a log segment are not written to the next one",
         place: "storage/wal/mod.rs, write",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::ResurrectTornTail,
         name: "resurrect-torn-tail",
         meaning: "after a crash, a node uses the readable part of a half-written log record",
         place: "storage/wal/recovery.rs, segment",
         anomaly: "lost-write",
     },
-    Seeded {
+    BugSpec {
         bug: Bug::SkipChecksum,
         name: "skip-checksum",
         meaning: "a node accepts a log record although its checksum is wrong",
@@ -270,7 +270,7 @@ impl Bugs {
     }
 
     /// The descriptions of the enabled bugs.
-    pub fn rows(self) -> impl Iterator<Item = &'static Seeded> {
+    pub fn rows(self) -> impl Iterator<Item = &'static BugSpec> {
         BUGS.iter().filter(move |row| self.has(row.bug))
     }
 }

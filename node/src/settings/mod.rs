@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-pub use bugs::{BUGS, Bug, Bugs, Seeded};
+pub use bugs::{BUGS, Bug, BugSpec, Bugs};
 pub use describe::{describe, prediction};
 pub use predict::{Anomaly, Prediction, predict};
 pub use profile::{PROFILES, Profile};

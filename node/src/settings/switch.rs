@@ -325,7 +325,7 @@ pub static SWITCHES: &[Switch] = &[
     Switch {
         name: "fsync",
         meaning: "when the log is synced to disk: before anything depends on it (always), at an \
-                  interval that nobody waits for, or when the kernel decides (never)",
+                  interval that no request waits for, or when the kernel decides (never)",
         values: "always, interval <duration>, never",
         read: |settings| match settings.fsync {
             Fsync::Always => "always".to_string(),

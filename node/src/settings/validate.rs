@@ -82,7 +82,7 @@ impl Settings {
         if after.is_empty() {
             return Err(ConfigError::Invalid {
                 what: "members".to_string(),
-                why: "nobody would be left",
+                why: "no node would be left",
                 help: "add another node first",
             });
         }
@@ -254,7 +254,7 @@ impl Settings {
             (
                 self.resume && self.majority,
                 &["resume", "majority"],
-                "with majority=on nobody leads without votes",
+                "with majority=on no node leads without votes",
                 "set resume=off, or majority=off",
             ),
             (
@@ -433,8 +433,8 @@ mod tests {
         }
         let settings = Settings::resolve("raft", &[]).expect("it makes sense");
         let chain = Settings::resolve("raft", &["topology=chain".to_string()]).expect("as such");
-        let refusal = chain.check_cluster(&[1, 2]).expect_err("nobody to hand on to").to_string();
+        let refusal = chain.check_cluster(&[1, 2]).expect_err("no node to relay to").to_string();
         assert!(refusal.starts_with("topology=chain: expected star, because"), "{refusal}");
-        settings.check_cluster(&[1]).expect("a cluster of one needs nobody");
+        settings.check_cluster(&[1]).expect("a cluster of one needs no other node");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::log::{Encoded, Entry, Snapshot, WalRecord};
+use super::log::{Entry, SharedBytes, Snapshot, WalRecord};
 use super::message::Message;
 use crate::replica::{Job, LockRequest, Severity};
 use crate::request::{Outcome, RequestId};
@@ -56,7 +56,7 @@ pub(crate) enum Action {
 /// The result of a job, for the snapshot that ends with an entry.
 #[derive(Clone, Debug)]
 pub(crate) enum Computed {
-    Image(EntryId, Encoded),
+    Image(EntryId, SharedBytes),
     /// `None` if the received bytes are damaged.
     Snapshot(EntryId, Option<Arc<Snapshot>>),
 }

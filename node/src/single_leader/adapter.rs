@@ -149,7 +149,7 @@ fn archive_lines(entries: &[Entry], committed: u64, winner: LeaderId) -> Vec<u8>
 
 #[cfg(test)]
 mod tests {
-    use super::super::log::Encoded;
+    use super::super::log::SharedBytes;
     use super::*;
     use crate::state::Command;
     use crate::types::{EntryId, NodeId, WallTime};
@@ -160,7 +160,7 @@ mod tests {
         let entries = [6, 7].map(|index| Entry {
             id: EntryId { leader_id: loser, index },
             written: WallTime(index),
-            change: Encoded::new(&Command::Delete { key: "k".into() }.into()),
+            change: SharedBytes::new(&Command::Delete { key: "k".into() }.into()),
         });
         let text = String::from_utf8(archive_lines(&entries, 6, winner)).unwrap();
         let lines: Vec<serde_json::Value> =

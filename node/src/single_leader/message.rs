@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::disk_identity::Incarnation;
 use super::hard_state::Ballot;
-use super::log::{Encoded, Entry};
+use super::log::{Entry, SharedBytes};
 use crate::request::{Outcome, Request, RequestId};
 use crate::types::{EntryId, LeaderId, NodeId};
 
@@ -167,7 +167,7 @@ pub(crate) enum Message {
     WithIncarnation {
         incarnation: Incarnation,
         votes: bool,
-        response: Encoded,
+        response: SharedBytes,
     },
     /// The leader counts this disk of the receiver from now on.
     Admitted {
@@ -234,7 +234,7 @@ pub(crate) struct SnapshotChunk {
     /// The length of the whole image; 0 while the leader still encodes it.
     pub(crate) size: u64,
     pub(crate) offset: u64,
-    pub(crate) chunk: Encoded,
+    pub(crate) chunk: SharedBytes,
 }
 
 /// A heartbeat round as one process of a follower has answered it. Round 0 means none.

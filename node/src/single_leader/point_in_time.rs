@@ -142,7 +142,7 @@ impl RecoveredState {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::log::{Encoded, EpochCache, Saved, WalRecord};
+    use super::super::log::{EpochCache, Saved, SharedBytes, WalRecord};
     use super::*;
     use crate::state::{Answer, Query, State};
     use crate::types::{LeaderId, NodeId};
@@ -160,7 +160,11 @@ mod tests {
         };
         // The clock steps back with the second leader.
         let written = WallTime(if index < 6 { 1_000 * index } else { 500 * index });
-        WalRecord::Entry(Entry { id: id(index), written, change: Encoded::new(&command.into()) })
+        WalRecord::Entry(Entry {
+            id: id(index),
+            written,
+            change: SharedBytes::new(&command.into()),
+        })
     }
 
     /// Seven entries, of which this many are in a snapshot.

@@ -165,9 +165,9 @@ mod tests {
     use crate::state::{Command, State};
 
     #[derive(Default)]
-    struct Bench(State);
+    struct LockFixture(State);
 
-    impl Bench {
+    impl LockFixture {
         /// Returns whether the command succeeded, and the holder and token after it.
         fn tell(&mut self, command: LockCommand) -> (bool, Option<(String, u64)>) {
             let index = self.0.applied() + 1;
@@ -202,41 +202,41 @@ mod tests {
 
     #[test]
     fn a_lock_has_one_holder_whose_second_acquire_keeps_the_token() {
-        let mut bench = Bench::default();
-        assert_eq!(bench.acquire("a"), (true, held("a", 1)));
-        assert_eq!(bench.acquire("b"), (false, held("a", 1)));
-        assert_eq!(bench.acquire("a"), (true, held("a", 1)));
+        let mut fixture = LockFixture::default();
+        assert_eq!(fixture.acquire("a"), (true, held("a", 1)));
+        assert_eq!(fixture.acquire("b"), (false, held("a", 1)));
+        assert_eq!(fixture.acquire("a"), (true, held("a", 1)));
     }
 
     #[test]
     fn every_grant_has_a_higher_token_after_a_release_or_an_expiry() {
-        let mut bench = Bench::default();
-        bench.acquire("a");
-        assert_eq!(bench.tell(release("a", 1)), (true, None));
-        assert_eq!(bench.acquire("a"), (true, held("a", 3)));
-        assert_eq!(bench.tell(expire(3)), (true, None));
-        assert_eq!(bench.acquire("b"), (true, held("b", 5)));
+        let mut fixture = LockFixture::default();
+        fixture.acquire("a");
+        assert_eq!(fixture.tell(release("a", 1)), (true, None));
+        assert_eq!(fixture.acquire("a"), (true, held("a", 3)));
+        assert_eq!(fixture.tell(expire(3)), (true, None));
+        assert_eq!(fixture.acquire("b"), (true, held("b", 5)));
     }
 
     #[test]
     fn renewal_and_release_need_the_holder_and_its_token() {
-        let mut bench = Bench::default();
-        bench.acquire("a");
+        let mut fixture = LockFixture::default();
+        fixture.acquire("a");
         for other in [renew("b", 1), release("b", 1), renew("a", 2), release("a", 2)] {
-            assert_eq!(bench.tell(other), (false, held("a", 1)));
+            assert_eq!(fixture.tell(other), (false, held("a", 1)));
         }
-        assert_eq!(bench.tell(renew("a", 1)), (true, held("a", 1)));
-        assert_eq!(bench.tell(release("a", 1)), (true, None));
-        assert_eq!(bench.tell(renew("a", 1)), (false, None));
+        assert_eq!(fixture.tell(renew("a", 1)), (true, held("a", 1)));
+        assert_eq!(fixture.tell(release("a", 1)), (true, None));
+        assert_eq!(fixture.tell(renew("a", 1)), (false, None));
     }
 
     #[test]
     fn an_expiry_after_a_renewal_does_nothing() {
-        let mut bench = Bench::default();
-        bench.acquire("a");
-        bench.tell(renew("a", 1));
-        assert_eq!(bench.tell(expire(1)), (false, held("a", 1)));
-        assert_eq!(bench.tell(expire(2)), (true, None));
+        let mut fixture = LockFixture::default();
+        fixture.acquire("a");
+        fixture.tell(renew("a", 1));
+        assert_eq!(fixture.tell(expire(1)), (false, held("a", 1)));
+        assert_eq!(fixture.tell(expire(2)), (true, None));
     }
 
     #[test]

@@ -106,7 +106,7 @@ fn appended(value: Option<&Arc<str>>, element: &str) -> Result<(Arc<str>, u64), 
 fn transact(values: &mut Values, transaction: Transaction) -> Result<Answer, Refusal> {
     let Transaction { compare, success, failure } = transaction;
     let succeeded = compare.iter().all(|comparison| holds(values, comparison));
-    let mut draft = Draft { values, changed: BTreeMap::new() };
+    let mut draft = TransactionView { values, changed: BTreeMap::new() };
     let mut results = Vec::new();
     let mut bytes = 0;
     for operation in if succeeded { success } else { failure } {
@@ -138,13 +138,13 @@ fn holds(values: &Values, comparison: &Comparison) -> bool {
 }
 
 /// The map with the uncommitted changes of a transaction.
-struct Draft<'a> {
+struct TransactionView<'a> {
     values: &'a Values,
     /// `None` marks a deleted key.
     changed: BTreeMap<Arc<str>, Option<Arc<str>>>,
 }
 
-impl Draft<'_> {
+impl TransactionView<'_> {
     fn get(&self, key: &Arc<str>) -> Option<&Arc<str>> {
         match self.changed.get(key) {
             Some(value) => value.as_ref(),

@@ -34,11 +34,11 @@ const HEADER_BYTES: usize = 32;
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// The number of a saved snapshot and the size of its image.
-pub(crate) type Written = io::Result<(u64, u64)>;
+pub(crate) type SaveResult = io::Result<(u64, u64)>;
 
 /// The content of the file.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Stored {
+pub(crate) struct SnapshotFileContent {
     /// `None` if there is no file.
     pub(crate) image: Option<Vec<u8>>,
     pub(crate) stands_alone: bool,
@@ -75,8 +75,8 @@ impl SnapshotFile {
         disk: &Disk,
         dir: &Path,
         identity: Identity,
-        written: impl Fn(Written) + Send + 'static,
-    ) -> Result<(SnapshotFile, Stored)> {
+        written: impl Fn(SaveResult) + Send + 'static,
+    ) -> Result<(SnapshotFile, SnapshotFileContent)> {
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let path = dir.join("snapshot");
         let saved = read(&path, identity).with_context(|| format!("in {}", path.display()))?;
@@ -161,10 +161,12 @@ fn header(identity: Identity, stands_alone: bool) -> Vec<u8> {
     bytes
 }
 
-pub(crate) fn read(path: &Path, identity: Identity) -> Result<Stored> {
+pub(crate) fn read(path: &Path, identity: Identity) -> Result<SnapshotFileContent> {
     let mut bytes = match fs::read(path) {
         Ok(bytes) => bytes,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Stored::default()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return Ok(SnapshotFileContent::default());
+        }
         Err(error) => return Err(error).context("cannot read it"),
     };
     let Some(head) = bytes.first_chunk::<HEADER_BYTES>() else {
@@ -186,7 +188,7 @@ pub(crate) fn read(path: &Path, identity: Identity) -> Result<Stored> {
          own data directory, or with an empty one"
     );
     bytes.drain(..HEADER_BYTES);
-    Ok(Stored { image: Some(bytes), stands_alone })
+    Ok(SnapshotFileContent { image: Some(bytes), stands_alone })
 }
 
 #[cfg(test)]
@@ -195,7 +197,7 @@ mod tests {
 
     const US: Identity = Identity { cluster: 7, node: 2 };
 
-    fn open(dir: &Path) -> (SnapshotFile, Stored, Receiver<Written>) {
+    fn open(dir: &Path) -> (SnapshotFile, SnapshotFileContent, Receiver<SaveResult>) {
         let (sender, written) = mpsc::channel();
         let report = move |result| drop(sender.send(result));
         let (file, stored) = SnapshotFile::open(&Disk::default(), dir, US, report).unwrap();
@@ -206,12 +208,15 @@ mod tests {
     fn the_last_complete_snapshot_is_read_back() {
         let dir = tempfile::tempdir().unwrap();
         let (file, before, written) = open(dir.path());
-        assert_eq!(before, Stored::default());
+        assert_eq!(before, SnapshotFileContent::default());
         file.save(1, || vec![1], false);
         file.save(2, || vec![2, 2], true).wait().unwrap();
         assert_eq!(written.try_iter().flatten().collect::<Vec<_>>(), [(1, 1), (2, 2)]);
         fs::write(dir.path().join("snapshot.tmp"), "half").unwrap();
-        assert_eq!(open(dir.path()).1, Stored { image: Some(vec![2, 2]), stands_alone: true });
+        assert_eq!(
+            open(dir.path()).1,
+            SnapshotFileContent { image: Some(vec![2, 2]), stands_alone: true }
+        );
     }
 
     #[test]

@@ -332,15 +332,15 @@ mod tests {
     use super::*;
 
     /// A peer that accepts connections and sends nothing.
-    struct Mute {
+    struct SilentPeer {
         listener: TcpListener,
         liveness: Arc<Liveness>,
         link: Link,
         _inputs: mpsc::Receiver<Event>,
     }
 
-    impl Mute {
-        async fn new() -> Mute {
+    impl SilentPeer {
+        async fn new() -> SilentPeer {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap();
             let (inbox, inputs) = mpsc::channel(64);
@@ -348,7 +348,7 @@ mod tests {
             let peer = Peer { node: NodeId(2), address };
             let hello = Hello::of(1, NodeId(1), address, address).addressed_to(NodeId(2));
             let link = Link::start(hello, peer, Arc::default(), inbox, Arc::clone(&liveness));
-            Mute { listener, liveness, link, _inputs: inputs }
+            SilentPeer { listener, liveness, link, _inputs: inputs }
         }
 
         /// Accepts the next connection within this many seconds.
@@ -368,7 +368,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_link_reconnects_when_the_peer_does_unless_it_has_just_connected() {
-        let mute = Mute::new().await;
+        let mute = SilentPeer::new().await;
         let _first = mute.dialled(60).await;
         mute.send().await;
         mute.liveness.on_frame();
@@ -384,7 +384,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_link_reconnects_when_the_peer_does_not_respond() {
-        let mute = Mute::new().await;
+        let mute = SilentPeer::new().await;
         let _first = mute.dialled(60).await;
         mute.send().await;
         let began = Instant::now();
@@ -394,7 +394,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_idle_link_stays_connected() {
-        let mute = Mute::new().await;
+        let mute = SilentPeer::new().await;
         let _first = mute.dialled(60).await;
         let again = timeout(SILENT_AFTER + 2 * LISTEN_EVERY, mute.listener.accept()).await;
         assert!(again.is_err(), "the connection stays");

@@ -24,11 +24,11 @@ fn a_node_refuses_to_lose_what_it_has_committed_and_says_why() {
     let mut cluster = Cluster::start(&["--profile", "raft"]);
     cluster.write(1, "old", "1");
     cluster.wait_until_equal();
-    let folder = |cluster: &Cluster, name: String| cluster.dir.path().join(name);
+    let directory = |cluster: &Cluster, name: String| cluster.dir.path().join(name);
     for node in [2, 3] {
         cluster.kill_node(node);
         let (data, before) = (format!("n{node}"), format!("n{node}-before"));
-        copy(&folder(&cluster, data), &folder(&cluster, before));
+        copy(&directory(&cluster, data), &directory(&cluster, before));
         cluster.start_node(node);
     }
     // The others will elect one of themselves, so they cannot recreate an entry of n1. On a busy
@@ -46,9 +46,9 @@ fn a_node_refuses_to_lose_what_it_has_committed_and_says_why() {
     cluster.signal(1, Signal::SIGSTOP);
     for node in [2, 3] {
         cluster.kill_node(node);
-        let data = folder(&cluster, format!("n{node}"));
+        let data = directory(&cluster, format!("n{node}"));
         fs::remove_dir_all(&data).expect("it is removed");
-        fs::rename(folder(&cluster, format!("n{node}-before")), data).expect("it is put back");
+        fs::rename(directory(&cluster, format!("n{node}-before")), data).expect("it is put back");
         cluster.start_node(node);
     }
     // With a lower epoch they would lose against n1 when it comes back.

@@ -554,8 +554,8 @@ fn recordings_of_real_nodes_replay_byte_for_byte() {
     }
     let (mut replayed, mut effects) = (0, 0);
     for node in 1..=NODES {
-        let folder = cluster.dir.path().join(format!("n{node}/recordings"));
-        for recording in fs::read_dir(folder).expect("recordings") {
+        let directory = cluster.dir.path().join(format!("n{node}/recordings"));
+        for recording in fs::read_dir(directory).expect("recordings") {
             let recording = recording.expect("a recording").path();
             let output = Command::new(env!("CARGO_BIN_EXE_splitbrain-node"))
                 .arg("--replay-inputs")

@@ -27,7 +27,7 @@ use nix::fcntl::{AT_FDCWD, OFlag};
 use nix::sys::signal::Signal;
 use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
 use nix::sys::time::TimeSpec;
-use splitbrain_disk::{Faulty, journal_in, kept_in, parent};
+use splitbrain_disk::{FaultyDisk, journal_in, kept_in, parent};
 
 /// How long the kernel may cache attributes and names: not at all, because other processes change
 /// the real directory.
@@ -35,7 +35,7 @@ const TTL: Duration = Duration::ZERO;
 
 /// A pass-through file system with fault injection.
 pub(super) struct PassThrough {
-    disk: Arc<Faulty>,
+    disk: Arc<FaultyDisk>,
     /// The real directory under the mount.
     data: PathBuf,
     open: Mutex<OpenFiles>,
@@ -57,7 +57,7 @@ struct OpenFile {
 }
 
 impl PassThrough {
-    pub(super) fn new(disk: Arc<Faulty>, data: PathBuf) -> PassThrough {
+    pub(super) fn new(disk: Arc<FaultyDisk>, data: PathBuf) -> PassThrough {
         PassThrough { disk, data, open: Mutex::default() }
     }
 

@@ -29,7 +29,7 @@ use fuser::{Session, SessionACL};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getegid, geteuid};
-use splitbrain_disk::Faulty;
+use splitbrain_disk::FaultyDisk;
 
 use super::host::local::namespace::gain_namespace_privileges;
 use fuse::PassThrough;
@@ -142,7 +142,7 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
 }
 
 /// Periodically makes old changes durable, as the kernel's writeback does.
-fn write_back(disk: &Faulty) {
+fn write_back(disk: &FaultyDisk) {
     // The number of the first change after each commit, oldest first.
     let mut commits =
         VecDeque::from([0; (DIRTY_EXPIRY.as_secs() / COMMIT_INTERVAL.as_secs()) as usize]);
@@ -160,10 +160,10 @@ fn is_unmounted(error: &io::Error) -> bool {
 
 /// Opens the disk as soon as the previous server has exited. That server first writes what the
 /// program left in mapped memory.
-fn open_disk(orders: &Path, data: &Path) -> Result<Faulty> {
+fn open_disk(orders: &Path, data: &Path) -> Result<FaultyDisk> {
     let deadline = Instant::now() + PREVIOUS_SERVER_TIMEOUT;
     loop {
-        match Faulty::open(orders, data) {
+        match FaultyDisk::open(orders, data) {
             Err(_) if Instant::now() < deadline => thread::sleep(RETRY_INTERVAL),
             opened => return opened,
         }

@@ -28,7 +28,7 @@ const IDEMPOTENCY_HEADER: &str = "idempotency-key";
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
-pub(super) type Answered = Result<Response, ApiError>;
+pub(super) type ApiResult = Result<Response, ApiError>;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -46,15 +46,15 @@ struct CompareAndSetBody {
 }
 
 pub(super) type Key = Result<Path<String>, axum::extract::rejection::PathRejection>;
-pub(super) type Checked<T> = Result<Parameters<T>, axum::extract::rejection::QueryRejection>;
+pub(super) type ParsedQuery<T> = Result<Parameters<T>, axum::extract::rejection::QueryRejection>;
 
 /// `GET /kv/{key}`
 pub(super) async fn get(
     State(shared): State<Arc<Shared>>,
     key: Key,
-    parameters: Checked<ReadParameters>,
+    parameters: ParsedQuery<ReadParameters>,
     headers: HeaderMap,
-) -> Answered {
+) -> ApiResult {
     let key = path_key(key)?;
     read(&shared, &headers, Query::Get { key }, parameters).await
 }
@@ -62,9 +62,9 @@ pub(super) async fn get(
 /// `GET /kv?prefix=`
 pub(super) async fn list(
     State(shared): State<Arc<Shared>>,
-    parameters: Checked<ReadParameters>,
+    parameters: ParsedQuery<ReadParameters>,
     headers: HeaderMap,
-) -> Answered {
+) -> ApiResult {
     let Parameters(parameters) = parameters.map_err(|e| ApiError::bad_request(e.body_text()))?;
     let prefix = parameters.prefix.clone().unwrap_or_default().into();
     ask(&shared, &headers, parameters.request(Query::List { prefix })?).await
@@ -76,7 +76,7 @@ pub(super) async fn put(
     key: Key,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let key = path_key(key)?;
     let body: PutBody = parse(body, r#"{"value":"7"}"#)?;
     let value = body.value.into();
@@ -88,7 +88,7 @@ pub(super) async fn delete(
     State(shared): State<Arc<Shared>>,
     key: Key,
     headers: HeaderMap,
-) -> Answered {
+) -> ApiResult {
     let key = path_key(key)?;
     write(&shared, &headers, Command::Delete { key }).await
 }
@@ -99,7 +99,7 @@ pub(super) async fn compare_and_set(
     key: Key,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let key = path_key(key)?;
     let body: CompareAndSetBody = parse(body, r#"{"expect":"3","value":"7"}"#)?;
     let value = body.value.into();
@@ -108,13 +108,13 @@ pub(super) async fn compare_and_set(
 }
 
 /// Submits a command with the client's idempotency key.
-pub(super) async fn write(shared: &Shared, headers: &HeaderMap, command: Command) -> Answered {
+pub(super) async fn write(shared: &Shared, headers: &HeaderMap, command: Command) -> ApiResult {
     let key = idempotency_key(headers)?;
     ask(shared, headers, Request::Write(Change { command, key })).await
 }
 
 /// `POST /promote`
-pub(super) async fn promote(State(shared): State<Arc<Shared>>, headers: HeaderMap) -> Answered {
+pub(super) async fn promote(State(shared): State<Arc<Shared>>, headers: HeaderMap) -> ApiResult {
     ask(&shared, &headers, Request::Promote).await
 }
 
@@ -123,8 +123,8 @@ pub(super) async fn read(
     shared: &Shared,
     headers: &HeaderMap,
     query: Query,
-    parameters: Checked<ReadParameters>,
-) -> Answered {
+    parameters: ParsedQuery<ReadParameters>,
+) -> ApiResult {
     let Parameters(parameters) = parameters.map_err(|e| ApiError::bad_request(e.body_text()))?;
     if parameters.prefix.is_some() {
         return Err(ApiError::bad_request("prefix: only works with GET /kv"));
@@ -133,7 +133,7 @@ pub(super) async fn read(
 }
 
 /// Submits a request, and waits for its outcome or the timeout.
-pub(super) async fn ask(shared: &Shared, headers: &HeaderMap, request: Request) -> Answered {
+pub(super) async fn ask(shared: &Shared, headers: &HeaderMap, request: Request) -> ApiResult {
     request.validate().map_err(ApiError::bad_request)?;
     let time_limit = time_limit(headers)?;
     let is_write = request.is_write();

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::Shared;
 use super::consistency::ReadParameters;
 use super::error::ApiError;
-use super::kv::{Answered, Checked, Key, parse, path_key, read, write};
+use super::kv::{ApiResult, Key, ParsedQuery, parse, path_key, read, write};
 use crate::state::{Command, LockCommand, Query, ResourceWrite, checked_ttl};
 
 const TOKEN_HEADER: &str = "fencing-token";
@@ -41,9 +41,9 @@ struct ResourceBody {
 pub(super) async fn look(
     State(shared): State<Arc<Shared>>,
     name: Key,
-    parameters: Checked<ReadParameters>,
+    parameters: ParsedQuery<ReadParameters>,
     headers: HeaderMap,
-) -> Answered {
+) -> ApiResult {
     let name = path_key(name)?;
     read(&shared, &headers, Query::Lock { name }, parameters).await
 }
@@ -54,7 +54,7 @@ pub(super) async fn acquire(
     name: Key,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let name = path_key(name)?;
     let body: AcquireBody = parse(body, r#"{"holder":"a","ttl_ms":10000}"#)?;
     let holder = body.holder.into();
@@ -68,7 +68,7 @@ pub(super) async fn renew(
     name: Key,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let name = path_key(name)?;
     let Holder { holder, token } = parse(body, r#"{"holder":"a","token":12}"#)?;
     let holder = holder.into();
@@ -79,9 +79,9 @@ pub(super) async fn renew(
 pub(super) async fn release(
     State(shared): State<Arc<Shared>>,
     name: Key,
-    parameters: Checked<Holder>,
+    parameters: ParsedQuery<Holder>,
     headers: HeaderMap,
-) -> Answered {
+) -> ApiResult {
     let name = path_key(name)?;
     let Parameters(Holder { holder, token }) =
         parameters.map_err(|error| ApiError::bad_request(error.body_text()))?;
@@ -93,9 +93,9 @@ pub(super) async fn release(
 pub(super) async fn read_resource(
     State(shared): State<Arc<Shared>>,
     name: Key,
-    parameters: Checked<ReadParameters>,
+    parameters: ParsedQuery<ReadParameters>,
     headers: HeaderMap,
-) -> Answered {
+) -> ApiResult {
     let name = path_key(name)?;
     read(&shared, &headers, Query::Resource { name }, parameters).await
 }
@@ -106,7 +106,7 @@ pub(super) async fn write_resource(
     name: Key,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let name = path_key(name)?;
     let token = Some(fencing_token(&headers)?);
     let ResourceBody { value } = parse(body, r#"{"value":"7"}"#)?;

@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::Shared;
 use super::error::ApiError;
-use super::kv::{Answered, ask, parse};
+use super::kv::{ApiResult, ask, parse};
 use crate::request::{ConfigurationChange, Request};
 use crate::types::NodeId;
 
@@ -27,7 +27,7 @@ pub(super) async fn add(
     State(shared): State<Arc<Shared>>,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let AddBody { node, peer } = parse(body, r#"{"node":"n4","peer":"127.0.0.1:7104"}"#)?;
     let node = named(&node)?;
     if !shared.allow_remote && !peer.ip().is_loopback() {
@@ -45,7 +45,7 @@ pub(super) async fn remove(
     State(shared): State<Arc<Shared>>,
     node: Result<Path<String>, PathRejection>,
     headers: HeaderMap,
-) -> Answered {
+) -> ApiResult {
     let Path(node) = node.map_err(|error| ApiError::bad_request(error.body_text()))?;
     let change = ConfigurationChange::Remove { node: named(&node)? };
     ask(&shared, &headers, Request::Configure(change)).await

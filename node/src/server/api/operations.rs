@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::Shared;
 use super::error::ApiError;
-use super::kv::{Answered, Key, parse, path_key, write};
+use super::kv::{ApiResult, Key, parse, path_key, write};
 use crate::state::{Command, Statement, Transaction};
 
 #[derive(Deserialize)]
@@ -37,7 +37,7 @@ pub(super) async fn increment(
     key: Key,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let key = path_key(key)?;
     let IncrementBody { by } = parse(body, r#"{"by":1}"#)?;
     write(&shared, &headers, Command::Increment { key, by }).await
@@ -49,7 +49,7 @@ pub(super) async fn append(
     key: Key,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let key = path_key(key)?;
     let body: AppendBody = parse(body, r#"{"value":"7"}"#)?;
     let value = body.value.into();
@@ -61,7 +61,7 @@ pub(super) async fn transaction(
     State(shared): State<Arc<Shared>>,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let example = r#"{"compare":[{"key":"a","value":"1"}],"success":[{"get":{"key":"a"}}]}"#;
     let transaction: Transaction = parse(body, example)?;
     write(&shared, &headers, Command::Transaction(transaction)).await
@@ -72,7 +72,7 @@ pub(super) async fn statement(
     State(shared): State<Arc<Shared>>,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Answered {
+) -> ApiResult {
     let StatementBody { statement } = parse(body, r#"{"statement":"set k = now()"}"#)?;
     let statement: Statement =
         statement.parse().map_err(|error| ApiError::bad_request(format!("statement: {error}")))?;

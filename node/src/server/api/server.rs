@@ -64,14 +64,14 @@ impl Budget {
 
     /// Charges a response until its last byte is sent or its connection is closed.
     pub(super) fn charge(&self, body: Vec<u8>) -> Result<Bytes, ApiError> {
-        struct Charged(Vec<u8>, #[expect(dead_code, reason = "held")] OwnedSemaphorePermit);
-        impl AsRef<[u8]> for Charged {
+        struct PermittedBody(Vec<u8>, #[expect(dead_code, reason = "held")] OwnedSemaphorePermit);
+        impl AsRef<[u8]> for PermittedBody {
             fn as_ref(&self) -> &[u8] {
                 &self.0
             }
         }
         Ok(match self.reserve(body.len())? {
-            Some(permit) => Bytes::from_owner(Charged(body, permit)),
+            Some(permit) => Bytes::from_owner(PermittedBody(body, permit)),
             None => body.into(),
         })
     }

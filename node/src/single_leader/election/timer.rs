@@ -29,7 +29,7 @@ pub(crate) struct ElectionTimer {
     /// False if the leader was suspected, or its connection closed, since then.
     trusts_leader: bool,
     suspected: Option<LeaderId>,
-    silences: Silences,
+    silences: HeartbeatGaps,
 }
 
 impl ElectionTimer {
@@ -43,7 +43,7 @@ impl ElectionTimer {
     }
 
     pub(crate) fn forget_heartbeats(&mut self) {
-        self.silences = Silences::default();
+        self.silences = HeartbeatGaps::default();
     }
 }
 
@@ -124,7 +124,7 @@ impl Core {
 /// The silences of the current leader. A sample is the longest one in a heartbeat interval, because
 /// under load most silences are much shorter than that.
 #[derive(Debug, Default)]
-struct Silences {
+struct HeartbeatGaps {
     last: Option<Now>,
     sample_start: Now,
     longest: Duration,
@@ -132,7 +132,7 @@ struct Silences {
     estimate: Option<(Duration, Duration)>,
 }
 
-impl Silences {
+impl HeartbeatGaps {
     fn on_message(&mut self, now: Now, heartbeat: Duration, cap: Duration) {
         let Some(last) = self.last.replace(now) else {
             self.sample_start = now;
@@ -160,7 +160,7 @@ mod tests {
 
     /// The threshold after these silences, all in milliseconds.
     fn threshold(millis: &[u64]) -> u128 {
-        let (mut silences, mut now) = (Silences::default(), Duration::from_secs(1));
+        let (mut silences, mut now) = (HeartbeatGaps::default(), Duration::from_secs(1));
         for silence in [0].iter().chain(millis) {
             now += Duration::from_millis(*silence);
             silences.on_message(now, Duration::from_millis(50), Duration::from_secs(2));

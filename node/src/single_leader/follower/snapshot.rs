@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::Follower;
 use crate::single_leader::action::{Computed, Event};
 use crate::single_leader::context::Context;
-use crate::single_leader::log::{Incoming, Received, Snapshot};
+use crate::single_leader::log::{IncomingSnapshot, Received, Snapshot};
 use crate::single_leader::message::{Message, SnapshotChunk};
 use crate::single_leader::{Core, Role};
 use crate::types::EntryId;
@@ -34,7 +34,7 @@ impl Follower {
         let id = (leader_id, last, size);
         let known = cx.snapshots.incoming.take().filter(|incoming| incoming.id == id);
         let mut incoming =
-            known.unwrap_or(Incoming { id, bytes: 0, chunks: Vec::new(), decoding: None });
+            known.unwrap_or(IncomingSnapshot { id, bytes: 0, chunks: Vec::new(), decoding: None });
         if offset == incoming.bytes && !chunk.0.is_empty() {
             incoming.bytes += chunk.0.len() as u64;
             incoming.chunks.push(chunk);

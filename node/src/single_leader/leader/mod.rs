@@ -21,7 +21,7 @@ pub(crate) use replicate::CHUNK_BYTES;
 
 use super::action::Event;
 use super::context::Context;
-use super::log::{Encoded, Entry};
+use super::log::{Entry, SharedBytes};
 use super::routing::Caller;
 use crate::request::{Failure, FailureKind, Request, RoleName, Source};
 use crate::settings::{Bug, Demote, Level, LogFormat};
@@ -263,7 +263,7 @@ impl Leader {
 
     fn append(&mut self, cx: &mut Context, change: &Change) -> EntryId {
         let id = EntryId { leader_id: self.id, index: cx.log.last_index() + 1 };
-        cx.append(Entry { id, written: cx.wall, change: Encoded::new(change) });
+        cx.append(Entry { id, written: cx.wall, change: SharedBytes::new(change) });
         if matches!(change.command, Command::Configuration(_)) {
             self.track_members(cx);
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::settings::Level;
 use crate::single_leader::disk_identity::Incarnation;
-use crate::single_leader::log::{Encoded, Log};
+use crate::single_leader::log::{Log, SharedBytes};
 use crate::single_leader::message::RoundId;
 use crate::types::{EntryId, NodeId, Now};
 
@@ -71,7 +71,7 @@ pub(crate) struct Transfer {
     pub(crate) last: EntryId,
     pub(crate) replaces: Option<EntryId>,
     /// Empty while it is being encoded.
-    pub(crate) image: Encoded,
+    pub(crate) image: SharedBytes,
     /// The number of bytes that the follower has.
     pub(crate) acked: u64,
     /// The round in which bytes were last sent.
@@ -96,7 +96,7 @@ pub(crate) enum DiskChange {
 }
 
 /// The result of [`Progress::on_matched`].
-pub(crate) enum Matched {
+pub(crate) enum MatchOutcome {
     Ignored,
     StillInTransfer,
     Advanced,
@@ -174,26 +174,26 @@ impl Progress {
         self.next += entries;
     }
 
-    pub(crate) fn on_matched(&mut self, log: &Log, upto: EntryId) -> Matched {
+    pub(crate) fn on_matched(&mut self, log: &Log, upto: EntryId) -> MatchOutcome {
         let snapshot = self.transfer().map(|transfer| transfer.last);
         // An index alone would not show that the response is about this leader's entry.
         if !log.contains(upto) && snapshot != Some(upto) {
-            return Matched::Ignored;
+            return MatchOutcome::Ignored;
         }
         self.matched = self.matched.max(upto.index);
         if snapshot.is_some_and(|last| upto.index < log.base().index.min(last.index)) {
-            return Matched::StillInTransfer;
+            return MatchOutcome::StillInTransfer;
         }
         let transfer = match std::mem::replace(&mut self.mode, Mode::Replicate) {
             Mode::Replicate => {
                 self.next = self.next.max(self.matched + 1);
-                return Matched::Advanced;
+                return MatchOutcome::Advanced;
             }
             Mode::Probe => None,
             Mode::Transfer(transfer) => Some(transfer),
         };
         self.next = self.matched + 1;
-        Matched::Resumed(transfer)
+        MatchOutcome::Resumed(transfer)
     }
 
     pub(crate) fn on_received(&mut self, index: u64) {
@@ -258,13 +258,13 @@ impl Progress {
         &mut self,
         last: EntryId,
         replaces: Option<EntryId>,
-        image: Encoded,
+        image: SharedBytes,
     ) {
         self.mode = Mode::Transfer(Transfer { last, replaces, image, acked: 0, sent_in: 0 });
     }
 
     /// Returns whether the transfer was waiting for this image.
-    pub(crate) fn on_encoded(&mut self, last: EntryId, image: &Encoded) -> bool {
+    pub(crate) fn on_encoded(&mut self, last: EntryId, image: &SharedBytes) -> bool {
         let waiting = self.transfer_of(last).filter(|transfer| transfer.image.0.is_empty());
         waiting.map(|transfer| transfer.image = image.clone()).is_some()
     }

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use super::Leader;
-use super::progress::{Disk, Matched};
+use super::progress::{Disk, MatchOutcome};
 use crate::single_leader::action::{Computed, Event};
 use crate::single_leader::context::Context;
-use crate::single_leader::log::Encoded;
+use crate::single_leader::log::SharedBytes;
 use crate::single_leader::message::{APPEND_BYTES_MAX, APPEND_ENTRIES_MAX, Message, SnapshotChunk};
 use crate::types::{EntryId, NodeId};
 
@@ -134,10 +134,10 @@ impl Leader {
     fn on_matched(&mut self, cx: &mut Context, from: NodeId, upto: EntryId) {
         let progress = self.progress(from);
         match progress.on_matched(&cx.log, upto) {
-            Matched::Ignored => return,
-            Matched::StillInTransfer => return self.on_progress(cx),
-            Matched::Advanced => {}
-            Matched::Resumed(transfer) => {
+            MatchOutcome::Ignored => return,
+            MatchOutcome::StillInTransfer => return self.on_progress(cx),
+            MatchOutcome::Advanced => {}
+            MatchOutcome::Resumed(transfer) => {
                 if let Some(transfer) = transfer {
                     cx.free(transfer);
                 }
@@ -187,11 +187,11 @@ impl Leader {
         if is_shared {
             self.send_first_chunk(cx, to);
         } else {
-            cx.compute(move || Computed::Image(last, Encoded(snapshot.encode().into())));
+            cx.compute(move || Computed::Image(last, SharedBytes(snapshot.encode().into())));
         }
     }
 
-    pub(crate) fn on_encoded(&mut self, cx: &mut Context, last: EntryId, image: &Encoded) {
+    pub(crate) fn on_encoded(&mut self, cx: &mut Context, last: EntryId, image: &SharedBytes) {
         for node in cx.membership.peers().to_vec() {
             if self.progress(node).on_encoded(last, image) {
                 self.send_first_chunk(cx, node);
@@ -222,7 +222,7 @@ impl Leader {
             replaces: transfer.replaces,
             size: transfer.image.0.len() as u64,
             offset: transfer.acked,
-            chunk: Encoded(Arc::from(&rest[..rest.len().min(bytes_max)])),
+            chunk: SharedBytes(Arc::from(&rest[..rest.len().min(bytes_max)])),
         };
         if bytes_max > 0 {
             progress.on_chunk_sent(round);

@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use super::{DelayedApply, Encoded, Log, Snapshot, WalRecord};
+use super::{DelayedApply, Log, SharedBytes, Snapshot, WalRecord};
 use crate::settings::Bug;
 use crate::single_leader::action::{Action, Event};
 use crate::single_leader::context::Context;
@@ -32,7 +32,7 @@ pub(crate) struct Snapshots {
     /// The number of the last [`Action::Save`].
     number: u64,
     saving: Option<Saving>,
-    pub(crate) incoming: Option<Incoming>,
+    pub(crate) incoming: Option<IncomingSnapshot>,
     /// The index up to which the log on disk may be purged after this batch.
     pub(crate) purge: Option<u64>,
 }
@@ -52,12 +52,12 @@ pub(crate) struct Received {
 
 /// A snapshot that is being received.
 #[derive(Debug)]
-pub(crate) struct Incoming {
+pub(crate) struct IncomingSnapshot {
     /// Its sender, last entry and size.
     pub(crate) id: (LeaderId, EntryId, u64),
     pub(crate) bytes: u64,
     /// Empty again once the job that decodes them has started.
-    pub(crate) chunks: Vec<Encoded>,
+    pub(crate) chunks: Vec<SharedBytes>,
     /// While that job runs, the value for [`Received::replaces`].
     pub(crate) decoding: Option<Option<EntryId>>,
 }

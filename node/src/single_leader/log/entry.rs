@@ -17,16 +17,16 @@ pub(crate) struct Entry {
     /// By the leader's wall clock, so it can be earlier than that of the previous entry.
     pub(crate) written: WallTime,
     /// The leader encodes it once; the log and the frames copy the bytes.
-    pub(crate) change: Encoded,
+    pub(crate) change: SharedBytes,
 }
 
 /// Shared bytes that are serialized as one block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Encoded(pub Arc<[u8]>);
+pub(crate) struct SharedBytes(pub Arc<[u8]>);
 
-impl Encoded {
+impl SharedBytes {
     pub(crate) fn new(change: &Change) -> Self {
-        Encoded(Arc::from(crate::codec::encode(change)))
+        SharedBytes(Arc::from(crate::codec::encode(change)))
     }
 
     pub(crate) fn is_configuration(&self) -> bool {
@@ -41,7 +41,7 @@ impl Encoded {
 
     /// Encodes a message that is nested in another.
     pub(crate) fn of(message: &Message) -> Self {
-        Encoded(Arc::from(crate::codec::encode(message)))
+        SharedBytes(Arc::from(crate::codec::encode(message)))
     }
 
     /// `None` if the bytes are malformed.
@@ -50,24 +50,24 @@ impl Encoded {
     }
 }
 
-impl Serialize for Encoded {
+impl Serialize for SharedBytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&self.0)
     }
 }
 
-impl<'de> Deserialize<'de> for Encoded {
+impl<'de> Deserialize<'de> for SharedBytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Bytes;
         impl Visitor<'_> for Bytes {
-            type Value = Encoded;
+            type Value = SharedBytes;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("bytes")
             }
 
-            fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Encoded, E> {
-                Ok(Encoded(Arc::from(bytes)))
+            fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<SharedBytes, E> {
+                Ok(SharedBytes(Arc::from(bytes)))
             }
         }
         deserializer.deserialize_bytes(Bytes)

@@ -13,8 +13,8 @@ mod snapshot;
 use std::collections::VecDeque;
 
 pub(crate) use apply::DelayedApply;
-pub(crate) use compaction::{Incoming, Received, Snapshots};
-pub(crate) use entry::{Encoded, Entry};
+pub(crate) use compaction::{IncomingSnapshot, Received, Snapshots};
+pub(crate) use entry::{Entry, SharedBytes};
 pub(crate) use epoch_cache::EpochCache;
 #[cfg(test)]
 pub(crate) use record::Saved;
@@ -194,7 +194,8 @@ mod tests {
     fn compaction_keeps_the_later_entries_and_the_id_of_the_base() {
         let mut whole = Log::default();
         for index in 1..=10 {
-            let change = Encoded::new(&Command::Delete { key: index.to_string().into() }.into());
+            let change =
+                SharedBytes::new(&Command::Delete { key: index.to_string().into() }.into());
             whole.push(Entry { id: id(index), written: WallTime(index), change });
         }
         let mut rest = whole.clone();
@@ -216,7 +217,7 @@ mod tests {
     #[test]
     fn a_long_log_is_compacted_at_once_and_freed_in_steps() {
         let mut entries = Log::default();
-        let change = Encoded::new(&Command::Noop.into());
+        let change = SharedBytes::new(&Command::Noop.into());
         let count = 2 * FREED_MAX as u64 + 1;
         for index in 1..=count {
             let change = change.clone();

@@ -206,7 +206,7 @@ fn unknown(index: u64) -> EntryId {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Encoded, EpochCache};
+    use super::super::{EpochCache, SharedBytes};
     use super::*;
     use crate::state::{Command, State};
     use crate::types::{NodeId, WallTime};
@@ -216,7 +216,7 @@ mod tests {
     }
 
     fn entry(index: u64, epoch: u64) -> WalRecord {
-        let change = Encoded::new(&Command::Noop.into());
+        let change = SharedBytes::new(&Command::Noop.into());
         WalRecord::Entry(Entry { id: id(index, epoch), written: WallTime(index), change })
     }
 

@@ -26,7 +26,7 @@ use crate::single_leader::Core;
 use crate::single_leader::action::Event;
 use crate::single_leader::barrier::AfterSync;
 use crate::single_leader::disk_identity::{DiskIdentity, Incarnation, VoterStatus};
-use crate::single_leader::log::{Encoded, WalRecord};
+use crate::single_leader::log::{SharedBytes, WalRecord};
 use crate::single_leader::message::Message;
 use crate::types::{LeaderId, NodeId};
 
@@ -69,7 +69,7 @@ impl DiskStatus {
                 Message::WithIncarnation {
                     incarnation,
                     votes: self.votes,
-                    response: Encoded::of(&message),
+                    response: SharedBytes::of(&message),
                 }
             }
             _ => message,

@@ -16,15 +16,15 @@ const MAGIC: &[u8; 8] = b"SPLITFST";
 const SUMMED: usize = 40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct First {
+pub(super) struct FirstSegment {
     pub(super) segment: u64,
     /// The sequence number of the last purged frame.
     pub(super) sequence: u64,
 }
 
-impl First {
+impl FirstSegment {
     /// A log that was never purged.
-    pub(super) const WHOLE: First = First { segment: 1, sequence: 0 };
+    pub(super) const WHOLE: FirstSegment = FirstSegment { segment: 1, sequence: 0 };
 
     /// Replaces the file atomically.
     pub(super) fn write(self, disk: &Disk, dir: &Path, identity: Identity) -> io::Result<()> {
@@ -32,11 +32,13 @@ impl First {
     }
 
     /// A missing file means that nothing was purged.
-    pub(super) fn read(dir: &Path, identity: Identity) -> Result<First, LogError> {
+    pub(super) fn read(dir: &Path, identity: Identity) -> Result<FirstSegment, LogError> {
         let path = path_in(dir);
         let bytes = match fs::read(&path) {
             Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(First::WHOLE),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Ok(FirstSegment::WHOLE);
+            }
             Err(error) => return Err(LogError::io("read", path)(error)),
         };
         if bytes.len() != SUMMED + 4 || &bytes[..8] != MAGIC {
@@ -47,7 +49,7 @@ impl First {
             let (expected, got) = (FORMAT_VERSION, u32_at(&bytes, 8));
             return Err(LogError::Version { path, expected, got });
         }
-        let first = First { segment: u64_at(&bytes, 24), sequence: u64_at(&bytes, 32) };
+        let first = FirstSegment { segment: u64_at(&bytes, 24), sequence: u64_at(&bytes, 32) };
         let computed = crc32c::crc32c(&bytes[..SUMMED]);
         let stored = u32_at(&bytes, SUMMED);
         if stored != computed {

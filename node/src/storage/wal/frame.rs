@@ -13,7 +13,7 @@ const _: () = assert!(MAX_FRAME_BODY < LOOSE as usize);
 
 /// The position of a frame. The checksum covers it, so a frame is invalid anywhere else.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct FramePosition {
     pub(super) segment: u64,
     pub(super) offset: u64,
 }
@@ -28,7 +28,7 @@ pub(super) struct Frame<'a> {
 
 /// Why there is no frame at a position.
 #[derive(Debug)]
-pub(super) enum Flaw {
+pub(super) enum FrameDefect {
     /// The length is zero. This is the end of the log if only zeros follow.
     End,
     /// The length exceeds the limit or the segment.
@@ -44,15 +44,15 @@ pub(super) enum Flaw {
     },
 }
 
-impl std::fmt::Display for Flaw {
+impl std::fmt::Display for FrameDefect {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Flaw::End => write!(f, "a length of 0"),
-            Flaw::Length(length) => write!(f, "a length of {length} bytes"),
-            Flaw::Checksum { stored, computed } => {
+            FrameDefect::End => write!(f, "a length of 0"),
+            FrameDefect::Length(length) => write!(f, "a length of {length} bytes"),
+            FrameDefect::Checksum { stored, computed } => {
                 write!(f, "checksum {stored:08x} over bytes that sum to {computed:08x}")
             }
-            Flaw::Gap { got, .. } => write!(f, "frame {got}; those between are gone"),
+            FrameDefect::Gap { got, .. } => write!(f, "frame {got}; those between are gone"),
         }
     }
 }
@@ -71,7 +71,7 @@ pub(super) fn push(buffer: &mut Vec<u8>, record: &Record) {
 }
 
 /// Fills in the header.
-pub(super) fn seal(buffer: &mut [u8], place: Place, sequence: u64, is_loose: bool) {
+pub(super) fn seal(buffer: &mut [u8], place: FramePosition, sequence: u64, is_loose: bool) {
     let length = (buffer.len() - FRAME_HEADER) as u32 | if is_loose { LOOSE } else { 0 };
     buffer[4..8].copy_from_slice(&length.to_le_bytes());
     buffer[8..16].copy_from_slice(&sequence.to_le_bytes());
@@ -80,22 +80,22 @@ pub(super) fn seal(buffer: &mut [u8], place: Place, sequence: u64, is_loose: boo
 }
 
 /// Parses the frame at the start of `bytes`, which must extend to the end of the segment.
-pub(super) fn parse(bytes: &[u8], place: Place) -> Result<Frame<'_>, Flaw> {
+pub(super) fn parse(bytes: &[u8], place: FramePosition) -> Result<Frame<'_>, FrameDefect> {
     let Some((header, rest)) = bytes.split_first_chunk::<FRAME_HEADER>() else {
-        return Err(Flaw::End);
+        return Err(FrameDefect::End);
     };
     let (length, is_loose) = length_of(u32_at(header, 4));
     if length == 0 {
-        return Err(Flaw::End);
+        return Err(FrameDefect::End);
     }
     let size = length as usize;
     if size > MAX_FRAME_BODY || size > rest.len() {
-        return Err(Flaw::Length(length));
+        return Err(FrameDefect::Length(length));
     }
     let stored = u32_at(header, 0);
     let computed = checksum(&bytes[4..FRAME_HEADER + size], place);
     if stored != computed {
-        return Err(Flaw::Checksum { stored, computed });
+        return Err(FrameDefect::Checksum { stored, computed });
     }
     Ok(Frame { sequence: u64_at(header, 8), is_loose, body: &rest[..size] })
 }
@@ -122,14 +122,14 @@ pub(super) fn believe(bytes: &[u8]) -> Frame<'_> {
 pub(super) fn find_intact(
     bytes: &[u8],
     used: usize,
-    place: Place,
+    place: FramePosition,
     (last, gap): (u64, u64),
     is_loose: bool,
 ) -> Option<usize> {
     (0..used.min(bytes.len().saturating_sub(LEAST - 1))).find(|&at| {
         let sequence = u64_at(&bytes[at..], 8);
         let most = last.saturating_add(1 + (gap + at as u64) / LEAST as u64);
-        let there = Place { offset: place.offset + at as u64, ..place };
+        let there = FramePosition { offset: place.offset + at as u64, ..place };
         let is_near = sequence > last && sequence <= most;
         is_near && parse(&bytes[at..], there).is_ok_and(|frame| frame.is_loose == is_loose)
     })
@@ -147,7 +147,7 @@ pub(super) fn decode(mut body: &[u8], records: &mut Vec<Record>) -> Option<()> {
 }
 
 /// CRC32C of the segment number, the offset, and the frame after its checksum field.
-fn checksum(behind: &[u8], place: Place) -> u32 {
+fn checksum(behind: &[u8], place: FramePosition) -> u32 {
     let mut seed = [0; 16];
     seed[..8].copy_from_slice(&place.segment.to_le_bytes());
     seed[8..].copy_from_slice(&place.offset.to_le_bytes());
@@ -167,9 +167,9 @@ pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
 mod tests {
     use super::*;
 
-    const PLACE: Place = Place { segment: 3, offset: 4096 };
+    const PLACE: FramePosition = FramePosition { segment: 3, offset: 4096 };
 
-    fn sealed(place: Place, sequence: u64, payloads: &[&[u8]]) -> Vec<u8> {
+    fn sealed(place: FramePosition, sequence: u64, payloads: &[&[u8]]) -> Vec<u8> {
         let mut buffer = Vec::new();
         begin(&mut buffer);
         for payload in payloads {
@@ -195,15 +195,17 @@ mod tests {
         let mut records = Vec::new();
         decode(parse(&frame, PLACE).unwrap().body, &mut records).unwrap();
         assert_eq!(records.len(), 2);
-        for other in [Place { segment: 4, ..PLACE }, Place { offset: 4097, ..PLACE }] {
-            assert!(matches!(parse(&frame, other), Err(Flaw::Checksum { .. })));
+        for other in
+            [FramePosition { segment: 4, ..PLACE }, FramePosition { offset: 4097, ..PLACE }]
+        {
+            assert!(matches!(parse(&frame, other), Err(FrameDefect::Checksum { .. })));
         }
     }
 
     #[test]
     fn an_intact_frame_is_found_at_any_later_byte_and_a_stale_one_is_not() {
         for gap in 1..64 {
-            let there = Place { offset: PLACE.offset + gap as u64, ..PLACE };
+            let there = FramePosition { offset: PLACE.offset + gap as u64, ..PLACE };
             let mut bytes = vec![0xA5; gap];
             bytes.extend(sealed(there, 6, &[b"x"]));
             assert_eq!(find_intact(&bytes, bytes.len(), PLACE, (5, 0), false), Some(gap));

@@ -79,8 +79,8 @@ mod writer;
 pub(crate) use error::LogError;
 pub(crate) use writer::{Token, Writer};
 
-use first::First;
-use frame::{FRAME_HEADER, Place, RECORD_HEADER};
+use first::FirstSegment;
+use frame::{FRAME_HEADER, FramePosition, RECORD_HEADER};
 use recovery::Tail;
 use segment::Segment;
 
@@ -207,7 +207,7 @@ pub(crate) fn open_on(
         synced_at: Instant::now(),
         failed: None,
         // A blank segment of another size was prepared under other options; it is replaced.
-        next: tail.next.filter(|next| next.bytes == segment_bytes).map(Next::Ready),
+        next: tail.next.filter(|next| next.bytes == segment_bytes).map(NextSegment::Ready),
         _lock: lock,
     };
     frame::begin(&mut log.frame);
@@ -247,7 +247,7 @@ pub(crate) struct Log {
     /// The number of records recovered or appended since the log was opened.
     records: u64,
     /// The segments before the active one, in order.
-    closed: VecDeque<Closed>,
+    closed: VecDeque<ClosedSegment>,
     /// The last frame has been written and [`Log::sync`] was not called since.
     unsynced: bool,
     /// Whether unsynced frames exist, which makes the next frame loose.
@@ -257,13 +257,13 @@ pub(crate) struct Log {
     /// The first error; the log is not used after it.
     failed: Option<String>,
     /// `None` only during a segment switch or after a failed one.
-    next: Option<Next>,
+    next: Option<NextSegment>,
     _lock: Flock<fs::File>,
 }
 
 /// A full segment.
 #[derive(Debug)]
-struct Closed {
+struct ClosedSegment {
     number: u64,
     path: PathBuf,
     /// [`Log::records`] when it was closed.
@@ -274,7 +274,7 @@ struct Closed {
 
 /// The segment after the active one.
 #[derive(Debug)]
-enum Next {
+enum NextSegment {
     Ready(Segment),
     Preparing(JoinHandle<io::Result<Segment>>),
 }
@@ -331,7 +331,7 @@ impl Log {
         let Some(last) = count.checked_sub(1).map(|last| &self.closed[last]) else {
             return Ok(());
         };
-        let first = First { segment: last.number + 1, sequence: last.sequence };
+        let first = FirstSegment { segment: last.number + 1, sequence: last.sequence };
         let written = first.write(&self.disk, &self.dir, self.identity);
         written.map_err(|error| self.fail("purge", error))?;
         for closed in self.closed.drain(..count).collect::<Vec<_>>() {
@@ -384,7 +384,7 @@ impl Log {
                 return Ok(());
             }
         }
-        let place = Place { segment: self.active.number, offset: self.end };
+        let place = FramePosition { segment: self.active.number, offset: self.end };
         frame::seal(&mut self.frame, place, self.sequence + 1, self.is_loose);
         self.active.write(&self.frame, self.end).map_err(|error| self.fail("write", error))?;
         self.unsynced = true;
@@ -399,8 +399,8 @@ impl Log {
     /// Switches to the next segment, waiting until it is ready, and starts preparing its successor.
     fn change_segment(&mut self) -> io::Result<()> {
         let next = match self.next.take() {
-            Some(Next::Ready(segment)) => segment,
-            Some(Next::Preparing(thread)) => thread
+            Some(NextSegment::Ready(segment)) => segment,
+            Some(NextSegment::Preparing(thread)) => thread
                 .join()
                 .unwrap_or_else(|_| Err(io::Error::other("the preparing thread panicked")))?,
             None => return Err(io::Error::other("no next segment was prepared")),
@@ -412,7 +412,12 @@ impl Log {
         }
         let full = std::mem::replace(&mut self.active, next);
         let (records, sequence) = (self.records, self.sequence);
-        self.closed.push_back(Closed { number: full.number, path: full.path, records, sequence });
+        self.closed.push_back(ClosedSegment {
+            number: full.number,
+            path: full.path,
+            records,
+            sequence,
+        });
         self.end = PAGE_BYTES;
         self.prepare_next()
     }
@@ -423,7 +428,7 @@ impl Log {
         let thread = thread::Builder::new()
             .name("log-segment".into())
             .spawn(move || Segment::create(&disk, &dir, identity, number, bytes))?;
-        self.next = Some(Next::Preparing(thread));
+        self.next = Some(NextSegment::Preparing(thread));
         Ok(())
     }
 
@@ -453,7 +458,7 @@ impl Drop for Log {
     /// Joins the background thread so that nothing writes to the directory after its lock is
     /// released.
     fn drop(&mut self) {
-        if let Some(Next::Preparing(thread)) = self.next.take() {
+        if let Some(NextSegment::Preparing(thread)) = self.next.take() {
             // An error only affects an unused segment, which the next `open` recreates.
             let _ = thread.join();
         }

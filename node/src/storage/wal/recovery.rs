@@ -3,10 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
-use super::first::{self, First};
-use super::frame::{self, Flaw, Place};
+use super::first::{self, FirstSegment};
+use super::frame::{self, FrameDefect, FramePosition};
 use super::segment::{self, Segment, damaged};
-use super::{Closed, Fsync, Identity, LogError, MAX_SEGMENT_BYTES, PAGE_BYTES, Record, Recovered};
+use super::{
+    ClosedSegment, Fsync, Identity, LogError, MAX_SEGMENT_BYTES, PAGE_BYTES, Record, Recovered,
+};
 use crate::settings::{Bug, Bugs};
 use splitbrain_disk::Disk;
 
@@ -21,11 +23,11 @@ pub(super) struct Tail {
     /// The next blank segment, if one was already prepared.
     pub(super) next: Option<Segment>,
     /// The segments before it.
-    pub(super) closed: Vec<Closed>,
+    pub(super) closed: Vec<ClosedSegment>,
 }
 
 /// The unmodified contents of a log directory.
-struct Found {
+struct LogDirectory {
     scan: Scan,
     purged: bool,
     /// Purged segments that have not been removed yet.
@@ -34,7 +36,7 @@ struct Found {
 
 /// Unsynced frames that survived a power failure behind a hole.
 #[derive(Default)]
-struct Loose {
+struct UnsyncedFrames {
     /// The contents of the active segment from the hole onwards.
     bytes: Vec<u8>,
     /// The later segments in ascending order, each with whether it holds data.
@@ -47,9 +49,9 @@ fn find(
     dir: &Path,
     identity: Identity,
     (fsync, bugs): (Fsync, Bugs),
-) -> Result<Found, LogError> {
-    let first = First::read(dir, identity)?;
-    let purged = first != First::WHOLE;
+) -> Result<LogDirectory, LogError> {
+    let first = FirstSegment::read(dir, identity)?;
+    let purged = first != FirstSegment::WHOLE;
     // A crash during a purge leaves segments before the first one. They are removed last.
     let (gone, numbers): (Vec<u64>, Vec<u64>) =
         segment::list(dir)?.into_iter().partition(|number| *number < first.segment);
@@ -69,12 +71,12 @@ fn find(
         let segment = Segment::open(disk, dir, identity, number, &mut buffer)?;
         scan.segment(segment, &buffer)?;
     }
-    Ok(Found { scan, purged, gone })
+    Ok(LogDirectory { scan, purged, gone })
 }
 
 /// Reads all segments and leaves them as they are, a torn tail too.
 pub(super) fn read(disk: &Disk, dir: &Path, identity: Identity) -> Result<Recovered, LogError> {
-    let Found { scan, purged, .. } = find(disk, dir, identity, (Fsync::Always, Bugs::NONE))?;
+    let LogDirectory { scan, purged, .. } = find(disk, dir, identity, (Fsync::Always, Bugs::NONE))?;
     let torn_bytes = scan.torn.as_ref().map_or(0, |torn| torn.to - torn.from);
     let torn_at = scan.torn.map(|torn| (torn.path, torn.from));
     // Only `recover` saves loose frames.
@@ -90,7 +92,7 @@ pub(super) fn recover(
     (fsync, bugs): (Fsync, Bugs),
 ) -> Result<(Option<Tail>, Recovered), LogError> {
     segment::remove_unfinished(disk, dir)?;
-    let Found { scan, purged, gone } = find(disk, dir, identity, (fsync, bugs))?;
+    let LogDirectory { scan, purged, gone } = find(disk, dir, identity, (fsync, bugs))?;
     // A killed process leaves unsynced data and directory entries. Recovered records count as
     // durable, so sync both.
     disk.sync_dir(dir).map_err(LogError::io("sync", dir))?;
@@ -134,20 +136,20 @@ struct Scan {
     sequence: u64,
     active: Option<(Segment, u64)>,
     next: Option<Segment>,
-    torn: Option<Torn>,
-    closed: Vec<Closed>,
+    torn: Option<TornTail>,
+    closed: Vec<ClosedSegment>,
     /// The last segment in which frames were found.
     read_to: u64,
     /// The offset and bytes of the last frame in the active segment.
     last: Option<(u64, Vec<u8>)>,
-    loose: Loose,
+    loose: UnsyncedFrames,
     /// Whether every frame is synced under the current options. Decides how a partial frame behind
     /// a hole is treated, since it has no loose mark.
     promises: bool,
     bugs: Bugs,
 }
 
-impl Loose {
+impl UnsyncedFrames {
     /// Saves loose frames to `NUMBER.log.OFFSET.unsynced` files and returns their paths. Works
     /// backwards so that a crash leaves no gap between segments.
     fn keep(
@@ -181,13 +183,13 @@ impl Loose {
 }
 
 /// Bytes behind the last frame that are neither frames nor zeros.
-struct Torn {
+struct TornTail {
     path: PathBuf,
     number: u64,
     bytes: Vec<u8>,
     from: u64,
     to: u64,
-    flaw: Flaw,
+    flaw: FrameDefect,
 }
 
 impl Scan {
@@ -209,7 +211,7 @@ impl Scan {
         }
         if let Some(torn) = &self.torn {
             let behind = &bytes[PAGE_BYTES as usize..];
-            let place = Place { segment: segment.number, offset: PAGE_BYTES };
+            let place = FramePosition { segment: segment.number, offset: PAGE_BYTES };
             let gap = (segment.number - torn.number) * MAX_SEGMENT_BYTES;
             let all = used - PAGE_BYTES as usize;
             let firm = frame::find_intact(behind, all, place, (self.sequence, gap), false);
@@ -231,13 +233,13 @@ impl Scan {
         let (end, flaw) = self.frames(&segment, bytes)?;
         segment.sync().map_err(LogError::io("sync", &segment.path))?;
         if end < used {
-            let place = Place { segment: segment.number, offset: end as u64 };
+            let place = FramePosition { segment: segment.number, offset: end as u64 };
             let rest = &bytes[end..];
             let unread = segment.number.saturating_sub(self.read_to) * MAX_SEGMENT_BYTES;
             let window = (self.sequence, unread);
             if let Some(gap) = frame::find_intact(rest, used - end, place, window, false) {
                 let complain = |expected, got| damaged(&segment.path, end as u64, expected, got);
-                if let Flaw::Gap { expected, .. } = flaw {
+                if let FrameDefect::Gap { expected, .. } = flaw {
                     return Err(complain(format!("frame {expected}"), flaw.to_string()));
                 }
                 let got = format!("{flaw}, and an intact frame follows at byte {}", end + gap);
@@ -246,32 +248,38 @@ impl Scan {
             if frame::find_intact(rest, used - end, place, window, true).is_some() {
                 self.loose.bytes = rest[..used - end].to_vec();
             }
-            if self.bugs.has(Bug::ResurrectTornTail) && matches!(flaw, Flaw::Checksum { .. }) {
+            if self.bugs.has(Bug::ResurrectTornTail) && matches!(flaw, FrameDefect::Checksum { .. })
+            {
                 // The seeded bug skips records that do not decode and keeps the rest.
                 let _ = frame::decode(frame::believe(rest).body, &mut self.records);
             }
             let (path, number) = (segment.path.clone(), segment.number);
             let bytes = rest[..used - end].to_vec();
-            self.torn = Some(Torn { path, number, from: end as u64, to: used as u64, bytes, flaw });
+            self.torn =
+                Some(TornTail { path, number, from: end as u64, to: used as u64, bytes, flaw });
         }
         self.read_to = segment.number;
         let before = self.active.replace((segment, end as u64)).map(|(segment, _)| segment);
         for Segment { number, path, .. } in before.into_iter().chain(self.next.take()) {
-            self.closed.push(Closed { number, path, records, sequence });
+            self.closed.push(ClosedSegment { number, path, records, sequence });
         }
         Ok(())
     }
 
     /// Reads frames from the start of a segment. Returns the offset of the first non-frame and what
     /// was found there.
-    fn frames(&mut self, segment: &Segment, bytes: &[u8]) -> Result<(usize, Flaw), LogError> {
+    fn frames(
+        &mut self,
+        segment: &Segment,
+        bytes: &[u8],
+    ) -> Result<(usize, FrameDefect), LogError> {
         let mut at = PAGE_BYTES as usize;
         let mut last = None;
         loop {
-            let place = Place { segment: segment.number, offset: at as u64 };
+            let place = FramePosition { segment: segment.number, offset: at as u64 };
             let frame = match frame::parse(&bytes[at..], place) {
                 Ok(frame) => frame,
-                Err(Flaw::Checksum { .. }) if self.bugs.has(Bug::SkipChecksum) => {
+                Err(FrameDefect::Checksum { .. }) if self.bugs.has(Bug::SkipChecksum) => {
                     frame::believe(&bytes[at..])
                 }
                 Err(flaw) => {
@@ -283,7 +291,7 @@ impl Scan {
             if frame.sequence != self.sequence + 1 {
                 self.last = last.map(|from| (from as u64, bytes[from..at].to_vec()));
                 let (expected, got) = (self.sequence + 1, frame.sequence);
-                return Ok((at, Flaw::Gap { expected, got }));
+                return Ok((at, FrameDefect::Gap { expected, got }));
             }
             if frame::decode(frame.body, &mut self.records).is_none() {
                 let got = "an intact frame with something else in it".to_owned();

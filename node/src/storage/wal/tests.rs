@@ -540,7 +540,7 @@ fn a_seeded_resurrection_of_a_torn_tail_is_found() {
     assert_eq!(honest, [record(1, 40)]);
     let bugs = Bugs::NONE.with(Bug::ResurrectTornTail);
     let seeded = reopened_with(bugs, torn).expect("it does not notice");
-    assert_eq!(seeded[1], record(2, 40), "a record that nobody was told was written is back");
+    assert_eq!(seeded[1], record(2, 40), "an unacknowledged record is back");
     assert!(seeded[2] != record(3, 40), "and so is one that was never written");
 }
 

@@ -344,7 +344,7 @@ mod tests {
                 flushed.recv().unwrap();
             }
         }
-        panic!("nobody stopped the child");
+        panic!("the parent did not stop the child");
     }
 
     fn tokens(lines: impl Iterator<Item = String>) -> Vec<u64> {

@@ -8,11 +8,11 @@ use super::{Budget, Cluster, Promise};
 use crate::settings::Settings;
 use crate::single_leader::tests::*;
 
-struct Checked {
+struct StateCounts {
     /// Distinct states of the cluster.
     states: usize,
     /// Distinct states of single nodes.
-    lives: usize,
+    node_states: usize,
     /// The depth of the search.
     depth: usize,
     /// The first violated property, and the shortest trace to it.
@@ -21,20 +21,23 @@ struct Checked {
     witnessed: Vec<&'static str>,
 }
 
-impl fmt::Display for Checked {
+impl fmt::Display for StateCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Checked { states, lives, depth, .. } = self;
-        write!(f, "{states} states of the cluster, {lives} of single nodes, {depth} events deep")
+        let StateCounts { states, node_states, depth, .. } = self;
+        write!(
+            f,
+            "{states} states of the cluster, {node_states} of single nodes, {depth} events deep"
+        )
     }
 }
 
 /// Explores all states, or stops at the first violation.
-fn check(cluster: Cluster) -> Checked {
+fn check(cluster: Cluster) -> StateCounts {
     let stop = HasDiscoveries::AnyFailures;
     let checker = cluster.checker().threads(1).finish_when(stop).spawn_bfs().join();
-    let mut checked = Checked {
+    let mut checked = StateCounts {
         states: checker.unique_state_count(),
-        lives: checker.model().lives().count(),
+        node_states: checker.model().node_states().count(),
         depth: checker.max_depth(),
         violation: None,
         witnessed: Vec::new(),
@@ -54,7 +57,7 @@ fn check(cluster: Cluster) -> Checked {
 }
 
 /// Asserts that no property is violated, and that the interesting states were reached.
-fn keeps_every_promise(cluster: Cluster) -> Checked {
+fn keeps_every_promise(cluster: Cluster) -> StateCounts {
     let hoped = cluster.properties().into_iter();
     let hoped = hoped.filter(|property| property.expectation == Expectation::Sometimes).count();
     let checked = check(cluster);

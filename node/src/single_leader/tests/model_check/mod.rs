@@ -8,7 +8,7 @@
 //! A node's clock advances only to its next timer, so timers of different nodes fire in any order.
 
 mod checks;
-mod lives;
+mod node_states;
 
 use std::sync::{Mutex, MutexGuard};
 
@@ -17,7 +17,7 @@ use stateright::{Model, Property};
 use crate::settings::Settings;
 use crate::single_leader::tests::*;
 use crate::state::Configuration;
-use lives::{Fed, LifeId, Lives, Mail, Seen};
+use node_states::{Envelope, NodeInput, NodeStateId, NodeStates, Observation};
 
 /// How often each kind of event may happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -41,15 +41,15 @@ struct Budget {
 struct Cluster {
     founders: u16,
     budget: Budget,
-    lives: Mutex<Lives>,
+    node_states: Mutex<NodeStates>,
 }
 
 /// The state of the cluster, with the history that the properties need.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
-    nodes: Vec<LifeId>,
+    nodes: Vec<NodeStateId>,
     /// The messages in transit, by link and in sending order.
-    network: Vec<Mail>,
+    network: Vec<Envelope>,
     left: Budget,
     /// All leaders so far, sorted.
     led: Vec<LeaderId>,
@@ -61,9 +61,9 @@ struct State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
     /// The first message of a link arrives, or a later one overtakes it.
-    Deliver(Mail),
+    Deliver(Envelope),
     Lose(u16),
-    Feed(usize, Fed),
+    Feed(usize, NodeInput),
 }
 
 /// Raft, figure 3.
@@ -82,7 +82,11 @@ enum Promise {
 impl Cluster {
     /// With `prompt`, writes are durable at once; otherwise each flush is an event.
     fn new(founders: u16, settings: Settings, prompt: bool, budget: Budget) -> Self {
-        Cluster { founders, budget, lives: Mutex::new(Lives::new(settings, founders, prompt)) }
+        Cluster {
+            founders,
+            budget,
+            node_states: Mutex::new(NodeStates::new(settings, founders, prompt)),
+        }
     }
 
     /// The initial members and the spare nodes.
@@ -92,34 +96,34 @@ impl Cluster {
 
     /// Whether some leader was elected under a changed configuration with these members.
     fn is_led_among(&self, state: &State, these: fn(&Cluster, &Configuration) -> bool) -> bool {
-        let lives = self.lives();
-        state.nodes.iter().map(|life| lives.seen(*life)).any(|seen| {
+        let node_states = self.node_states();
+        state.nodes.iter().map(|node_state| node_states.seen(*node_state)).any(|seen| {
             let (members, appended) = &seen.members;
             seen.leads.is_some_and(|led| led.epoch > appended.epoch) && these(self, members)
         })
     }
 
-    fn lives(&self) -> MutexGuard<'_, Lives> {
-        self.lives.lock().expect("no step panics")
+    fn node_states(&self) -> MutexGuard<'_, NodeStates> {
+        self.node_states.lock().expect("no step panics")
     }
 
     fn words(&self, action: Action) -> String {
         match action {
             Action::Deliver(mail) => {
-                let lives = self.lives();
-                let (from, to, message) = lives.message(mail);
+                let node_states = self.node_states();
+                let (from, to, message) = node_states.message(mail);
                 format!("{from}->{to} {message:?}")
             }
-            Action::Lose(link) => format!("link {} loses all", Mail::link_in_words(link)),
-            Action::Feed(node, fed) => format!("n{} {fed:?}", node + 1),
+            Action::Lose(link) => format!("link {} loses all", Envelope::link_in_words(link)),
+            Action::Feed(node, input) => format!("n{} {input:?}", node + 1),
         }
     }
 }
 
 impl State {
     /// Records a node's new state, and checks the properties.
-    fn look(&mut self, node: usize, lives: &Lives) {
-        let seen = lives.seen(self.nodes[node]);
+    fn look(&mut self, node: usize, node_states: &NodeStates) {
+        let seen = node_states.seen(self.nodes[node]);
         if let Some(leader_id) = seen.leads
             && let Err(at) = self.led.binary_search(&leader_id)
         {
@@ -132,7 +136,7 @@ impl State {
                 None => self.committed.push((*id, seen.epoch)),
             }
         }
-        let others = || self.nodes.iter().map(|life| lives.seen(*life));
+        let others = || self.nodes.iter().map(|node_state| node_states.seen(*node_state));
         let broken = [
             (Promise::ElectionSafety, self.led.windows(2).any(|led| led[0].epoch == led[1].epoch)),
             (Promise::StateMachineSafety, apart),
@@ -144,7 +148,7 @@ impl State {
     }
 
     /// Whether a leader lacks an entry that was committed in an earlier epoch.
-    fn lacks_committed(&self, seen: &Seen) -> bool {
+    fn lacks_committed(&self, seen: &Observation) -> bool {
         let Some(leader_id) = seen.leads else { return false };
         let mut earlier = self.committed.iter().enumerate();
         earlier.any(|(at, (id, epoch))| *epoch < leader_id.epoch && seen.log.get(at) != Some(id))
@@ -161,9 +165,9 @@ impl Model for Cluster {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        let mut lives = self.lives();
+        let mut node_states = self.node_states();
         vec![State {
-            nodes: self.nodes().map(|node| lives.newborn(node)).collect(),
+            nodes: self.nodes().map(|node| node_states.newborn(node)).collect(),
             network: Vec::new(),
             left: self.budget,
             led: Vec::new(),
@@ -183,42 +187,42 @@ impl Model for Cluster {
                 actions.push(Action::Lose(mail.link));
             }
         }
-        let lives = self.lives();
-        for (node, life) in state.nodes.iter().enumerate() {
-            let seen = lives.seen(*life);
+        let node_states = self.node_states();
+        for (node, node_state) in state.nodes.iter().enumerate() {
+            let seen = node_states.seen(*node_state);
             let leads = seen.leads.is_some();
             let timers = if leads { state.left.heartbeats } else { state.left.suspicions };
             if timers > 0 {
-                actions.push(Action::Feed(node, Fed::Timer));
+                actions.push(Action::Feed(node, NodeInput::Timer));
             }
             if leads && state.left.writes > 0 {
-                actions.push(Action::Feed(node, Fed::Write));
+                actions.push(Action::Feed(node, NodeInput::Write));
             }
             let is_member = |other: &NodeId| seen.members.0.member(*other).is_some();
             if leads && state.left.adds > 0 {
                 let others = self.nodes().filter(|other| !is_member(other));
-                actions.extend(others.map(|other| Action::Feed(node, Fed::Add(other))));
+                actions.extend(others.map(|other| Action::Feed(node, NodeInput::Add(other))));
             }
             if leads && state.left.removals > 0 {
                 let members = self.nodes().filter(is_member);
-                actions.extend(members.map(|member| Action::Feed(node, Fed::Remove(member))));
+                actions.extend(members.map(|member| Action::Feed(node, NodeInput::Remove(member))));
             }
             if seen.unflushed > 0 {
-                actions.push(Action::Feed(node, Fed::Flushed));
+                actions.push(Action::Feed(node, NodeInput::Flushed));
             }
             if state.left.crashes > 0 {
                 // Keeping all records would equal a crash after the flush.
                 let kept = 0..seen.unflushed.max(1);
-                actions.extend(kept.map(|kept| Action::Feed(node, Fed::Crash(kept))));
+                actions.extend(kept.map(|kept| Action::Feed(node, NodeInput::Crash(kept))));
             }
         }
     }
 
     fn next_state(&self, last: &State, action: Action) -> Option<State> {
         let mut next = last.clone();
-        let mut lives = self.lives();
+        let mut node_states = self.node_states();
         let left = &mut next.left;
-        let (node, fed) = match action {
+        let (node, input) = match action {
             Action::Lose(link) => {
                 left.losses -= 1;
                 next.network.retain(|mail| mail.link != link);
@@ -232,31 +236,33 @@ impl Model for Cluster {
                     left.overtakes -= 1;
                 }
                 next.network.remove(at);
-                (mail.to(), Fed::Mail(mail))
+                (mail.to(), NodeInput::Envelope(mail))
             }
-            Action::Feed(node, fed) => (node, fed),
+            Action::Feed(node, input) => (node, input),
         };
-        match fed {
-            Fed::Timer if lives.seen(last.nodes[node]).leads.is_some() => left.heartbeats -= 1,
-            Fed::Timer => left.suspicions -= 1,
-            Fed::Write => left.writes -= 1,
-            Fed::Add(_) => left.adds -= 1,
-            Fed::Remove(_) => left.removals -= 1,
-            Fed::Crash(_) => {
+        match input {
+            NodeInput::Timer if node_states.seen(last.nodes[node]).leads.is_some() => {
+                left.heartbeats -= 1
+            }
+            NodeInput::Timer => left.suspicions -= 1,
+            NodeInput::Write => left.writes -= 1,
+            NodeInput::Add(_) => left.adds -= 1,
+            NodeInput::Remove(_) => left.removals -= 1,
+            NodeInput::Crash(_) => {
                 left.crashes -= 1;
                 // Its sockets are closed, so the messages to it are lost.
                 next.network.retain(|mail| mail.to() != node);
             }
-            Fed::Flushed | Fed::Mail(_) => {}
+            NodeInput::Flushed | NodeInput::Envelope(_) => {}
         }
-        let after = lives.feed(last.nodes[node], fed);
+        let after = node_states.feed(last.nodes[node], input);
         for mail in after.sent {
             let behind = next.network.partition_point(|before| before.link <= mail.link);
             next.network.insert(behind, mail);
         }
-        if after.life != last.nodes[node] {
-            next.nodes[node] = after.life;
-            next.look(node, &lives);
+        if after.node_state != last.nodes[node] {
+            next.nodes[node] = after.node_state;
+            next.look(node, &node_states);
         }
         Some(next)
     }

@@ -36,7 +36,7 @@ enum Step {
 
 /// The state that must be equal in both.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Standing {
+struct ComparedState {
     leads: bool,
     epoch: u64,
     last: u64,
@@ -44,7 +44,7 @@ struct Standing {
     voters: Vec<u64>,
 }
 
-struct Ours {
+struct OurNode {
     core: Core,
     now: Now,
     requests: RequestId,
@@ -52,7 +52,7 @@ struct Ours {
     outcome: Option<Outcome>,
 }
 
-impl Ours {
+impl OurNode {
     fn new(founders: u16, settings: &Settings) -> Self {
         let others = (2..=founders).map(NodeId).collect();
         let core = Core::new(
@@ -63,7 +63,7 @@ impl Ours {
             1,
             Now::ZERO,
         );
-        Ours { core, now: Now::ZERO, requests: 0, outcome: None }
+        OurNode { core, now: Now::ZERO, requests: 0, outcome: None }
     }
 
     fn feed(&mut self, input: Input) {
@@ -123,8 +123,8 @@ impl Ours {
         self.feed(frame(from, message));
     }
 
-    fn look(&self) -> Standing {
-        Standing {
+    fn look(&self) -> ComparedState {
+        ComparedState {
             leads: matches!(self.core.role, Role::Leader(_)),
             epoch: self.core.hard.epoch(),
             last: self.core.log.last_index(),
@@ -141,19 +141,19 @@ impl Ours {
 }
 
 /// raft-rs, with an application that persists and applies at once.
-struct Theirs {
+struct RaftRsNode {
     node: RawNode<MemStorage>,
     /// The proposed changes, by index.
     proposed: Vec<(u64, ConfChangeV2)>,
 }
 
-impl Theirs {
+impl RaftRsNode {
     fn new(founders: u16) -> Self {
         let voters: Vec<u64> = (1..=u64::from(founders)).collect();
         let storage = MemStorage::new_with_conf_state((voters, vec![]));
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&raft::Config::new(ME.0.into()), storage, &logger);
-        Theirs { node: node.expect("it makes sense"), proposed: Vec::new() }
+        RaftRsNode { node: node.expect("it makes sense"), proposed: Vec::new() }
     }
 
     /// Persists and applies, as the application must after each step.
@@ -228,11 +228,11 @@ impl Theirs {
         self.settle();
     }
 
-    fn look(&self) -> Standing {
+    fn look(&self) -> ComparedState {
         let raft = &self.node.raft;
         let mut voters: Vec<u64> = raft.prs().conf().voters().ids().iter().collect();
         voters.sort_unstable();
-        Standing {
+        ComparedState {
             leads: raft.state == StateRole::Leader,
             epoch: raft.term,
             last: raft.raft_log.last_index(),
@@ -256,12 +256,12 @@ struct Tally {
 }
 
 struct Pair {
-    ours: Ours,
-    theirs: Theirs,
+    ours: OurNode,
+    theirs: RaftRsNode,
 }
 
 impl Pair {
-    fn both(&mut self, ours: impl FnOnce(&mut Ours), theirs: impl FnOnce(&mut Theirs)) {
+    fn both(&mut self, ours: impl FnOnce(&mut OurNode), theirs: impl FnOnce(&mut RaftRsNode)) {
         ours(&mut self.ours);
         theirs(&mut self.theirs);
     }
@@ -324,7 +324,7 @@ impl Pair {
         let before = self.ours.look();
         let is_stranger = |node: NodeId| !before.voters.contains(&node.0.into());
         match step {
-            Step::Write => self.both(Ours::write, Theirs::write),
+            Step::Write => self.both(OurNode::write, RaftRsNode::write),
             Step::Confirm { from, upto } => {
                 self.both(|ours| ours.confirm(from, upto), |theirs| theirs.confirm(from, upto));
                 tally.strangers += u32::from(is_stranger(from));
@@ -334,7 +334,7 @@ impl Pair {
                 let other = NodeId(random.random_range(2..=NODES) + NODES);
                 self.change(node, other, tally)?;
             }
-            Step::Stand => self.both(Ours::stand, Theirs::stand),
+            Step::Stand => self.both(OurNode::stand, RaftRsNode::stand),
             Step::Vote(from) => {
                 self.both(|ours| ours.vote(from), |theirs| theirs.vote(from));
                 tally.strangers += u32::from(is_stranger(from));
@@ -353,11 +353,12 @@ impl Pair {
 fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), String> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let founders = random.random_range(1..=5);
-    let mut pair = Pair { ours: Ours::new(founders, settings), theirs: Theirs::new(founders) };
+    let mut pair =
+        Pair { ours: OurNode::new(founders, settings), theirs: RaftRsNode::new(founders) };
     let mut explanation = Vec::new();
     for _ in 0..random.random_range(10..40) {
         let other = NodeId(random.random_range(2..=NODES));
-        let Standing { leads, last, .. } = pair.ours.look();
+        let ComparedState { leads, last, .. } = pair.ours.look();
         let step = match random.random_range(0..10) {
             _ if !leads => match explanation.last() {
                 Some(Step::Stand | Step::Vote(_)) if random.random_range(0..8) > 0 => {

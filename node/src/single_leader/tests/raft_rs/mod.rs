@@ -46,7 +46,7 @@ fn id_at(log: &[u64], index: usize) -> EntryId {
 }
 
 fn entry_at(log: &[u64], index: usize) -> Entry {
-    let change = Encoded::new(&Command::Noop.into());
+    let change = SharedBytes::new(&Command::Noop.into());
     Entry { id: id_at(log, index), written: WallTime::default(), change }
 }
 

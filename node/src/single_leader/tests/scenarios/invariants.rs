@@ -5,20 +5,20 @@ use super::*;
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
 /// n1 leads, and all nodes have committed a write.
-fn working_cluster(overrides: &[&str]) -> Bench {
-    let mut bench = Bench::new(3, overrides);
-    bench.elect(N1, &ALL);
-    bench.put(N1, 1);
-    bench.settle(&ALL);
-    bench.now += bench.cores[&N1].settings.heartbeat;
-    bench.step(N1, Input::Tick);
-    bench.settle(&ALL);
-    assert_eq!(bench.cores[&N3].committed, 2);
-    bench
+fn working_cluster(overrides: &[&str]) -> TestCluster {
+    let mut cluster = TestCluster::new(3, overrides);
+    cluster.elect(N1, &ALL);
+    cluster.put(N1, 1);
+    cluster.settle(&ALL);
+    cluster.now += cluster.cores[&N1].settings.heartbeat;
+    cluster.step(N1, Input::Tick);
+    cluster.settle(&ALL);
+    assert_eq!(cluster.cores[&N3].committed, 2);
+    cluster
 }
 
 fn append(leader_id: LeaderId, prev: EntryId, index: u64, change: Vec<u8>) -> Message {
-    let (id, change) = (EntryId { leader_id, index }, Encoded(change.into()));
+    let (id, change) = (EntryId { leader_id, index }, SharedBytes(change.into()));
     let entries = vec![Entry { id, written: WallTime::default(), change }];
     Message::Append {
         leader_id,
@@ -31,7 +31,7 @@ fn append(leader_id: LeaderId, prev: EntryId, index: u64, change: Vec<u8>) -> Me
 }
 
 fn encoded(command: Command) -> Vec<u8> {
-    Encoded::new(&command.into()).0.to_vec()
+    SharedBytes::new(&command.into()).0.to_vec()
 }
 
 fn forward(command: Command) -> Message {
@@ -40,8 +40,8 @@ fn forward(command: Command) -> Message {
 
 #[test]
 fn invalid_frames_are_rejected_and_change_nothing() {
-    let mut bench = working_cluster(&[]);
-    let (leader_id, last) = (bench.cores[&N1].hard.leader_id(), bench.cores[&N1].log.last());
+    let mut cluster = working_cluster(&[]);
+    let (leader_id, last) = (cluster.cores[&N1].hard.leader_id(), cluster.cores[&N1].log.last());
     let huge = || Command::Put { key: "k".into(), value: "v".repeat(5 << 20).into() };
     let empty = || Command::Configuration(Configuration::default());
     let get = crate::state::Operation::Get { key: "".into() };
@@ -65,23 +65,23 @@ fn invalid_frames_are_rejected_and_change_nothing() {
     // A response whose answer is `Repeated` a million times over would overflow the stack.
     let answer = Answer::Repeated { first: 0, answer: Box::new(Answer::Written) };
     let level = codec::encode(&answer)[..2].to_vec();
-    let outcome = Outcome::Done { answer, source: bench.cores[&N1].source(1) };
+    let outcome = Outcome::Done { answer, source: cluster.cores[&N1].source(1) };
     let head = codec::encode(&Message::Forwarded { id: 0, outcome })[..3].to_vec();
     frames.push((N1, N2, [head, level.repeat(1_000_000)].concat()));
     for (number, (from, to, payload)) in frames.into_iter().enumerate() {
         let (before, rejected) =
-            (bench.cores[&to].view(), bench.cores[&to].counters.messages_rejected);
-        bench.step(to, Input::Frame { from, payload });
-        let core = &bench.cores[&to];
+            (cluster.cores[&to].view(), cluster.cores[&to].counters.messages_rejected);
+        cluster.step(to, Input::Frame { from, payload });
+        let core = &cluster.cores[&to];
         assert_eq!(
             (core.view(), core.counters.messages_rejected),
             (before, rejected + 1),
             "frame {number}"
         );
     }
-    bench.put(N2, 2);
-    bench.settle(&ALL);
-    assert!(bench.is_done(2));
+    cluster.put(N2, 2);
+    cluster.settle(&ALL);
+    assert!(cluster.is_done(2));
 }
 
 #[test]
@@ -97,8 +97,8 @@ fn the_largest_valid_messages_are_decoded() {
 
 #[test]
 fn an_unknown_node_cannot_disturb_a_cluster_that_has_a_leader() {
-    let mut bench = working_cluster(&[]);
-    let (from, last) = (NodeId(77), bench.cores[&N1].log.last());
+    let mut cluster = working_cluster(&[]);
+    let (from, last) = (NodeId(77), cluster.cores[&N1].log.last());
     let leader_id = LeaderId { epoch: 9, node: from };
     for to in ALL {
         for message in [
@@ -109,9 +109,9 @@ fn an_unknown_node_cannot_disturb_a_cluster_that_has_a_leader() {
             append(leader_id, last, 3, encoded(Command::Noop)),
             forward(Command::Delete { key: "k".into() }),
         ] {
-            let before = bench.cores[&to].view();
-            bench.step(to, frame(from, message.clone()));
-            let after = bench.cores[&to].view();
+            let before = cluster.cores[&to].view();
+            cluster.step(to, frame(from, message.clone()));
+            let after = cluster.cores[&to].view();
             assert_eq!(after, before, "{message:?}");
         }
     }
@@ -122,33 +122,33 @@ fn a_cluster_elects_a_leader_again_after_forged_epochs_and_ballots() {
     let leader_id = LeaderId::NONE;
     let ballot = Ballot { number: u64::MAX, proposer: NodeId(u16::MAX) };
     for election in ["election=raft", "election=paxos"] {
-        let mut bench = working_cluster(&[election]);
+        let mut cluster = working_cluster(&[election]);
         for (from, to, count) in [(N2, N1, 3), (N1, N2, 1)] {
             for _ in 0..count {
                 let message = Message::Refused { epoch: 1 << 62, leader_id };
-                bench.step(to, frame(from, message));
+                cluster.step(to, frame(from, message));
             }
         }
-        let message = Message::Nack { epoch: bench.cores[&N1].hard.epoch(), ballot };
-        bench.step(N1, frame(N2, message));
+        let message = Message::Nack { epoch: cluster.cores[&N1].hard.epoch(), ballot };
+        cluster.step(N1, frame(N2, message));
         for node in [N3, N2].repeat(4).into_iter().chain([N1, N1]) {
-            bench.elect(node, &ALL);
+            cluster.elect(node, &ALL);
         }
-        bench.put(N3, 2);
-        bench.settle(&ALL);
-        assert!(bench.is_done(2), "{election}");
-        assert!(bench.cores[&N3].hard.epoch() < 4 * validate::EPOCH_STEP_MAX);
+        cluster.put(N3, 2);
+        cluster.settle(&ALL);
+        assert!(cluster.is_done(2), "{election}");
+        assert!(cluster.cores[&N3].hard.epoch() < 4 * validate::EPOCH_STEP_MAX);
     }
 }
 
 /// n2 claims to lead and has another entry in place of one that n3 has committed. Returns how many
 /// messages n3 rejected and how many entries it truncated.
 fn overwrite_a_committed_entry(overrides: &[&str], epoch: u64) -> (u64, u64) {
-    let mut bench = working_cluster(overrides);
-    let prev = bench.cores[&N3].log.id_at(1).expect("it is there");
+    let mut cluster = working_cluster(overrides);
+    let prev = cluster.cores[&N3].log.id_at(1).expect("it is there");
     let message = append(LeaderId { epoch, node: N2 }, prev, 2, encoded(Command::Noop));
-    bench.step(N3, frame(N2, message));
-    let counters = bench.cores[&N3].counters;
+    cluster.step(N3, frame(N2, message));
+    let counters = cluster.cores[&N3].counters;
     (counters.messages_rejected, counters.truncated)
 }
 
@@ -168,11 +168,11 @@ fn a_node_truncates_committed_entries_if_the_settings_allow_their_loss() {
 
 #[test]
 fn without_fencing_a_candidate_that_follows_the_old_leader_keeps_its_vote() {
-    let mut bench = working_cluster(&["fencing=off"]);
-    bench.request(N2, 2, Request::Promote);
-    bench.put(N1, 3);
-    let (from, to, message) = bench.take(N1, N2);
-    bench.step(to, frame(from, message));
-    let core = &bench.cores[&N2];
+    let mut cluster = working_cluster(&["fencing=off"]);
+    cluster.request(N2, 2, Request::Promote);
+    cluster.put(N1, 3);
+    let (from, to, message) = cluster.take(N1, N2);
+    cluster.step(to, frame(from, message));
+    let core = &cluster.cores[&N2];
     assert_eq!((core.leader(), core.hard.epoch(), core.hard.voted_for()), (Some(N1), 2, Some(N2)));
 }

@@ -5,12 +5,12 @@ use super::*;
 const ALL: [NodeId; 3] = [N1, N2, N3];
 const LIMIT: u64 = 1 << 20;
 
-fn led_by_n1(settings: &Settings) -> Bench {
-    let mut bench = Bench::with(3, settings);
-    bench.elect(N1, &ALL);
-    assert_eq!(bench.role(N1), RoleName::Leader);
-    bench.cores.values_mut().for_each(|core| core.limits.backlog_bytes = LIMIT);
-    bench
+fn led_by_n1(settings: &Settings) -> TestCluster {
+    let mut cluster = TestCluster::with(3, settings);
+    cluster.elect(N1, &ALL);
+    assert_eq!(cluster.role(N1), RoleName::Leader);
+    cluster.cores.values_mut().for_each(|core| core.limits.backlog_bytes = LIMIT);
+    cluster
 }
 
 fn raft(overrides: &[&str]) -> Settings {
@@ -22,9 +22,14 @@ fn large() -> Command {
     Command::Put { key: "k".into(), value: "v".repeat(VALUE_BYTES_MAX).into() }
 }
 
-impl Bench {
+impl TestCluster {
     /// Sends a command to n1 until it is refused as overload. Returns how many were accepted.
-    fn fill(&mut self, command: &Command, why: &str, mut then: impl FnMut(&mut Bench)) -> u64 {
+    fn fill(
+        &mut self,
+        command: &Command,
+        why: &str,
+        mut then: impl FnMut(&mut TestCluster),
+    ) -> u64 {
         for id in 100..300 {
             self.request(N1, id, Request::Write(command.clone().into()));
             if let Some(Outcome::Failed(failure)) = self.replies.remove(&id) {
@@ -54,102 +59,102 @@ impl Bench {
 
 #[test]
 fn a_leader_whose_disk_hangs_refuses_writes_although_its_followers_commit_them() {
-    let mut bench = led_by_n1(&raft(&[]));
-    let accepted = bench.fill(&large(), "the disk", |bench| bench.deliver_all(&[N2, N3]));
+    let mut cluster = led_by_n1(&raft(&[]));
+    let accepted = cluster.fill(&large(), "the disk", |cluster| cluster.deliver_all(&[N2, N3]));
     assert_eq!(accepted, LIMIT / VALUE_BYTES_MAX as u64);
-    assert_eq!(bench.cores[&N1].committed, bench.cores[&N1].log.last_index());
-    bench.flush(N1);
-    assert!(bench.accepts_a_write());
+    assert_eq!(cluster.cores[&N1].committed, cluster.cores[&N1].log.last_index());
+    cluster.flush(N1);
+    assert!(cluster.accepts_a_write());
 }
 
 #[test]
 fn uncommitted_entries_are_limited_in_bytes() {
-    let mut bench = led_by_n1(&raft(&[]));
-    let accepted = bench.fill(&large(), "other nodes", |bench| bench.flush(N1));
+    let mut cluster = led_by_n1(&raft(&[]));
+    let accepted = cluster.fill(&large(), "other nodes", |cluster| cluster.flush(N1));
     assert_eq!(accepted, LIMIT / VALUE_BYTES_MAX as u64);
-    bench.settle(&ALL);
-    assert!(bench.accepts_a_write());
+    cluster.settle(&ALL);
+    assert!(cluster.accepts_a_write());
 }
 
 #[test]
 fn answers_that_wait_for_a_standby_are_limited_in_bytes_and_expire() {
-    let mut bench = led_by_n1(&raft(&["replication=sync", "wait-point=after-commit"]));
-    bench.request(N1, 2, Request::Write(large().into()));
-    bench.settle(&ALL);
+    let mut cluster = led_by_n1(&raft(&["replication=sync", "wait-point=after-commit"]));
+    cluster.request(N1, 2, Request::Write(large().into()));
+    cluster.settle(&ALL);
     // The command is small, but its answer holds the large value.
     let compare = Command::CompareAndSet { key: "k".into(), expect: None, value: "".into() };
-    let accepted = bench.fill(&compare, "other nodes", |bench| bench.settle(&[N1, N2]));
+    let accepted = cluster.fill(&compare, "other nodes", |cluster| cluster.settle(&[N1, N2]));
     assert_eq!(accepted, LIMIT / VALUE_BYTES_MAX as u64);
     for _ in 0..25 {
-        bench.now += Duration::from_millis(50);
-        bench.step(N1, Input::Tick);
-        bench.settle(&[N1, N2]);
+        cluster.now += Duration::from_millis(50);
+        cluster.step(N1, Input::Tick);
+        cluster.settle(&[N1, N2]);
     }
-    bench.put(N1, 3);
-    assert!(!bench.replies.contains_key(&3), "it is accepted and waits");
+    cluster.put(N1, 3);
+    assert!(!cluster.replies.contains_key(&3), "it is accepted and waits");
 }
 
 #[test]
 fn writes_are_refused_while_no_snapshot_can_be_saved() {
-    let mut bench = led_by_n1(&raft(&[]));
-    bench.cores.values_mut().for_each(|core| core.limits.log_bytes = LIMIT);
-    bench.fill(&large(), "a snapshot", |bench| bench.settle(&ALL));
-    for (node, number) in std::mem::take(&mut bench.unsaved) {
-        bench.step(node, Input::Saved { number, bytes: 0 });
+    let mut cluster = led_by_n1(&raft(&[]));
+    cluster.cores.values_mut().for_each(|core| core.limits.log_bytes = LIMIT);
+    cluster.fill(&large(), "a snapshot", |cluster| cluster.settle(&ALL));
+    for (node, number) in std::mem::take(&mut cluster.unsaved) {
+        cluster.step(node, Input::Saved { number, bytes: 0 });
     }
-    assert!(bench.accepts_a_write());
+    assert!(cluster.accepts_a_write());
 }
 
 #[test]
 fn reads_at_a_leader_that_never_commits_are_limited_and_expire() {
-    let mut bench = led_by_n1(&Settings::profile("postgres-sync").expect("it exists"));
-    bench.request(N2, 0, Request::Promote);
-    bench.settle(&[N2, N3]);
+    let mut cluster = led_by_n1(&Settings::profile("postgres-sync").expect("it exists"));
+    cluster.request(N2, 0, Request::Promote);
+    cluster.settle(&[N2, N3]);
     let most = backpressure::WAITING_MAX;
-    (1..=most as u64 + 1).for_each(|id| bench.read(N2, id));
-    let waiting = |bench: &Bench| match &bench.cores[&N2].role {
+    (1..=most as u64 + 1).for_each(|id| cluster.read(N2, id));
+    let waiting = |cluster: &TestCluster| match &cluster.cores[&N2].role {
         Role::Leader(leader) => leader.reads.len(),
         _ => panic!("n2 leads"),
     };
-    assert_eq!(waiting(&bench), most);
-    assert!(matches!(&bench.replies[&(most as u64 + 1)], Outcome::Failed(_)));
-    bench.now += Duration::from_secs(2);
-    bench.step(N2, Input::Tick);
-    assert_eq!(waiting(&bench), 0);
+    assert_eq!(waiting(&cluster), most);
+    assert!(matches!(&cluster.replies[&(most as u64 + 1)], Outcome::Failed(_)));
+    cluster.now += Duration::from_secs(2);
+    cluster.step(N2, Input::Tick);
+    assert_eq!(waiting(&cluster), 0);
 }
 
 #[test]
 fn a_follower_whose_disk_hangs_holds_a_limited_number_of_responses() {
-    let mut bench = led_by_n1(&raft(&[]));
-    bench.put(N1, 1);
-    let (from, to, message) = bench.take(N1, N2);
+    let mut cluster = led_by_n1(&raft(&[]));
+    cluster.put(N1, 1);
+    let (from, to, message) = cluster.take(N1, N2);
     for _ in 0..40_000 {
-        bench.step(to, frame(from, message.clone()));
+        cluster.step(to, frame(from, message.clone()));
     }
-    let barrier = &bench.cores[&N2].barrier;
+    let barrier = &cluster.cores[&N2].barrier;
     assert!(barrier.is_full() && barrier.held() < 66_000, "{}", barrier.held());
 }
 
 #[test]
 fn a_follower_whose_disk_hangs_stops_taking_entries() {
-    let mut bench = led_by_n1(&raft(&[]));
+    let mut cluster = led_by_n1(&raft(&[]));
     for _ in 0..100 {
-        let prev = bench.cores[&N2].log.last();
+        let prev = cluster.cores[&N2].log.last();
         let id = EntryId { index: prev.index + 1, ..prev };
         let entries =
-            vec![Entry { id, written: WallTime(0), change: Encoded::new(&large().into()) }];
+            vec![Entry { id, written: WallTime(0), change: SharedBytes::new(&large().into()) }];
         let message = Message::Relayed { leader_id: prev.leader_id, prev, entries, committed: 0 };
-        bench.step(N2, frame(N1, message));
+        cluster.step(N2, frame(N1, message));
     }
-    assert_eq!(bench.cores[&N2].counters.appended, 1 + 2 * LIMIT / VALUE_BYTES_MAX as u64);
+    assert_eq!(cluster.cores[&N2].counters.appended, 1 + 2 * LIMIT / VALUE_BYTES_MAX as u64);
 }
 
 #[test]
 fn one_batch_builds_a_limited_amount_of_lists() {
-    let mut bench = led_by_n1(&raft(&[]));
-    bench.request(N1, 2, Request::Write(large().into()));
-    bench.settle(&ALL);
-    let (now, core) = (bench.now, bench.cores.get_mut(&N1).expect("it exists"));
+    let mut cluster = led_by_n1(&raft(&[]));
+    cluster.request(N1, 2, Request::Write(large().into()));
+    cluster.settle(&ALL);
+    let (now, core) = (cluster.now, cluster.cores.get_mut(&N1).expect("it exists"));
     let mut answered = |count| {
         for id in 0..count {
             let request = Request::ReadLocal(Query::List { prefix: "".into() });

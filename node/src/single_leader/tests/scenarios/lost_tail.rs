@@ -5,7 +5,7 @@ use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
-impl Bench {
+impl TestCluster {
     /// Restarts a node with its log cut after the given entry.
     fn restart_with(&mut self, node: NodeId, upto: u64) {
         let old = &self.cores[&node];
@@ -32,43 +32,43 @@ impl Bench {
 }
 
 /// n1 leads and all nodes hold ten writes; then n3 restarts with only the first.
-fn n3_loses_its_tail(overrides: &[&str]) -> Bench {
-    let mut bench = Bench::new(3, overrides);
-    bench.elect(N1, &ALL);
+fn n3_loses_its_tail(overrides: &[&str]) -> TestCluster {
+    let mut cluster = TestCluster::new(3, overrides);
+    cluster.elect(N1, &ALL);
     for id in 1..=10 {
-        bench.put(N1, id);
-        bench.settle(&ALL);
+        cluster.put(N1, id);
+        cluster.settle(&ALL);
     }
-    bench.restart_with(N3, 2);
-    bench
+    cluster.restart_with(N3, 2);
+    cluster
 }
 
 #[test]
 fn the_same_leader_resends_the_log_tail_that_a_follower_lost() {
     for overrides in [&["fsync=never"][..], &["fsync=interval 1s", "topology=chain"], &[]] {
-        let mut bench = n3_loses_its_tail(overrides);
-        let leader_id = bench.cores[&N1].hard.leader_id();
+        let mut cluster = n3_loses_its_tail(overrides);
+        let leader_id = cluster.cores[&N1].hard.leader_id();
         // The first message detects the loss; the next ones repair it.
-        bench.beats(N1, 5);
-        assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state, "{overrides:?}");
-        assert_eq!(bench.cores[&N1].hard.leader_id(), leader_id, "under the same leader");
-        bench.put(N1, 11);
-        bench.settle(&[N1, N3]);
-        assert!(bench.is_done(11), "{overrides:?}: it confirms again");
+        cluster.beats(N1, 5);
+        assert_eq!(cluster.cores[&N3].state, cluster.cores[&N1].state, "{overrides:?}");
+        assert_eq!(cluster.cores[&N1].hard.leader_id(), leader_id, "under the same leader");
+        cluster.put(N1, 11);
+        cluster.settle(&[N1, N3]);
+        assert!(cluster.is_done(11), "{overrides:?}: it confirms again");
     }
 }
 
 /// A confirmation from before the crash arrives after the restarted node's first reply.
 #[test]
 fn a_stale_confirmation_from_before_a_restart_does_not_block_catch_up() {
-    let mut bench = n3_loses_its_tail(&["fsync=never"]);
-    let (leader_id, upto) = (bench.cores[&N1].hard.leader_id(), bench.cores[&N1].log.last());
+    let mut cluster = n3_loses_its_tail(&["fsync=never"]);
+    let (leader_id, upto) = (cluster.cores[&N1].hard.leader_id(), cluster.cores[&N1].log.last());
     let round = 1;
     let late = Message::Matched { leader_id, round, boot_id: N3.0.into(), upto };
-    bench.beats(N1, 1);
-    bench.step(N1, frame(N3, late));
-    bench.beats(N1, 5);
-    assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state);
+    cluster.beats(N1, 1);
+    cluster.step(N1, frame(N3, late));
+    cluster.beats(N1, 5);
+    assert_eq!(cluster.cores[&N3].state, cluster.cores[&N1].state);
 }
 
 /// The node crashed between saving a snapshot and resetting its log, or the log was not synced.
@@ -77,7 +77,7 @@ fn a_node_whose_snapshot_is_ahead_of_its_log_survives_repeated_restarts() {
     let leader_id = LeaderId { epoch: 1, node: N1 };
     let id = |index| EntryId { leader_id, index };
     let entry = |index| {
-        let change = Encoded::new(&Command::Noop.into());
+        let change = SharedBytes::new(&Command::Noop.into());
         Entry { id: id(index), written: WallTime(index), change }
     };
     let mut state = State::default();
@@ -107,14 +107,14 @@ fn a_node_whose_snapshot_is_ahead_of_its_log_survives_repeated_restarts() {
 /// Two replies of the same round are reordered; no entry was lost.
 #[test]
 fn a_delayed_mismatch_does_not_undo_later_confirmations() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &ALL);
-    bench.put(N1, 1);
-    bench.settle(&ALL);
-    let before = bench.cores[&N1].view()["followers"].clone();
-    let (leader_id, last) = (bench.cores[&N1].hard.leader_id(), bench.cores[&N1].log.last());
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &ALL);
+    cluster.put(N1, 1);
+    cluster.settle(&ALL);
+    let before = cluster.cores[&N1].view()["followers"].clone();
+    let (leader_id, last) = (cluster.cores[&N1].hard.leader_id(), cluster.cores[&N1].log.last());
     let hint = EntryId::ORIGIN;
     let late = Message::Mismatch { leader_id, round: 1, prev: last.index, hint };
-    bench.step(N1, frame(N3, late));
-    assert_eq!(bench.cores[&N1].view()["followers"].clone(), before);
+    cluster.step(N1, frame(N3, late));
+    assert_eq!(cluster.cores[&N1].view()["followers"].clone(), before);
 }

@@ -4,7 +4,7 @@ use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
-impl Bench {
+impl TestCluster {
     /// Restarts a node with an empty disk.
     fn wipe(&mut self, node: NodeId) {
         let old = &self.cores[&node];
@@ -36,118 +36,118 @@ impl Bench {
 #[test]
 fn the_same_leader_resends_the_whole_log_to_a_wiped_follower() {
     for profile in ["replication=quorum", "replication=sync", "replication=semi-sync"] {
-        let mut bench = Bench::new(3, &[profile]);
-        bench.elect(N1, &ALL);
-        bench.put(N1, 1);
-        bench.settle(&ALL);
-        bench.wipe(N3);
-        bench.beat(N1);
-        bench.settle(&ALL);
-        bench.beat(N1);
-        bench.settle(&ALL);
-        assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state, "{profile}");
-        assert!(bench.counts(N1, N3) && bench.cores[&N3].disk.votes(), "{profile}");
+        let mut cluster = TestCluster::new(3, &[profile]);
+        cluster.elect(N1, &ALL);
+        cluster.put(N1, 1);
+        cluster.settle(&ALL);
+        cluster.wipe(N3);
+        cluster.beat(N1);
+        cluster.settle(&ALL);
+        cluster.beat(N1);
+        cluster.settle(&ALL);
+        assert_eq!(cluster.cores[&N3].state, cluster.cores[&N1].state, "{profile}");
+        assert!(cluster.counts(N1, N3) && cluster.cores[&N3].disk.votes(), "{profile}");
     }
 }
 
 /// n1 and n3 hold a write that n2 lacks; n3 is wiped, then n1 goes down.
 #[test]
 fn a_wiped_node_does_not_elect_a_candidate_that_lacks_its_lost_entries() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &ALL);
-    bench.settle(&ALL);
-    bench.put(N1, 1);
-    bench.settle(&[N1, N3]);
-    assert!(bench.is_done(1));
-    bench.wires.clear();
-    bench.wipe(N3);
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &ALL);
+    cluster.settle(&ALL);
+    cluster.put(N1, 1);
+    cluster.settle(&[N1, N3]);
+    assert!(cluster.is_done(1));
+    cluster.wires.clear();
+    cluster.wipe(N3);
     for _ in 0..5 {
-        bench.elect(N2, &[N2, N3]);
-        bench.elect(N3, &[N2, N3]);
-        assert_eq!(bench.role(N2), RoleName::Candidate, "n3 gives no vote");
-        assert_eq!(bench.role(N3), RoleName::Follower, "and does not stand");
+        cluster.elect(N2, &[N2, N3]);
+        cluster.elect(N3, &[N2, N3]);
+        assert_eq!(cluster.role(N2), RoleName::Candidate, "n3 gives no vote");
+        assert_eq!(cluster.role(N3), RoleName::Follower, "and does not stand");
     }
-    bench.elect(N1, &ALL);
+    cluster.elect(N1, &ALL);
     for _ in 0..3 {
-        let leader = ALL.into_iter().find(|node| bench.role(*node) == RoleName::Leader);
-        bench.beat(leader.unwrap_or(N1));
-        bench.settle(&ALL);
+        let leader = ALL.into_iter().find(|node| cluster.role(*node) == RoleName::Leader);
+        cluster.beat(leader.unwrap_or(N1));
+        cluster.settle(&ALL);
     }
-    assert!(ALL.iter().all(|node| bench.cores[node].state == bench.cores[&N1].state));
-    assert!(bench.cores[&N3].disk.votes());
+    assert!(ALL.iter().all(|node| cluster.cores[node].state == cluster.cores[&N1].state));
+    assert!(cluster.cores[&N3].disk.votes());
 }
 
 /// n3 votes for n2 and is wiped before n2 receives the vote, so it forgets that it must reject n1.
 #[test]
 fn a_wiped_node_counts_only_after_a_majority_without_it_holds_the_mark() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &ALL);
-    bench.settle(&ALL);
-    bench.wires.clear();
-    bench.wipe(N3);
-    bench.put(N1, 1);
-    bench.beat(N1);
-    bench.settle(&[N1, N3]);
-    assert!(bench.cores[&N1].view()["followers"][1]["matched"].as_u64() >= Some(2));
-    assert!(!bench.is_done(1) && !bench.counts(N1, N3), "n2 has not confirmed the mark");
-    bench.beat(N1);
-    bench.settle(&ALL);
-    assert!(bench.is_done(1) && bench.counts(N1, N3));
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &ALL);
+    cluster.settle(&ALL);
+    cluster.wires.clear();
+    cluster.wipe(N3);
+    cluster.put(N1, 1);
+    cluster.beat(N1);
+    cluster.settle(&[N1, N3]);
+    assert!(cluster.cores[&N1].view()["followers"][1]["matched"].as_u64() >= Some(2));
+    assert!(!cluster.is_done(1) && !cluster.counts(N1, N3), "n2 has not confirmed the mark");
+    cluster.beat(N1);
+    cluster.settle(&ALL);
+    assert!(cluster.is_done(1) && cluster.counts(N1, N3));
 }
 
 #[test]
 fn messages_from_the_old_disk_are_ignored_once_the_new_disk_has_responded() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &ALL);
-    bench.settle(&ALL);
-    bench.put(N1, 1);
-    bench.lose(|_, to| to == N2);
-    bench.settle(&[N3]);
-    let (from, to, message) = bench.take(N1, N3);
-    bench.step(to, frame(from, message));
-    bench.flush(N3);
-    let late = bench.take(N3, N1);
-    bench.flush(N1);
-    bench.wipe(N3);
-    bench.beat(N1);
-    bench.settle(&[N1, N3]);
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &ALL);
+    cluster.settle(&ALL);
+    cluster.put(N1, 1);
+    cluster.lose(|_, to| to == N2);
+    cluster.settle(&[N3]);
+    let (from, to, message) = cluster.take(N1, N3);
+    cluster.step(to, frame(from, message));
+    cluster.flush(N3);
+    let late = cluster.take(N3, N1);
+    cluster.flush(N1);
+    cluster.wipe(N3);
+    cluster.beat(N1);
+    cluster.settle(&[N1, N3]);
     let (from, to, message) = late;
-    bench.step(to, frame(from, message));
-    assert!(!bench.is_done(1), "the disk that confirmed it is gone");
-    bench.beat(N1);
-    bench.settle(&ALL);
-    bench.beat(N1);
-    bench.settle(&ALL);
-    assert!(bench.is_done(1) && bench.counts(N1, N3));
+    cluster.step(to, frame(from, message));
+    assert!(!cluster.is_done(1), "the disk that confirmed it is gone");
+    cluster.beat(N1);
+    cluster.settle(&ALL);
+    cluster.beat(N1);
+    cluster.settle(&ALL);
+    assert!(cluster.is_done(1) && cluster.counts(N1, N3));
 }
 
 #[test]
 fn bootstrapping_a_cluster_needs_all_its_nodes() {
-    let mut bench = Bench::new(3, &[]);
-    ALL.into_iter().for_each(|node| bench.wipe(node));
+    let mut cluster = TestCluster::new(3, &[]);
+    ALL.into_iter().for_each(|node| cluster.wipe(node));
     for (among, votes) in [(&ALL[..2], false), (&ALL[..], true)] {
-        bench.now += Duration::from_millis(50);
+        cluster.now += Duration::from_millis(50);
         for node in among {
-            bench.step(*node, Input::Tick);
+            cluster.step(*node, Input::Tick);
         }
-        bench.settle(among);
-        bench.wires.clear();
-        assert!(among.iter().all(|node| bench.cores[node].disk.votes() == votes), "{among:?}");
+        cluster.settle(among);
+        cluster.wires.clear();
+        assert!(among.iter().all(|node| cluster.cores[node].disk.votes() == votes), "{among:?}");
     }
-    bench.wipe(N2);
+    cluster.wipe(N2);
     for _ in 0..3 {
-        bench.now += Duration::from_millis(50);
-        bench.step(N2, Input::Tick);
-        bench.settle(&ALL);
+        cluster.now += Duration::from_millis(50);
+        cluster.step(N2, Input::Tick);
+        cluster.settle(&ALL);
     }
-    assert!(!bench.cores[&N2].disk.votes(), "the others remember");
+    assert!(!cluster.cores[&N2].disk.votes(), "the others remember");
 }
 
 #[test]
 fn an_operator_cannot_promote_a_node_that_has_not_caught_up() {
-    let mut bench = Bench::new(3, &[]);
-    bench.wipe(N2);
-    bench.request(N2, 1, Request::Promote);
-    let Some(Outcome::Failed(failure)) = bench.replies.get(&1) else { panic!("it is refused") };
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.wipe(N2);
+    cluster.request(N2, 1, Request::Promote);
+    let Some(Outcome::Failed(failure)) = cluster.replies.get(&1) else { panic!("it is refused") };
     assert_eq!((failure.kind, failure.definite), (FailureKind::Learner, true));
 }

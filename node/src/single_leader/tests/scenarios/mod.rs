@@ -31,7 +31,7 @@ use crate::state::{Answer, Command, Configuration, Query, Transaction, VALUE_BYT
 
 /// A cluster of cores in which the test decides when each message is delivered and each write is
 /// flushed.
-struct Bench {
+struct TestCluster {
     cores: BTreeMap<NodeId, Core>,
     wires: VecDeque<(NodeId, NodeId, Message)>,
     unflushed: VecDeque<(NodeId, Token)>,
@@ -49,11 +49,11 @@ const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
 
-impl Bench {
+impl TestCluster {
     fn new(nodes: u16, overrides: &[&str]) -> Self {
         let overrides: Vec<String> = overrides.iter().map(ToString::to_string).collect();
         let settings = Settings::resolve("raft", &overrides).expect("the settings make sense");
-        Bench::with(nodes, &settings)
+        TestCluster::with(nodes, &settings)
     }
 
     fn with(nodes: u16, settings: &Settings) -> Self {
@@ -63,7 +63,7 @@ impl Bench {
             let recovered = RecoveredState::bootstrapped();
             Core::new(me, Some(peers), settings.clone(), recovered, me.0.into(), Duration::ZERO)
         };
-        Bench {
+        TestCluster {
             cores: all().map(|me| (me, core(me))).collect(),
             wires: VecDeque::new(),
             unflushed: VecDeque::new(),
@@ -199,29 +199,29 @@ impl Bench {
 /// Figure 8 of the Raft paper. n1 leads epoch 1 and replicates an entry to n2 only. n5 leads epoch
 /// 2 and appends an entry that it never replicates. n1 leads again and copies its old entry to n3,
 /// so a majority holds it. n5 can still win, because its last entry has a higher epoch.
-fn figure_8(settings: &Settings) -> Bench {
+fn figure_8(settings: &Settings) -> TestCluster {
     let (n4, n5) = (NodeId(4), NodeId(5));
     let all = [N1, N2, N3, n4, n5];
-    let mut bench = Bench::with(5, settings);
-    bench.elect(N1, &all);
-    bench.put(N1, 1);
-    bench.settle(&[N1, N2]);
-    bench.wires.clear();
-    assert!(!bench.is_done(1));
+    let mut cluster = TestCluster::with(5, settings);
+    cluster.elect(N1, &all);
+    cluster.put(N1, 1);
+    cluster.settle(&[N1, N2]);
+    cluster.wires.clear();
+    assert!(!cluster.is_done(1));
 
-    bench.elect(n5, &[N3, n4, n5]);
-    assert_eq!(bench.role(n5), RoleName::Leader);
-    bench.put(n5, 2);
-    bench.flush(n5);
-    bench.wires.clear();
+    cluster.elect(n5, &[N3, n4, n5]);
+    assert_eq!(cluster.role(n5), RoleName::Leader);
+    cluster.put(n5, 2);
+    cluster.flush(n5);
+    cluster.wires.clear();
 
-    bench.elect(N1, &[N1, N2, N3]);
-    if bench.role(N1) != RoleName::Leader {
+    cluster.elect(N1, &[N1, N2, N3]);
+    if cluster.role(N1) != RoleName::Leader {
         // The first attempt only discovered the current epoch.
-        bench.elect(N1, &[N1, N2, N3]);
+        cluster.elect(N1, &[N1, N2, N3]);
     }
-    assert_eq!(bench.role(N1), RoleName::Leader);
-    bench
+    assert_eq!(cluster.role(N1), RoleName::Leader);
+    cluster
 }
 
 #[test]
@@ -232,108 +232,108 @@ fn without_commit_own_epoch_a_committed_entry_is_erased() {
 
 fn what_was_counted_is_erased(settings: &Settings) {
     let (n4, n5) = (NodeId(4), NodeId(5));
-    let mut bench = figure_8(settings);
-    let counted = bench.cores[&N1].log.last();
-    let epoch = bench.cores[&N1].epoch();
+    let mut cluster = figure_8(settings);
+    let counted = cluster.cores[&N1].log.last();
+    let epoch = cluster.cores[&N1].epoch();
     assert!(counted.leader_id.epoch < epoch, "without an entry of its own");
-    assert_eq!(bench.cores[&N1].committed, counted.index, "the old entry was counted");
-    bench.wires.clear();
+    assert_eq!(cluster.cores[&N1].committed, counted.index, "the old entry was counted");
+    cluster.wires.clear();
     for _ in 0..5 {
-        if bench.role(n5) != RoleName::Leader || bench.cores[&n5].epoch() < epoch {
-            bench.elect(n5, &[N2, N3, n4, n5]);
+        if cluster.role(n5) != RoleName::Leader || cluster.cores[&n5].epoch() < epoch {
+            cluster.elect(n5, &[N2, N3, n4, n5]);
         }
     }
-    assert!(bench.role(n5) == RoleName::Leader && bench.cores[&n5].epoch() > epoch);
-    assert!(!bench.cores[&N2].log.contains(counted), "a committed entry is gone");
+    assert!(cluster.role(n5) == RoleName::Leader && cluster.cores[&n5].epoch() > epoch);
+    assert!(!cluster.cores[&N2].log.contains(counted), "a committed entry is gone");
 }
 
 #[test]
 fn an_entry_of_an_earlier_epoch_commits_only_with_one_of_the_current_epoch() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &[N1, N2, N3]);
-    bench.put(N1, 1);
-    bench.lose(|_, to| to == N3);
-    let (from, to, message) = bench.wires.pop_front().expect("n2 is sent the entry");
-    bench.step(to, frame(from, message));
-    bench.flush(N2);
-    bench.wires.clear();
-    bench.win(N2, N3);
-    bench.wires.clear();
-    let (leader_id, before) = (bench.cores[&N2].hard.leader_id(), bench.cores[&N2].committed);
-    let own = bench.cores[&N2].log.last();
-    let old = bench.cores[&N2].log.id_at(own.index - 1).expect("the entry of n1");
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &[N1, N2, N3]);
+    cluster.put(N1, 1);
+    cluster.lose(|_, to| to == N3);
+    let (from, to, message) = cluster.wires.pop_front().expect("n2 is sent the entry");
+    cluster.step(to, frame(from, message));
+    cluster.flush(N2);
+    cluster.wires.clear();
+    cluster.win(N2, N3);
+    cluster.wires.clear();
+    let (leader_id, before) = (cluster.cores[&N2].hard.leader_id(), cluster.cores[&N2].committed);
+    let own = cluster.cores[&N2].log.last();
+    let old = cluster.cores[&N2].log.id_at(own.index - 1).expect("the entry of n1");
     assert!(old.leader_id < leader_id && own.leader_id == leader_id && before < old.index);
     for (upto, committed) in [(old, before), (own, own.index)] {
         let message = Message::Matched { leader_id, round: 1, boot_id: 0, upto };
-        bench.step(N2, frame(N3, message));
-        bench.flush(N2);
-        assert_eq!(bench.cores[&N2].committed, committed);
+        cluster.step(N2, frame(N3, message));
+        cluster.flush(N2);
+        assert_eq!(cluster.cores[&N2].committed, committed);
     }
 }
 
 #[test]
 fn a_vote_is_granted_only_after_it_is_durable() {
-    let mut bench = Bench::new(3, &[]);
+    let mut cluster = TestCluster::new(3, &[]);
     let vote = Message::Vote { epoch: 7, last: EntryId::ORIGIN };
-    bench.step(N2, frame(N1, vote));
-    assert!(bench.wires.is_empty(), "the vote waits for the disk");
-    bench.flush(N2);
+    cluster.step(N2, frame(N1, vote));
+    assert!(cluster.wires.is_empty(), "the vote waits for the disk");
+    cluster.flush(N2);
     let granted = Message::VoteReply { epoch: 7, granted: true };
-    assert_eq!(bench.wires.pop_front(), Some((N2, N1, granted)));
+    assert_eq!(cluster.wires.pop_front(), Some((N2, N1, granted)));
 }
 
 #[test]
 fn a_delayed_append_does_not_truncate_later_entries() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &[N1, N2, N3]);
-    bench.put(N1, 1);
-    let late = bench.wires.iter().find(|(_, to, _)| *to == N2).cloned().expect("an append");
-    bench.settle(&[N1, N2, N3]);
-    bench.put(N1, 2);
-    bench.settle(&[N1, N2, N3]);
-    let last = bench.cores[&N2].log.last();
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &[N1, N2, N3]);
+    cluster.put(N1, 1);
+    let late = cluster.wires.iter().find(|(_, to, _)| *to == N2).cloned().expect("an append");
+    cluster.settle(&[N1, N2, N3]);
+    cluster.put(N1, 2);
+    cluster.settle(&[N1, N2, N3]);
+    let last = cluster.cores[&N2].log.last();
     let (from, to, message) = late;
-    bench.step(to, frame(from, message));
-    assert_eq!(bench.cores[&N2].log.last(), last);
-    assert_eq!(bench.cores[&N2].counters.truncated, 0);
+    cluster.step(to, frame(from, message));
+    assert_eq!(cluster.cores[&N2].log.last(), last);
+    assert_eq!(cluster.cores[&N2].counters.truncated, 0);
 }
 
 #[test]
 fn an_acknowledgement_for_an_earlier_leadership_is_ignored() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &[N1, N2, N3]);
-    bench.put(N1, 1);
-    bench.settle(&[N1, N2]);
-    bench.wires.clear();
-    let leader_id = bench.cores[&N1].hard.leader_id();
-    let upto = bench.cores[&N1].log.last();
-    bench.elect(N2, &[N1, N2, N3]);
-    bench.elect(N1, &[N1, N2, N3]);
-    assert_eq!(bench.role(N1), RoleName::Leader);
-    bench.wires.clear();
-    bench.put(N1, 2);
-    let before = bench.cores[&N1].view()["followers"].clone();
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &[N1, N2, N3]);
+    cluster.put(N1, 1);
+    cluster.settle(&[N1, N2]);
+    cluster.wires.clear();
+    let leader_id = cluster.cores[&N1].hard.leader_id();
+    let upto = cluster.cores[&N1].log.last();
+    cluster.elect(N2, &[N1, N2, N3]);
+    cluster.elect(N1, &[N1, N2, N3]);
+    assert_eq!(cluster.role(N1), RoleName::Leader);
+    cluster.wires.clear();
+    cluster.put(N1, 2);
+    let before = cluster.cores[&N1].view()["followers"].clone();
     let later = EntryId { index: upto.index + 50, ..upto };
     for upto in [upto, later] {
         let message = Message::Matched { leader_id, round: u64::MAX, boot_id: 0, upto };
-        bench.step(N1, frame(N3, message));
+        cluster.step(N1, frame(N3, message));
     }
-    assert_eq!(bench.cores[&N1].view()["followers"].clone(), before);
+    assert_eq!(cluster.cores[&N1].view()["followers"].clone(), before);
 }
 
 #[test]
 fn a_failed_forward_is_definite_only_if_it_was_never_sent() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &[N1, N2, N3]);
-    bench.settle(&[N1, N2, N3]);
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &[N1, N2, N3]);
+    cluster.settle(&[N1, N2, N3]);
     for (id, lost) in [(1, false), (2, true)] {
-        bench.put(N2, id);
-        let Some((_, _, Message::Forward { id: forward, .. })) = bench.wires.pop_back() else {
+        cluster.put(N2, id);
+        let Some((_, _, Message::Forward { id: forward, .. })) = cluster.wires.pop_back() else {
             panic!("n2 passes it on");
         };
         let input = if lost { Input::LinkLost(N1) } else { Input::Unsent(forward) };
-        bench.step(N2, input);
-        let Some(Outcome::Failed(failure)) = bench.replies.get(&id) else { panic!("it ended") };
+        cluster.step(N2, input);
+        let Some(Outcome::Failed(failure)) = cluster.replies.get(&id) else { panic!("it ended") };
         assert_eq!(failure.definite, !lost);
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
-impl Bench {
+impl TestCluster {
     /// Sends a leader's heartbeat and settles the given nodes.
     fn beat_among(&mut self, leader: NodeId, among: &[NodeId]) {
         self.now += self.cores[&leader].settings.heartbeat;
@@ -39,55 +39,55 @@ impl Bench {
 
 #[test]
 fn a_follower_delays_a_read_until_it_has_applied_the_named_write() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &ALL);
-    bench.put(N1, 1);
-    bench.settle(&ALL);
-    let written = bench.source(1).and_then(|source| source.gtid).expect("it is acknowledged");
-    bench.read_after(N2, 2, written);
-    assert!(!bench.replies.contains_key(&2), "n2 has not heard of the commit");
-    bench.beat_among(N1, &ALL);
-    assert_eq!(bench.value(2).as_deref(), Some("1"));
-    assert_eq!(bench.source(2).map(|source| source.node), Some(N2));
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &ALL);
+    cluster.put(N1, 1);
+    cluster.settle(&ALL);
+    let written = cluster.source(1).and_then(|source| source.gtid).expect("it is acknowledged");
+    cluster.read_after(N2, 2, written);
+    assert!(!cluster.replies.contains_key(&2), "n2 has not heard of the commit");
+    cluster.beat_among(N1, &ALL);
+    assert_eq!(cluster.value(2).as_deref(), Some("1"));
+    assert_eq!(cluster.source(2).map(|source| source.node), Some(N2));
 }
 
 /// n1 acknowledges a write alone and is partitioned away; the others commit a different entry at
 /// that index.
 #[test]
 fn every_node_refuses_a_read_that_names_a_lost_write() {
-    let mut bench = Bench::new(3, &["replication=async"]);
-    bench.elect(N1, &ALL);
-    bench.settle(&ALL);
-    bench.put(N1, 1);
-    bench.flush(N1);
-    let written = bench.source(1).and_then(|source| source.gtid).expect("n1 acknowledges alone");
-    bench.lose(|from, _| from == N1);
-    bench.elect(N2, &[N2, N3]);
-    bench.put(N2, 2);
-    bench.settle(&[N2, N3]);
-    bench.beat_among(N2, &[N2, N3]);
-    bench.read_after(N2, 3, written);
-    bench.read_after(N3, 4, written);
-    bench.settle(&[N2, N3]);
+    let mut cluster = TestCluster::new(3, &["replication=async"]);
+    cluster.elect(N1, &ALL);
+    cluster.settle(&ALL);
+    cluster.put(N1, 1);
+    cluster.flush(N1);
+    let written = cluster.source(1).and_then(|source| source.gtid).expect("n1 acknowledges alone");
+    cluster.lose(|from, _| from == N1);
+    cluster.elect(N2, &[N2, N3]);
+    cluster.put(N2, 2);
+    cluster.settle(&[N2, N3]);
+    cluster.beat_among(N2, &[N2, N3]);
+    cluster.read_after(N2, 3, written);
+    cluster.read_after(N3, 4, written);
+    cluster.settle(&[N2, N3]);
     for id in [3, 4] {
-        assert_eq!(bench.failure(id), Some(FailureKind::PositionLost), "{id}");
+        assert_eq!(cluster.failure(id), Some(FailureKind::PositionLost), "{id}");
     }
 }
 
 #[test]
 fn a_follower_serves_bounded_reads_while_it_hears_its_leader_and_forwards_them_otherwise() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &ALL);
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &ALL);
     for _ in 0..4 {
-        bench.beat_among(N1, &ALL);
+        cluster.beat_among(N1, &ALL);
     }
-    bench.read_bounded(N2, 1, 200);
-    let source = bench.source(1).expect("n2 answers");
+    cluster.read_bounded(N2, 1, 200);
+    let source = cluster.source(1).expect("n2 answers");
     assert_eq!((source.node, source.lag_entries), (N2, Some(0)));
     assert!(source.lag_ms.is_some_and(|age| age <= 200), "{source:?}");
-    bench.now += Duration::from_millis(250);
-    bench.read_bounded(N2, 2, 200);
-    let forward = bench.wires.back();
+    cluster.now += Duration::from_millis(250);
+    cluster.read_bounded(N2, 2, 200);
+    let forward = cluster.wires.back();
     let Some((N2, N1, Message::Forward { timeout_ms, .. })) = forward else {
         panic!("expected a forward, got {forward:?}");
     };
@@ -97,46 +97,46 @@ fn a_follower_serves_bounded_reads_while_it_hears_its_leader_and_forwards_them_o
 #[test]
 fn heartbeats_from_a_leader_without_a_majority_do_not_make_a_follower_fresh() {
     let all = [N1, N2, N3, NodeId(4), NodeId(5)];
-    let mut bench = Bench::new(5, &[]);
-    bench.elect(N1, &all);
+    let mut cluster = TestCluster::new(5, &[]);
+    cluster.elect(N1, &all);
     for _ in 0..4 {
-        bench.beat_among(N1, &all);
+        cluster.beat_among(N1, &all);
     }
-    bench.read_bounded(N2, 1, 200);
-    assert!(bench.is_done(1));
+    cluster.read_bounded(N2, 1, 200);
+    assert!(cluster.is_done(1));
     for _ in 0..6 {
-        bench.beat_among(N1, &[N1, N2]);
+        cluster.beat_among(N1, &[N1, N2]);
     }
-    assert_eq!(bench.cores[&N2].leader(), Some(N1), "it hears the leader all the time");
-    bench.read_bounded(N2, 2, 200);
-    assert!(!bench.replies.contains_key(&2), "others may have elected another leader");
+    assert_eq!(cluster.cores[&N2].leader(), Some(N1), "it hears the leader all the time");
+    cluster.read_bounded(N2, 2, 200);
+    assert!(!cluster.replies.contains_key(&2), "others may have elected another leader");
 }
 
 /// n2 answers a round and restarts. It then receives the same round again, followed by the leader's
 /// reaction to the first answer.
 #[test]
 fn a_round_answered_before_a_restart_does_not_make_a_follower_fresh() {
-    let mut bench = Bench::new(3, &[]);
-    bench.elect(N1, &ALL);
+    let mut cluster = TestCluster::new(3, &[]);
+    cluster.elect(N1, &ALL);
     let mut sent = Vec::new();
     for _ in 0..5 {
-        bench.now += bench.cores[&N1].settings.heartbeat;
-        bench.step(N1, Input::Tick);
-        let to_n2 = bench.wires.iter().find(|(from, to, _)| (*from, *to) == (N1, N2));
+        cluster.now += cluster.cores[&N1].settings.heartbeat;
+        cluster.step(N1, Input::Tick);
+        let to_n2 = cluster.wires.iter().find(|(from, to, _)| (*from, *to) == (N1, N2));
         sent.push(to_n2.map(|(_, _, message)| message.clone()).expect("n2 is sent a heartbeat"));
-        bench.settle(&ALL);
+        cluster.settle(&ALL);
     }
-    let core = &bench.cores[&N2];
+    let core = &cluster.cores[&N2];
     let records = core.log.after(0).map(|entry| WalRecord::Entry(entry.clone()));
     let records = records.chain([WalRecord::Hard(core.durable_hard())]);
     let recovered = RecoveredState::replay(Saved::default(), false, records).expect("a log");
     let (peers, settings) = (core.membership.peers().to_vec(), core.settings.clone());
-    bench.now += Duration::from_secs(60);
-    bench.cores.insert(N2, Core::new(N2, Some(peers), settings, recovered, 99, bench.now));
+    cluster.now += Duration::from_secs(60);
+    cluster.cores.insert(N2, Core::new(N2, Some(peers), settings, recovered, 99, cluster.now));
     for message in sent {
-        bench.step(N2, frame(N1, message));
+        cluster.step(N2, frame(N1, message));
     }
-    assert_eq!(bench.cores[&N2].committed, 1, "what it was sent can be joined to its log");
-    bench.read_bounded(N2, 1, 10_000);
-    assert!(!bench.replies.contains_key(&1), "the messages are a minute old");
+    assert_eq!(cluster.cores[&N2].committed, 1, "what it was sent can be joined to its log");
+    cluster.read_bounded(N2, 1, 10_000);
+    assert!(!cluster.replies.contains_key(&1), "the messages are a minute old");
 }

@@ -3,36 +3,36 @@
 use super::*;
 
 /// Seeds a bug in every core of the bench.
-fn seeded(bench: &mut Bench, bug: Bug) {
-    for core in bench.cores.values_mut() {
+fn seeded(cluster: &mut TestCluster, bug: Bug) {
+    for core in cluster.cores.values_mut() {
         core.settings.bugs = Bugs::NONE.with(bug);
     }
 }
 
 /// n3's reply to a heartbeat round is delayed while n2 takes over and acknowledges a write. Then n1
 /// receives a read, followed by that reply.
-fn a_read_after_its_round_was_answered(bug: Option<Bug>) -> Bench {
-    let mut bench = Bench::new(3, &[]);
+fn a_read_after_its_round_was_answered(bug: Option<Bug>) -> TestCluster {
+    let mut cluster = TestCluster::new(3, &[]);
     if let Some(bug) = bug {
-        seeded(&mut bench, bug);
+        seeded(&mut cluster, bug);
     }
-    bench.elect(N1, &[N1, N2, N3]);
-    bench.put(N1, 1);
-    bench.settle(&[N1, N2, N3]);
-    bench.read(N1, 10);
-    bench.lose(|_, to| to == N2);
-    let (from, to, round) = bench.take(N1, N3);
-    bench.step(to, frame(from, round));
-    let slow = bench.take(N3, N1);
-    bench.win(N2, N3);
-    bench.put(N2, 2);
-    bench.lose(|from, to| from == N1 || to == N1);
-    bench.settle(&[N2, N3]);
-    assert!(bench.is_done(2), "n2 leads with n3");
-    bench.read(N1, 11);
+    cluster.elect(N1, &[N1, N2, N3]);
+    cluster.put(N1, 1);
+    cluster.settle(&[N1, N2, N3]);
+    cluster.read(N1, 10);
+    cluster.lose(|_, to| to == N2);
+    let (from, to, round) = cluster.take(N1, N3);
+    cluster.step(to, frame(from, round));
+    let slow = cluster.take(N3, N1);
+    cluster.win(N2, N3);
+    cluster.put(N2, 2);
+    cluster.lose(|from, to| from == N1 || to == N1);
+    cluster.settle(&[N2, N3]);
+    assert!(cluster.is_done(2), "n2 leads with n3");
+    cluster.read(N1, 11);
     let (from, to, message) = slow;
-    bench.step(to, frame(from, message));
-    bench
+    cluster.step(to, frame(from, message));
+    cluster
 }
 
 #[test]

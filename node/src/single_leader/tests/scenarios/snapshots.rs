@@ -4,7 +4,7 @@ use super::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
-impl Bench {
+impl TestCluster {
     fn put_key(&mut self, number: u64, key: u64, among: &[NodeId]) {
         let command = Command::Put { key: format!("k{key:04}").into(), value: "v".into() };
         self.request(N1, number, Request::Write(command.into()));
@@ -25,34 +25,34 @@ fn copies(state: &State, key: &str) -> usize {
 
 #[test]
 fn taking_a_snapshot_copies_no_key() {
-    let mut bench = Bench::new(1, &["snapshot-entries=1000"]);
-    bench.elect(N1, &[N1]);
+    let mut cluster = TestCluster::new(1, &["snapshot-entries=1000"]);
+    cluster.elect(N1, &[N1]);
     // The last of these entries triggers a snapshot, and the state does not change afterwards.
-    (2..=1000).for_each(|number| bench.put_key(number, number, &[N1]));
-    assert_eq!(bench.cores[&N1].snapshots.newest.last.index, 1000);
-    assert_eq!(copies(&bench.cores[&N1].state, "k0500"), 1);
+    (2..=1000).for_each(|number| cluster.put_key(number, number, &[N1]));
+    assert_eq!(cluster.cores[&N1].snapshots.newest.last.index, 1000);
+    assert_eq!(copies(&cluster.cores[&N1].state, "k0500"), 1);
 }
 
 #[test]
 fn a_transferred_snapshot_is_encoded_and_decoded_off_the_event_loop_and_installed_without_a_copy() {
-    let mut bench = Bench::new(3, &["snapshot-entries=300"]);
-    bench.elect(N1, &ALL);
-    bench.settle(&ALL);
+    let mut cluster = TestCluster::new(3, &["snapshot-entries=300"]);
+    cluster.elect(N1, &ALL);
+    cluster.settle(&ALL);
     // The last of these entries triggers the third snapshot, and the state does not change
     // afterwards.
-    (2..=900).for_each(|number| bench.put_key(number, number % 200, &[N1, N2]));
-    bench.wires.clear();
-    assert!(bench.cores[&N1].log.base().index > 0, "n3 needs a snapshot");
-    assert_eq!(bench.beside, 0);
+    (2..=900).for_each(|number| cluster.put_key(number, number % 200, &[N1, N2]));
+    cluster.wires.clear();
+    assert!(cluster.cores[&N1].log.base().index > 0, "n3 needs a snapshot");
+    assert_eq!(cluster.beside, 0);
     for _ in 0..5 {
-        bench.now += bench.cores[&N1].settings.heartbeat;
-        bench.step(N1, Input::Tick);
-        bench.settle(&ALL);
-        for (node, number) in std::mem::take(&mut bench.unsaved) {
-            bench.step(node, Input::Saved { number, bytes: 0 });
+        cluster.now += cluster.cores[&N1].settings.heartbeat;
+        cluster.step(N1, Input::Tick);
+        cluster.settle(&ALL);
+        for (node, number) in std::mem::take(&mut cluster.unsaved) {
+            cluster.step(node, Input::Saved { number, bytes: 0 });
         }
     }
-    assert_eq!(bench.cores[&N3].state, bench.cores[&N1].state);
-    assert_eq!((bench.cores[&N3].counters.snapshots_installed, bench.beside), (1, 2));
-    assert_eq!(copies(&bench.cores[&N3].state, "k0002"), 1);
+    assert_eq!(cluster.cores[&N3].state, cluster.cores[&N1].state);
+    assert_eq!((cluster.cores[&N3].counters.snapshots_installed, cluster.beside), (1, 2));
+    assert_eq!(copies(&cluster.cores[&N3].state, "k0002"), 1);
 }

@@ -1,14 +1,14 @@
 //! Simulations in which an operator keeps adding and removing members, during crashes, failed syncs
 //! and lost disks.
 
-use super::world::{Shape, Wipes, World};
+use super::world::{ScheduleParameters, Wipes, World};
 use super::{CAUGHT_WITHIN, Tally, prove_each, schedules, settings};
 
-fn changing(seed: u64) -> Shape {
-    Shape::of(seed).with_changes_of_members()
+fn changing(seed: u64) -> ScheduleParameters {
+    ScheduleParameters::of(seed).with_changes_of_members()
 }
 
-fn changing_and_losing_disks(seed: u64) -> Shape {
+fn changing_and_losing_disks(seed: u64) -> ScheduleParameters {
     changing(seed).with_wipes(Wipes::OneAtATime)
 }
 
@@ -32,10 +32,10 @@ const SAFE: [&[&str]; 13] = [
 fn keeps_every_promise(
     overrides: &[&str],
     seeds: std::ops::Range<u64>,
-    shape: fn(u64) -> Shape,
+    parameters: fn(u64) -> ScheduleParameters,
 ) -> Tally {
     let count = seeds.end - seeds.start;
-    let tally = prove_each(&settings("raft", overrides), seeds, shape);
+    let tally = prove_each(&settings("raft", overrides), seeds, parameters);
     let Tally { acknowledged, changed, without_majority, .. } = tally;
     assert!(
         without_majority <= count.div_ceil(20),
@@ -95,9 +95,9 @@ fn with_members_changing_and_disks_lost_every_safe_setting_keeps_every_promise()
 
 #[test]
 fn with_members_changing_and_syncs_that_fail_the_raft_profile_keeps_every_promise() {
-    let shape = |seed| changing(seed).with_failing_syncs();
+    let parameters = |seed| changing(seed).with_failing_syncs();
     let Tally { failed_syncs, .. } =
-        keeps_every_promise(&["snapshot-entries=20"], 0..schedules(500), shape);
+        keeps_every_promise(&["snapshot-entries=20"], 0..schedules(500), parameters);
     assert!(failed_syncs as u64 > schedules(300), "only {failed_syncs} syncs failed");
 }
 
@@ -105,8 +105,8 @@ fn with_members_changing_and_syncs_that_fail_the_raft_profile_keeps_every_promis
 fn a_member_that_votes_at_once_with_an_empty_disk_loses_acknowledged_writes() {
     let settings = settings("raft", &[]);
     let caught = (0..CAUGHT_WITHIN).any(|seed| {
-        let shape = changing(seed).with_wipes(Wipes::Unnoticed);
-        let verdict = World::new(seed, settings.clone(), shape).run();
+        let parameters = changing(seed).with_wipes(Wipes::Unnoticed);
+        let verdict = World::new(seed, settings.clone(), parameters).run();
         verdict.safety.is_err_and(|violation| violation.contains("lost"))
     });
     assert!(caught, "no schedule lost an acknowledged write");

@@ -2,24 +2,24 @@
 //! duplicated messages, partitions, pauses and crashes.
 //!
 //! The cores are the real ones; time, network, disks and clients are simulated ([`world`]). After
-//! each step the [`referee`] checks the invariants of the Raft paper (figure 3) and every answer. A
+//! each step the [`safety`] checks the invariants of the Raft paper (figure 3) and every answer. A
 //! failing seed is run again with its schedule printed. With a protection off, the simulation must
 //! find the anomaly that the protection prevents.
 
 mod members;
 mod random_settings;
-mod referee;
+mod safety;
 mod seeded_bugs;
 mod world;
 
 use crate::long_tests::cases as schedules;
 use crate::settings::{Settings, predict};
-use world::{Shape, Wipes, World};
+use world::{ScheduleParameters, Wipes, World};
 
 /// Runs the seeds, and panics with the schedule of the first that fails.
 fn prove(settings: &Settings, seeds: std::ops::Range<u64>) -> Tally {
     let count = seeds.end - seeds.start;
-    let tally = prove_each(settings, seeds, Shape::of);
+    let tally = prove_each(settings, seeds, ScheduleParameters::of);
     // A single schedule may acknowledge nothing, but on average they must.
     assert!(tally.acknowledged > 10 * count, "only {} in {count} schedules", tally.acknowledged);
     tally
@@ -29,7 +29,7 @@ fn prove(settings: &Settings, seeds: std::ops::Range<u64>) -> Tally {
 /// succeed.
 fn prove_in_threes(settings: &Settings, seeds: std::ops::Range<u64>) {
     let count = seeds.end - seeds.start;
-    let tally = prove_each(settings, seeds, |seed| Shape::of(seed).with_nodes(3));
+    let tally = prove_each(settings, seeds, |seed| ScheduleParameters::of(seed).with_nodes(3));
     assert!(tally.acknowledged > 5 * count, "only {} in {count} schedules", tally.acknowledged);
 }
 
@@ -50,15 +50,15 @@ struct Tally {
 fn prove_each(
     settings: &Settings,
     seeds: std::ops::Range<u64>,
-    shape: impl Fn(u64) -> Shape,
+    parameters: impl Fn(u64) -> ScheduleParameters,
 ) -> Tally {
     let mut tally = Tally::default();
     for seed in seeds {
-        let predicted = predict(settings, shape(seed).nodes());
+        let predicted = predict(settings, parameters(seed).nodes());
         assert_eq!(predicted, [], "what is held to every promise is predicted to keep it");
-        let verdict = World::new(seed, settings.clone(), shape(seed)).run();
+        let verdict = World::new(seed, settings.clone(), parameters(seed)).run();
         if let Err(violation) = verdict.safety {
-            let again = World::new(seed, settings.clone(), shape(seed)).traced().run();
+            let again = World::new(seed, settings.clone(), parameters(seed)).traced().run();
             let schedule = again.schedule.join("\n");
             panic!("{settings:?}\nseed {seed}: {violation}\n{schedule}");
         }
@@ -67,7 +67,7 @@ fn prove_each(
         tally.read_at_followers += verdict.read_at_followers;
         tally.wiped += verdict.wiped;
         tally.wiped_voters += verdict.wiped_voters;
-        let may_be_removed = shape(seed).changes_members();
+        let may_be_removed = parameters(seed).changes_members();
         assert!(
             may_be_removed || !verdict.without_majority,
             "seed {seed}: too many disks were lost"
@@ -110,10 +110,10 @@ fn a_lock_has_one_holder_at_a_time_and_every_holder_a_greater_token() {
     let mut grants = 0;
     for seed in 0..schedules(400) {
         let settings = settings("raft", &["snapshot-entries=50"]);
-        let shape = Shape::of(seed);
-        let verdict = World::new(seed, settings.clone(), shape).with_lock_clients().run();
+        let parameters = ScheduleParameters::of(seed);
+        let verdict = World::new(seed, settings.clone(), parameters).with_lock_clients().run();
         if let Err(violation) = verdict.safety {
-            let again = World::new(seed, settings, shape).with_lock_clients().traced().run();
+            let again = World::new(seed, settings, parameters).with_lock_clients().traced().run();
             panic!("seed {seed}: {violation}\n{}", again.schedule.join("\n"));
         }
         grants += verdict.grants;
@@ -126,7 +126,7 @@ fn the_async_profile_converges_with_frequent_snapshots() {
     let mut installed = 0;
     for seed in 0..schedules(300) {
         let settings = settings("async", &["snapshot-entries=5"]);
-        let verdict = World::new(seed, settings, Shape::of(seed)).run();
+        let verdict = World::new(seed, settings, ScheduleParameters::of(seed)).run();
         assert!(verdict.converged, "seed {seed}: the replicas differ at the end");
         installed += verdict.installed;
     }
@@ -136,8 +136,8 @@ fn the_async_profile_converges_with_frequent_snapshots() {
 #[test]
 fn the_raft_profile_is_safe_when_disks_are_lost_one_at_a_time() {
     let settings = settings("raft", &["snapshot-entries=20"]);
-    let shape = |seed| Shape::of(seed).with_wipes(Wipes::OneAtATime);
-    let Tally { acknowledged, wiped, .. } = prove_each(&settings, 0..schedules(1000), shape);
+    let parameters = |seed| ScheduleParameters::of(seed).with_wipes(Wipes::OneAtATime);
+    let Tally { acknowledged, wiped, .. } = prove_each(&settings, 0..schedules(1000), parameters);
     assert!(wiped as u64 > schedules(500), "only {wiped} disks were lost");
     assert!(acknowledged > schedules(10_000), "only {acknowledged} writes were acknowledged");
 }
@@ -145,8 +145,9 @@ fn the_raft_profile_is_safe_when_disks_are_lost_one_at_a_time() {
 #[test]
 fn the_raft_profile_is_safe_when_syncs_fail() {
     let settings = settings("raft", &["snapshot-entries=20"]);
-    let shape = |seed| Shape::of(seed).with_failing_syncs();
-    let Tally { acknowledged, failed_syncs, .. } = prove_each(&settings, 0..schedules(500), shape);
+    let parameters = |seed| ScheduleParameters::of(seed).with_failing_syncs();
+    let Tally { acknowledged, failed_syncs, .. } =
+        prove_each(&settings, 0..schedules(500), parameters);
     assert!(failed_syncs as u64 > schedules(500), "only {failed_syncs} syncs failed");
     assert!(acknowledged > schedules(5000), "only {acknowledged} writes were acknowledged");
 }
@@ -155,8 +156,8 @@ fn the_raft_profile_is_safe_when_syncs_fail() {
 fn a_node_that_votes_at_once_with_an_empty_disk_loses_acknowledged_writes() {
     let settings = settings("raft", &[]);
     let caught = (0..CAUGHT_WITHIN).any(|seed| {
-        let shape = Shape::of(seed).with_wipes(Wipes::Unnoticed);
-        let verdict = World::new(seed, settings.clone(), shape).run();
+        let parameters = ScheduleParameters::of(seed).with_wipes(Wipes::Unnoticed);
+        let verdict = World::new(seed, settings.clone(), parameters).run();
         verdict.safety.is_err_and(|violation| violation.contains("lost"))
     });
     assert!(caught, "no schedule lost an acknowledged write");
@@ -174,9 +175,10 @@ fn replicas_converge_when_followers_lose_the_ends_of_their_logs() {
         let settings = settings("raft", overrides);
         let mut lost = 0;
         for seed in 0..300 {
-            let verdict = World::new(seed, settings.clone(), Shape::of(seed)).run();
+            let verdict = World::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
             if !verdict.converged {
-                let again = World::new(seed, settings.clone(), Shape::of(seed)).traced().run();
+                let again =
+                    World::new(seed, settings.clone(), ScheduleParameters::of(seed)).traced().run();
                 panic!("{overrides:?} seed {seed}: they differ\n{}", again.schedule.join("\n"));
             }
             lost += verdict.lost_ends;
@@ -196,8 +198,8 @@ fn other_settings_converge_when_disks_are_lost() {
     ] {
         let settings = settings(profile, overrides);
         for seed in 0..schedules(100) {
-            let shape = Shape::of(seed).with_wipes(Wipes::OneAtATime);
-            let verdict = World::new(seed, settings.clone(), shape).run();
+            let parameters = ScheduleParameters::of(seed).with_wipes(Wipes::OneAtATime);
+            let verdict = World::new(seed, settings.clone(), parameters).run();
             assert!(verdict.converged, "{overrides:?} seed {seed}: the replicas differ at the end");
         }
     }
@@ -216,7 +218,7 @@ fn the_raft_profile_is_safe_with_chain_replication() {
         assert!(relayed as u64 > schedules(1000), "only {relayed} entries were handed on");
     }
     let star = prove(&settings("raft", &[]), 0..10);
-    assert_eq!(star.relayed, 0, "in a star nobody hands on");
+    assert_eq!(star.relayed, 0, "in a star no node relays");
 }
 
 #[test]
@@ -242,15 +244,15 @@ fn a_soak_of_given_seeds() {
     let seeds = seeds.expect("seeds such as 0..5000");
     let count = seeds.end - seeds.start;
     let besides = std::env::var("SPLITBRAIN_SHAPE").unwrap_or_default();
-    let shape = |seed| {
-        besides.split_whitespace().fold(Shape::of(seed), |shape, one| match one {
-            "members" => shape.with_changes_of_members(),
-            "wipes" => shape.with_wipes(Wipes::OneAtATime),
-            "failing-syncs" => shape.with_failing_syncs(),
+    let parameters = |seed| {
+        besides.split_whitespace().fold(ScheduleParameters::of(seed), |parameters, one| match one {
+            "members" => parameters.with_changes_of_members(),
+            "wipes" => parameters.with_wipes(Wipes::OneAtATime),
+            "failing-syncs" => parameters.with_failing_syncs(),
             other => panic!("expected members, wipes or failing-syncs, got {other}"),
         })
     };
-    let tally = prove_each(&settings, seeds, shape);
+    let tally = prove_each(&settings, seeds, parameters);
     let Tally { acknowledged, installed, changed, wiped, without_majority, failed_syncs, .. } =
         tally;
     assert!(acknowledged > count, "only {acknowledged} in {count} schedules");
@@ -268,7 +270,9 @@ fn a_soak_of_given_seeds() {
 fn the_async_profile_loses_acknowledged_writes() {
     let async_profile = settings("async", &[]);
     let lossy = (0..100)
-        .filter(|seed| World::new(*seed, async_profile.clone(), Shape::of(*seed)).run().lost > 0)
+        .filter(|seed| {
+            World::new(*seed, async_profile.clone(), ScheduleParameters::of(*seed)).run().lost > 0
+        })
         .count();
     assert!(lossy > 10, "acknowledged writes were lost in {lossy} of 100 schedules only");
 }
@@ -276,7 +280,7 @@ fn the_async_profile_loses_acknowledged_writes() {
 #[test]
 fn the_async_profile_ends_with_all_replicas_equal() {
     for seed in 0..schedules(200) {
-        let verdict = World::new(seed, settings("async", &[]), Shape::of(seed)).run();
+        let verdict = World::new(seed, settings("async", &[]), ScheduleParameters::of(seed)).run();
         assert!(verdict.converged, "seed {seed}: the replicas differ at the end");
     }
 }
@@ -355,7 +359,8 @@ const SHORT_LEASE: [&str; 2] = ["election=lease", "lock-ttl=400ms"];
 fn election_by_lease_is_safe_even_with_reads_at_the_leader_alone() {
     for reads in ["reads=read-index", "reads=leader"] {
         let switches = [&SHORT_LEASE[..], &["lock-margin=20ms", reads]].concat();
-        let tally = prove_each(&settings("raft", &switches), 0..schedules(200), Shape::of);
+        let tally =
+            prove_each(&settings("raft", &switches), 0..schedules(200), ScheduleParameters::of);
         assert!(tally.acknowledged > schedules(1000), "only {} writes", tally.acknowledged);
     }
 }
@@ -364,7 +369,7 @@ fn election_by_lease_is_safe_even_with_reads_at_the_leader_alone() {
 #[test]
 fn a_lease_with_a_margin_keeps_every_promise_while_clocks_drift() {
     let switches = [&SHORT_LEASE[..], &["lock-margin=100ms", "reads=leader"]].concat();
-    let drifting = |seed| Shape::of(seed).with_drift(DRIFT);
+    let drifting = |seed| ScheduleParameters::of(seed).with_drift(DRIFT);
     prove_each(&settings("raft", &switches), 0..schedules(200), drifting);
 }
 
@@ -387,12 +392,12 @@ fn manual_election_is_safe_while_it_waits_for_an_operator() {
         assert_eq!(predict(&settings, 3), []);
         let mut acknowledged = 0;
         for seed in 0..schedules(200) {
-            let shape = Shape::of(seed);
-            let verdict = World::new(seed, settings.clone(), shape).run();
+            let parameters = ScheduleParameters::of(seed);
+            let verdict = World::new(seed, settings.clone(), parameters).run();
             acknowledged += verdict.acknowledged;
             if let Err(violation) = verdict.safety {
                 assert!(
-                    violation.kind == referee::Kind::Unavailable,
+                    violation.kind == safety::Kind::Unavailable,
                     "{settings:?} {seed}: {violation}"
                 );
             }
@@ -409,7 +414,7 @@ fn every_election_without_a_majority_ends_with_all_replicas_equal() {
     for method in &METHODS[2..6] {
         let settings = settings("async", &[method]);
         for seed in 0..schedules(100) {
-            let verdict = World::new(seed, settings.clone(), Shape::of(seed)).run();
+            let verdict = World::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
             assert!(verdict.converged, "{method} seed {seed}: the replicas differ at the end");
         }
     }
@@ -443,7 +448,7 @@ fn every_profile_of_a_real_system_shows_its_predicted_anomaly() {
     ] {
         let settings = settings(profile, overrides);
         let shown = (0..500).any(|seed| {
-            let verdict = World::new(seed, settings.clone(), Shape::of(seed)).run();
+            let verdict = World::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
             let violation = verdict.safety.err().map(|found| found.text).unwrap_or_default();
             violation.contains(expected) || (expected == "lost" && verdict.lost > 0)
         });
@@ -462,7 +467,7 @@ fn are_caught(switches: &[&str], expected: &str) {
     let settings = settings("raft", switches);
     assert!(!predict(&settings, 3).is_empty(), "{switches:?}: nothing was predicted");
     let caught = (0..CAUGHT_WITHIN).any(|seed| {
-        let verdict = World::new(seed, settings.clone(), Shape::of(seed)).run();
+        let verdict = World::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
         verdict.safety.is_err_and(|violation| violation.contains(expected))
     });
     assert!(caught, "{switches:?}: no schedule broke the promise of {expected}");
@@ -499,7 +504,7 @@ const DRIFT: u32 = 18;
 
 #[test]
 fn leases_with_a_margin_keep_every_promise_while_clocks_drift() {
-    let drifting = |seed| Shape::of(seed).with_drift(DRIFT);
+    let drifting = |seed| ScheduleParameters::of(seed).with_drift(DRIFT);
     let settings = settings("raft", &["reads=lease"]);
     let tally = prove_each(&settings, 0..schedules(1000), drifting);
     assert!(tally.acknowledged > schedules(20_000), "only {}", tally.acknowledged);
@@ -512,15 +517,17 @@ fn slow_leases(margin: &str) -> Settings {
     settings("raft", &["reads=lease", "election-timeout=600ms", &margin])
 }
 
-fn quiet_and_drifting(seed: u64) -> Shape {
-    Shape::of(seed).with_nodes(3).with_rare_faults().with_drift(DRIFT)
+fn quiet_and_drifting(seed: u64) -> ScheduleParameters {
+    ScheduleParameters::of(seed).with_nodes(3).with_rare_faults().with_drift(DRIFT)
 }
 
 #[test]
 fn leases_keep_every_promise_with_every_election() {
     for method in &METHODS[1..6] {
         let settings = settings("raft", &["reads=lease", method]);
-        prove_each(&settings, 0..schedules(200), |seed| Shape::of(seed).with_drift(DRIFT));
+        prove_each(&settings, 0..schedules(200), |seed| {
+            ScheduleParameters::of(seed).with_drift(DRIFT)
+        });
     }
 }
 
@@ -542,7 +549,7 @@ fn reads_at_any_node_are_stale() {
 
 #[test]
 fn bounded_and_session_reads_at_followers_keep_their_guarantees() {
-    let anywhere = |seed| Shape::of(seed).with_reads_anywhere().with_drift(DRIFT);
+    let anywhere = |seed| ScheduleParameters::of(seed).with_reads_anywhere().with_drift(DRIFT);
     for overrides in [&[][..], &["snapshot-entries=7"], &["reads=lease"]] {
         let tally = prove_each(&settings("raft", overrides), 0..schedules(300), anywhere);
         assert!(
@@ -556,12 +563,12 @@ fn bounded_and_session_reads_at_followers_keep_their_guarantees() {
 #[test]
 fn a_forward_that_a_link_delivers_twice_is_done_twice_unless_it_has_a_key() {
     let found = (0..200).filter_map(|seed| {
-        let shape = Shape::of(seed).with_doubled_forwards();
-        World::new(seed, settings("raft", &[]), shape).run().safety.err()
+        let parameters = ScheduleParameters::of(seed).with_doubled_forwards();
+        World::new(seed, settings("raft", &[]), parameters).run().safety.err()
     });
     let found: Vec<String> = found.map(|violation| violation.text).collect();
     assert!(found.iter().any(|what| what.contains("was put before: applied twice")), "{found:?}");
-    assert!(!found.iter().any(|what| what.contains(referee::ONCE)), "{found:?}");
+    assert!(!found.iter().any(|what| what.contains(safety::ONCE)), "{found:?}");
 }
 
 #[test]
@@ -576,7 +583,9 @@ fn without_idempotency_a_write_that_is_sent_again_is_done_again() {
 
 /// Runs a schedule whose clients also send statements.
 fn with_statements(overrides: &[&str], seed: u64) -> world::Verdict {
-    World::new(seed, settings("raft", overrides), Shape::of(seed)).with_statements().run()
+    World::new(seed, settings("raft", overrides), ScheduleParameters::of(seed))
+        .with_statements()
+        .run()
 }
 
 #[test]

@@ -6,9 +6,9 @@ use rand::RngExt;
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 
-use super::referee::Kind;
+use super::safety::Kind;
 use super::schedules;
-use super::world::{Shape, Wipes, World};
+use super::world::{ScheduleParameters, Wipes, World};
 use crate::settings::{
     Anomaly, Demote, Election, Fsync, PROFILES, Replication, SWITCHES, Settings, Switch, predict,
 };
@@ -39,16 +39,16 @@ fn values(switch: &Switch) -> Vec<&'static str> {
 }
 
 /// A profile with random switches changed, a schedule for it, and both as text.
-fn draw(seed: u64) -> (Settings, Shape, String) {
+fn draw(seed: u64) -> (Settings, ScheduleParameters, String) {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     // Half start from `raft`, where few anomalies are allowed and the test is strictest.
     let profile = PROFILES[random.random_range(0..PROFILES.len()) * random.random_range(0..2)].name;
     let mut settings = Settings::profile(profile).expect("the profile exists");
-    let mut shape = Shape::of(seed);
+    let mut parameters = ScheduleParameters::of(seed);
     if random.random_range(0..8) == 0 {
-        shape = shape.with_nodes([1, 2, 4][random.random_range(0..3)]);
+        parameters = parameters.with_nodes([1, 2, 4][random.random_range(0..3)]);
     }
-    let nodes: Vec<u16> = (1..=shape.nodes()).collect();
+    let nodes: Vec<u16> = (1..=parameters.nodes()).collect();
     let is_valid =
         |settings: &Settings| settings.check().and(settings.check_cluster(&nodes)).is_ok();
     if !is_valid(&settings) {
@@ -66,22 +66,25 @@ fn draw(seed: u64) -> (Settings, Shape, String) {
             text += &format!(", {}={value}", switch.name);
         }
     }
-    shape = match random.random_range(0..8) {
-        0 if settings.majority => shape.with_changes_of_members(),
-        1 => shape.with_failing_syncs(),
-        2 => shape.with_wipes(Wipes::OneAtATime),
-        _ => shape,
+    parameters = match random.random_range(0..8) {
+        0 if settings.majority => parameters.with_changes_of_members(),
+        1 => parameters.with_failing_syncs(),
+        2 => parameters.with_wipes(Wipes::OneAtATime),
+        _ => parameters,
     };
-    (settings, shape, format!("seed {seed}: {text}; {shape:?}"))
+    (settings, parameters, format!("seed {seed}: {text}; {parameters:?}"))
 }
 
 /// Whether the prediction for these settings covers a kind of violation.
-fn is_allowed(kind: Kind, settings: &Settings, shape: Shape) -> bool {
-    let sizes =
-        if shape.changes_members() { 1..=shape.nodes() + 2 } else { shape.nodes()..=shape.nodes() };
+fn is_allowed(kind: Kind, settings: &Settings, parameters: ScheduleParameters) -> bool {
+    let sizes = if parameters.changes_members() {
+        1..=parameters.nodes() + 2
+    } else {
+        parameters.nodes()..=parameters.nodes()
+    };
     let predicted: Vec<_> = sizes.flat_map(|nodes| predict(settings, nodes)).collect();
     let predicts = |anomaly| predicted.iter().any(|found| found.anomaly == anomaly);
-    // The referee knows one committed log. Once logs fork, each of its checks can fail.
+    // The safety checker knows one committed log. Once logs fork, each of its checks can fail.
     let forks =
         predicts(Anomaly::LostWrite) || predicts(Anomaly::LostUpdate) || !settings.log_matching;
     let visible_early = predicted.iter().any(|found| found.switches == ["wait-point"]);
@@ -92,10 +95,12 @@ fn is_allowed(kind: Kind, settings: &Settings, shape: Shape) -> bool {
             !settings.majority
                 || !settings.durable_vote
                 || settings.fsync != Fsync::Always
-                || (forks && shape.changes_members())
+                || (forks && parameters.changes_members())
         }
         // A clean election can need the vote of every node, and a node with a new disk has none.
-        Kind::Unavailable if shape.loses_disks() && settings.replication == Replication::Isr => {
+        Kind::Unavailable
+            if parameters.loses_disks() && settings.replication == Replication::Isr =>
+        {
             true
         }
         // The first two settings wait for an operator, and the simulation has none.
@@ -118,8 +123,8 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
     given.unwrap_or(0..schedules(count))
 }
 
-fn world(seed: u64, settings: &Settings, shape: Shape) -> World {
-    let world = World::new(seed, settings.clone(), shape);
+fn world(seed: u64, settings: &Settings, parameters: ScheduleParameters) -> World {
+    let world = World::new(seed, settings.clone(), parameters);
     if seeds(0).count() == 1 { world.traced() } else { world }
 }
 
@@ -127,12 +132,12 @@ fn world(seed: u64, settings: &Settings, shape: Shape) -> World {
 fn random_settings_cause_no_panic_and_only_predicted_anomalies() {
     let (mut failures, mut acknowledged, mut strict) = (Vec::new(), 0, 0);
     for seed in seeds(3000) {
-        let (settings, shape, text) = draw(seed);
-        let verdict = world(seed, &settings, shape).run();
+        let (settings, parameters, text) = draw(seed);
+        let verdict = world(seed, &settings, parameters).run();
         acknowledged += verdict.acknowledged;
-        strict += usize::from(!is_allowed(Kind::LostWrite, &settings, shape));
+        strict += usize::from(!is_allowed(Kind::LostWrite, &settings, parameters));
         let mut found = verdict.violations.iter();
-        if let Some(violation) = found.find(|one| !is_allowed(one.kind, &settings, shape)) {
+        if let Some(violation) = found.find(|one| !is_allowed(one.kind, &settings, parameters)) {
             failures.push(format!("{violation}\n  {text}\n{}", verdict.schedule.join("\n")));
         }
     }
@@ -146,8 +151,8 @@ fn random_settings_cause_no_panic_and_only_predicted_anomalies() {
 fn forged_frames_cause_no_panic_in_any_role() {
     let (mut failures, mut forged) = (Vec::new(), BTreeSet::new());
     for seed in seeds(3000) {
-        let (settings, shape, text) = draw(seed);
-        let verdict = world(seed, &settings, shape).with_forger().run();
+        let (settings, parameters, text) = draw(seed);
+        let verdict = world(seed, &settings, parameters).with_forger().run();
         forged.extend(verdict.forged);
         if let Some(violation) = verdict.violations.iter().find(|one| one.kind == Kind::Panic) {
             failures.push(format!("{violation}\n  {text}\n{}", verdict.schedule.join("\n")));

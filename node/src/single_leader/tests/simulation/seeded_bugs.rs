@@ -3,27 +3,27 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{Shape, Wipes, World, quiet_and_drifting, settings, slow_leases};
+use super::{ScheduleParameters, Wipes, World, quiet_and_drifting, settings, slow_leases};
 use crate::settings::Settings;
 use crate::single_leader::tests::*;
 
 /// Asserts that some schedule shows the bug. Other tests show that the same schedules pass without
 /// it.
 fn is_found(bug: Bug, switches: &[&str], within: u64, violation: &str) {
-    is_found_among(bug, settings("raft", switches), Shape::of, within, violation);
+    is_found_among(bug, settings("raft", switches), ScheduleParameters::of, within, violation);
 }
 
 fn is_found_among(
     bug: Bug,
     mut settings: Settings,
-    shape: fn(u64) -> Shape,
+    parameters: fn(u64) -> ScheduleParameters,
     within: u64,
     violation: &str,
 ) {
     settings.bugs = Bugs::NONE.with(bug);
     let mut others = Vec::new();
     let found = (0..within).find(|seed| {
-        let world = World::new(*seed, settings.clone(), shape(*seed));
+        let world = World::new(*seed, settings.clone(), parameters(*seed));
         // A buggy core may fail one of its own assertions first, which does not count.
         let verdict = catch_unwind(AssertUnwindSafe(|| world.run()));
         match verdict.map(|verdict| verdict.safety) {
@@ -73,15 +73,16 @@ fn an_election_by_half_of_the_votes_is_found() {
 #[test]
 fn overlapping_changes_of_members_are_found() {
     let (bug, settings) = (Bug::ChangeTwiceAtOnce, settings("raft", &[]));
-    let shape = |seed| Shape::of(seed).with_changes_of_members();
-    is_found_among(bug, settings, shape, 1000, "lost");
+    let parameters = |seed| ScheduleParameters::of(seed).with_changes_of_members();
+    is_found_among(bug, settings, parameters, 1000, "lost");
 }
 
 #[test]
 fn overlapping_changes_of_members_are_found_while_disks_are_lost() {
     let (bug, settings) = (Bug::ChangeTwiceAtOnce, settings("raft", &[]));
-    let shape = |seed| Shape::of(seed).with_changes_of_members().with_wipes(Wipes::OneAtATime);
-    is_found_among(bug, settings, shape, 1000, "lost");
+    let parameters =
+        |seed| ScheduleParameters::of(seed).with_changes_of_members().with_wipes(Wipes::OneAtATime);
+    is_found_among(bug, settings, parameters, 1000, "lost");
 }
 
 #[test]

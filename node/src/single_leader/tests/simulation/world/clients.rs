@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::super::referee::{Asked, ONCE, Violation};
+use super::super::safety::{ClientRequest, ONCE, Violation};
 use super::{CLIENT_PATIENCE, CLOCK, Event, LOAD, RETRIES_MAX, World};
 use crate::single_leader::tests::*;
 use crate::state::{Change, Command, Query};
@@ -21,15 +21,15 @@ impl World {
         let key: Arc<str> = Arc::from(["a", "b", "c"][self.random.random_range(0..3)]);
         let value: Arc<str> = Arc::from(number.to_string());
         let asked = match self.random.random_range(0..6) {
-            0 | 1 => Asked::Read(Query::Get { key }),
+            0 | 1 => ClientRequest::Read(Query::Get { key }),
             2 => {
                 let expect = self.random.random_range(0..number.max(1)).to_string();
                 let expect = Some(Arc::from(expect));
-                Asked::Write(Command::CompareAndSet { key, expect, value }.into())
+                ClientRequest::Write(Command::CompareAndSet { key, expect, value }.into())
             }
             3 => {
                 let command = Command::Increment { key: format!("{ONCE}{number}").into(), by: 1 };
-                Asked::Write(Change { command, key: Some(value) })
+                ClientRequest::Write(Change { command, key: Some(value) })
             }
             _ if self.statements => {
                 let statement = match number % 5 {
@@ -40,32 +40,34 @@ impl World {
                     _ => "counter hits".to_string(),
                 };
                 let command = Command::Statement(statement.parse().expect("it is a statement"));
-                Asked::Write(Change { command, key: Some(value) })
+                ClientRequest::Write(Change { command, key: Some(value) })
             }
-            _ => Asked::Write(Command::Put { key, value }.into()),
+            _ => ClientRequest::Write(Command::Put { key, value }.into()),
         };
         let asked = match asked {
-            Asked::Read(query) if self.shape.reads_anywhere => self.read_anywhere(query),
+            ClientRequest::Read(query) if self.parameters.reads_anywhere => {
+                self.read_anywhere(query)
+            }
             asked => asked,
         };
         self.ask(asked, 0)
     }
 
     /// Turns a read into a bounded or a session read.
-    fn read_anywhere(&mut self, query: Query) -> Asked {
+    fn read_anywhere(&mut self, query: Query) -> ClientRequest {
         if self.random.random_range(0..2) == 0 {
             let bound = [60, 120, 400][self.random.random_range(0..3)];
-            return Asked::Bounded(query, Duration::from_millis(bound));
+            return ClientRequest::Bounded(query, Duration::from_millis(bound));
         }
-        let count = self.referee.acknowledged.len();
+        let count = self.safety.acknowledged.len();
         let number = self.random.random_range(0..count.max(1));
-        match self.referee.acknowledged_entry(number) {
-            Some(id) => Asked::After(query, id),
-            None => Asked::Read(query),
+        match self.safety.acknowledged_entry(number) {
+            Some(id) => ClientRequest::After(query, id),
+            None => ClientRequest::Read(query),
         }
     }
 
-    pub(super) fn ask(&mut self, asked: Asked, retries: u32) -> Result<(), Violation> {
+    pub(super) fn ask(&mut self, asked: ClientRequest, retries: u32) -> Result<(), Violation> {
         let to = self.any_node();
         let id = self.next_request;
         self.next_request += 1;
@@ -76,15 +78,15 @@ impl World {
         }
         let node_is_paused = node.paused_until > self.now;
         let request = match &asked {
-            Asked::Write(change) => Request::Write(change.clone()),
-            Asked::Read(query) => Request::Read(query.clone()),
-            Asked::Bounded(query, bound) => {
+            ClientRequest::Write(change) => Request::Write(change.clone()),
+            ClientRequest::Read(query) => Request::Read(query.clone()),
+            ClientRequest::Bounded(query, bound) => {
                 // The node's clock may be slow, so the bound is shortened by the drift.
-                let drift = 1.0 - f64::from(self.shape.drift) / 100.0;
+                let drift = 1.0 - f64::from(self.parameters.drift) / 100.0;
                 let max_staleness_ms = bound.mul_f64(drift).as_millis() as u64;
                 Request::ReadBounded { query: query.clone(), max_staleness_ms }
             }
-            Asked::After(query, after) => {
+            ClientRequest::After(query, after) => {
                 Request::ReadAfter { query: query.clone(), after: *after }
             }
         };
@@ -95,7 +97,7 @@ impl World {
                 self.try_again(hasty, retries);
             }
         }
-        let operation = self.referee.begin(asked, retries, self.now);
+        let operation = self.safety.begin(asked, retries, self.now);
         self.open.insert(id, (operation, to));
         let deadline = self.nodes[&to].clock.shows(self.now) + CLIENT_PATIENCE;
         let input = Input::Request { id, request, deadline };
@@ -107,8 +109,10 @@ impl World {
     }
 
     /// Only writes with an idempotency key are retried.
-    fn try_again(&mut self, asked: Asked, retries: u32) {
-        if retries < RETRIES_MAX && matches!(&asked, Asked::Write(Change { key: Some(_), .. })) {
+    fn try_again(&mut self, asked: ClientRequest, retries: u32) {
+        if retries < RETRIES_MAX
+            && matches!(&asked, ClientRequest::Write(Change { key: Some(_), .. }))
+        {
             let pause = Duration::from_millis(self.random.random_range(1..300));
             self.at(self.now + pause, Event::Ask(asked, retries + 1));
         }
@@ -120,13 +124,16 @@ impl World {
         match outcome {
             Outcome::Done { answer, source } => {
                 self.note(|| format!("{node} answers {:?} {}", operation.request, source.index));
-                let anywhere = matches!(operation.request, Asked::Bounded(..) | Asked::After(..));
+                let anywhere = matches!(
+                    operation.request,
+                    ClientRequest::Bounded(..) | ClientRequest::After(..)
+                );
                 self.read_at_followers +=
                     usize::from(anywhere && source.role == RoleName::Follower);
-                self.referee.answered(self.now, &operation, source.index, &answer)
+                self.safety.answered(self.now, &operation, source.index, &answer)
             }
             Outcome::Failed(failure) => {
-                self.referee.failed(&operation, failure.definite);
+                self.safety.failed(&operation, failure.definite);
                 if !failure.definite {
                     self.try_again(operation.request, operation.retries);
                 }

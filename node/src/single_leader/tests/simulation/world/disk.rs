@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::super::referee::{Kind, Violation};
+use super::super::safety::{Kind, Violation};
 use super::{Event, World};
 use crate::settings::Fsync;
 use crate::single_leader::tests::*;
 
 impl World {
     pub(super) fn persist(&mut self, id: NodeId, records: Vec<WalRecord>, token: Token) {
-        let flush_max = self.shape.flush_max.as_micros() as u64;
+        let flush_max = self.parameters.flush_max.as_micros() as u64;
         let takes = Duration::from_micros(self.random.random_range(50..=flush_max));
         let Some(node) = self.nodes.get_mut(&id) else { return };
         node.pending.push_back((token, records));
@@ -117,7 +117,10 @@ impl World {
         if node.boot_id != boot_id {
             return Ok(());
         }
-        if self.shape.failing_syncs && !self.faults_over && self.random.random_range(0..100) == 0 {
+        if self.parameters.failing_syncs
+            && !self.faults_over
+            && self.random.random_range(0..100) == 0
+        {
             self.note(|| format!("a sync of {id} FAILS"));
             self.failed_syncs += 1;
             self.crash(id);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::super::referee::Violation;
+use super::super::safety::Violation;
 use super::lock_service::SERVICE;
 use super::{Event, Wipes, World};
 use crate::settings::Election;
@@ -17,12 +17,12 @@ impl World {
         if self.faults_over {
             return Ok(());
         }
-        let every = self.shape.fault_every;
+        let every = self.parameters.fault_every;
         let next = every.mul_f64(self.random.random_range(0.2..1.8));
         self.at(self.now + next, Event::Fault);
         let victim = self.victim();
         self.drift(victim);
-        if self.shape.wipes != Wipes::Never && self.random.random_range(0..5) == 0 {
+        if self.parameters.wipes != Wipes::Never && self.random.random_range(0..5) == 0 {
             self.wipe(victim);
             return Ok(());
         }
@@ -67,8 +67,8 @@ impl World {
         self.crash(victim);
         self.note(|| format!("{victim} LOSES ITS DISK"));
         self.wiped += 1;
-        self.wiped_voters += usize::from(votes && self.shape.spares > 0);
-        let unnoticed = self.shape.wipes == Wipes::Unnoticed;
+        self.wiped_voters += usize::from(votes && self.parameters.spares > 0);
+        let unnoticed = self.parameters.wipes == Wipes::Unnoticed;
         let Some(node) = self.nodes.get_mut(&victim) else { return };
         node.disk.clear();
         if unnoticed {
@@ -132,7 +132,7 @@ impl World {
 
     /// Changes the rate of a node's clock.
     pub(super) fn drift(&mut self, victim: NodeId) {
-        let drift = f64::from(self.shape.drift) / 100.0;
+        let drift = f64::from(self.parameters.drift) / 100.0;
         if drift == 0.0 {
             return;
         }
@@ -160,8 +160,8 @@ impl World {
 
     pub(super) fn end_faults(&mut self) {
         self.faults_over = true;
-        self.shape.loss = 0;
-        self.shape.flush_max = self.shape.flush_max.min(Duration::from_millis(5));
+        self.parameters.loss = 0;
+        self.parameters.flush_max = self.parameters.flush_max.min(Duration::from_millis(5));
         self.heal();
         for node in self.nodes.values_mut() {
             node.paused_until = self.now;

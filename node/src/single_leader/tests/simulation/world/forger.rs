@@ -8,7 +8,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_xoshiro::Xoshiro256PlusPlus;
 
-use super::super::referee::Violation;
+use super::super::safety::Violation;
 use super::{Event, LOAD, World};
 use crate::codec;
 use crate::single_leader::tests::*;
@@ -32,7 +32,7 @@ impl World {
         self.at(self.now + Duration::from_millis(pause), Event::Forge);
         let to = self.any_node();
         let Some(core) = &self.nodes[&to].core else { return Ok(()) };
-        let mut forger = Forger { random: &mut self.random, core };
+        let mut forger = MessageFuzzer { random: &mut self.random, core };
         let (from, message) = forger.message();
         let payload = forger.damage(codec::encode(&message));
         if let (Some(forged), Some(tag)) = (&mut self.forged, payload.first()) {
@@ -44,12 +44,12 @@ impl World {
 }
 
 /// Draws values near the state of the receiver, so that they get past its first checks.
-struct Forger<'a> {
+struct MessageFuzzer<'a> {
     random: &'a mut Xoshiro256PlusPlus,
     core: &'a Core,
 }
 
-impl Forger<'_> {
+impl MessageFuzzer<'_> {
     fn one_in(&mut self, count: u32) -> bool {
         self.random.random_range(0..count) == 0
     }
@@ -114,7 +114,7 @@ impl Forger<'_> {
             let index = prev.index.wrapping_add(offset);
             let id = if self.one_in(8) { self.id() } else { EntryId { leader_id, index } };
             let written = WallTime(self.near(self.core.wall.0));
-            Entry { id, written, change: Encoded::new(&self.change()) }
+            Entry { id, written, change: SharedBytes::new(&self.change()) }
         };
         (1..=count).map(entry).collect()
     }
@@ -209,7 +209,7 @@ impl Forger<'_> {
                 Message::Bootstrap { incarnation: number, heard: vec![(node, number)], asks: flag }
             }
             28 => {
-                let answer = Encoded::of(&self.message().1);
+                let answer = SharedBytes::of(&self.message().1);
                 Message::WithIncarnation { incarnation: number, votes: flag, response: answer }
             }
             29 => Message::Admitted { leader_id, incarnation: number },
@@ -227,7 +227,7 @@ impl Forger<'_> {
             35..38 => {
                 let (last, image) = self.image(leader_id);
                 let (size, replaces) = (self.near(image.len() as u64), flag.then_some(other));
-                let (offset, chunk) = (self.near(0), Encoded(image.into()));
+                let (offset, chunk) = (self.near(0), SharedBytes(image.into()));
                 Message::Snapshot(SnapshotChunk {
                     leader_id,
                     round,

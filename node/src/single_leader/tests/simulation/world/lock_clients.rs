@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::super::referee::{Asked, Operation, Violation};
+use super::super::safety::{ClientRequest, Operation, Violation};
 use super::{Event, LOAD, World};
 use crate::single_leader::tests::*;
 use crate::state::{Answer, Change, Command, LockAction, LockCommand};
@@ -32,7 +32,7 @@ impl World {
         let command = match (known, self.random.random_range(0..6)) {
             (Some(token), 0..3) => LockCommand::Renew { name, holder, token },
             (Some(token), 3) => {
-                self.referee.gives_up(&name, token);
+                self.safety.gives_up(&name, token);
                 self.tokens.remove(&(Arc::clone(&name), Arc::clone(&holder)));
                 LockCommand::Release { name, holder, token }
             }
@@ -41,17 +41,18 @@ impl World {
                 LockCommand::Acquire { name, holder, ttl_ms }
             }
         };
-        self.ask(Asked::Write(Command::Lock(command).into()), 0)
+        self.ask(ClientRequest::Write(Command::Lock(command).into()), 0)
     }
 
-    /// Passes a granted lock to the referee.
+    /// Passes a granted lock to the safety checker.
     pub(super) fn lock_answer(
         &mut self,
         node: NodeId,
         operation: &Operation,
         outcome: &Outcome,
     ) -> Result<(), Violation> {
-        let Asked::Write(Change { command: Command::Lock(command), .. }) = &operation.request
+        let ClientRequest::Write(Change { command: Command::Lock(command), .. }) =
+            &operation.request
         else {
             return Ok(());
         };
@@ -65,6 +66,6 @@ impl World {
         self.note(|| format!("{node} grants {} {view:?}", command.name()));
         let (name, lock) = (command.name(), &view.lock);
         self.tokens.insert((Arc::clone(name), Arc::clone(&lock.holder)), lock.token);
-        self.referee.granted(name, lock, operation.begun, self.now)
+        self.safety.granted(name, lock, operation.begun, self.now)
     }
 }

@@ -76,10 +76,10 @@ impl World {
             }
             return;
         }
-        if self.chance(self.shape.loss) {
+        if self.chance(self.parameters.loss) {
             return;
         }
-        let late = self.chance(2 * self.shape.loss);
+        let late = self.chance(2 * self.parameters.loss);
         let micros = self.random.random_range(if late { 1_000..400_000 } else { 50..1_500 });
         self.at(self.now + Duration::from_micros(micros), event);
     }

@@ -19,7 +19,7 @@ use rand::RngExt;
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 
-use super::referee::{Asked, Kind, Operation, Referee, Violation};
+use super::safety::{ClientRequest, Kind, Operation, SafetyChecker, Violation};
 use crate::settings::Settings;
 use crate::single_leader::tests::*;
 use clock::Clock;
@@ -27,7 +27,7 @@ use lock_service::LockService;
 
 /// The parameters of a schedule, drawn from its seed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Shape {
+pub(super) struct ScheduleParameters {
     nodes: u16,
     /// The percentage of lost messages. As many are duplicated, and twice as many are delayed.
     loss: u32,
@@ -58,10 +58,10 @@ pub(super) enum Wipes {
     Unnoticed,
 }
 
-impl Shape {
+impl ScheduleParameters {
     pub(super) fn of(seed: u64) -> Self {
         let mut random = Xoshiro256PlusPlus::seed_from_u64(seed ^ 0x5eed);
-        Shape {
+        ScheduleParameters {
             nodes: if random.random_range(0..4) == 0 { 5 } else { 3 },
             loss: [0, 1, 5, 15][random.random_range(0..4)],
             fault_every: Duration::from_millis(random.random_range(100..600)),
@@ -76,21 +76,21 @@ impl Shape {
     }
 }
 
-impl Shape {
+impl ScheduleParameters {
     pub(super) fn nodes(self) -> u16 {
         self.nodes
     }
 
     pub(super) fn with_nodes(self, nodes: u16) -> Self {
-        Shape { nodes, ..self }
+        ScheduleParameters { nodes, ..self }
     }
 
     pub(super) fn with_wipes(self, wipes: Wipes) -> Self {
-        Shape { wipes, ..self }
+        ScheduleParameters { wipes, ..self }
     }
 
     pub(super) fn with_changes_of_members(self) -> Self {
-        Shape { spares: 2, ..self }
+        ScheduleParameters { spares: 2, ..self }
     }
 
     pub(super) fn loses_disks(self) -> bool {
@@ -102,25 +102,25 @@ impl Shape {
     }
 
     pub(super) fn with_failing_syncs(self) -> Self {
-        Shape { failing_syncs: true, ..self }
+        ScheduleParameters { failing_syncs: true, ..self }
     }
 
     /// For anomalies that need a quiet second, such as an expired lease.
     pub(super) fn with_rare_faults(self) -> Self {
         let (fault_every, flush_max) = (Duration::from_secs(1), Duration::from_millis(1));
-        Shape { loss: 0, fault_every, flush_max, ..self }
+        ScheduleParameters { loss: 0, fault_every, flush_max, ..self }
     }
 
     pub(super) fn with_reads_anywhere(self) -> Self {
-        Shape { reads_anywhere: true, ..self }
+        ScheduleParameters { reads_anywhere: true, ..self }
     }
 
     pub(super) fn with_doubled_forwards(self) -> Self {
-        Shape { doubles_forwards: true, loss: self.loss.max(5), ..self }
+        ScheduleParameters { doubles_forwards: true, loss: self.loss.max(5), ..self }
     }
 
     pub(super) fn with_drift(self, drift: u32) -> Self {
-        Shape { drift, ..self }
+        ScheduleParameters { drift, ..self }
     }
 }
 
@@ -207,7 +207,7 @@ enum Event {
     Operator,
     LockClient(u64),
     /// A client sends a request, after this many earlier attempts.
-    Ask(Asked, u32),
+    Ask(ClientRequest, u32),
     LockAsked {
         from: NodeId,
         boot_id: u32,
@@ -256,7 +256,7 @@ impl Node {
 }
 
 pub(super) struct World {
-    shape: Shape,
+    parameters: ScheduleParameters,
     settings: Settings,
     random: Xoshiro256PlusPlus,
     now: Now,
@@ -270,7 +270,7 @@ pub(super) struct World {
     held: Vec<(NodeId, NodeId, Message)>,
     lock_service: LockService,
     held_locks: Vec<Event>,
-    referee: Referee,
+    safety: SafetyChecker,
     open: BTreeMap<u64, (Operation, NodeId)>,
     next_request: u64,
     /// The last granted token, by lock and holder.
@@ -293,9 +293,9 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new(seed: u64, settings: Settings, shape: Shape) -> Self {
+    pub(super) fn new(seed: u64, settings: Settings, parameters: ScheduleParameters) -> Self {
         let mut world = World {
-            shape,
+            parameters,
             settings,
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
             now: Duration::ZERO,
@@ -307,7 +307,7 @@ impl World {
             held: Vec::new(),
             lock_service: LockService::default(),
             held_locks: Vec::new(),
-            referee: Referee::default(),
+            safety: SafetyChecker::default(),
             open: BTreeMap::new(),
             next_request: 0,
             tokens: BTreeMap::new(),
@@ -325,7 +325,7 @@ impl World {
             trace: false,
             schedule: Vec::new(),
         };
-        for id in (1..=shape.nodes + shape.spares).map(NodeId) {
+        for id in (1..=parameters.nodes + parameters.spares).map(NodeId) {
             let node = Node {
                 core: None,
                 wall: WallTime::default(),
@@ -349,7 +349,7 @@ impl World {
             world.at(Duration::from_millis(500 + client), Event::Client(client));
         }
         world.at(Duration::from_millis(700), Event::Fault);
-        if shape.spares > 0 {
+        if parameters.spares > 0 {
             world.at(Duration::from_millis(600), Event::Operator);
         }
         world
@@ -377,11 +377,11 @@ impl World {
         }
         let result = self.final_checks(converged);
         self.record(result);
-        let acknowledged = self.referee.acknowledged.len();
+        let acknowledged = self.safety.acknowledged.len();
         let without_majority = !converged && self.is_without_majority();
         let lost = if converged { self.lost() } else { 0 };
-        let grants = self.referee.grants();
-        let changed = self.referee.changes_of_members();
+        let grants = self.safety.grants();
+        let changed = self.safety.changes_of_members();
         let World { installed, wiped, wiped_voters, .. } = self;
         let World { failed_syncs, relayed, lost_ends, read_at_followers, schedule, .. } = self;
         Verdict {
@@ -426,7 +426,7 @@ impl World {
 
     fn final_checks(&mut self, converged: bool) -> Result<(), Violation> {
         if !converged {
-            self.referee
+            self.safety
                 .replicas_agree(self.nodes.values().filter_map(|node| node.core.as_ref()))?;
             if self.is_without_majority() {
                 return Ok(());
@@ -435,9 +435,9 @@ impl World {
                 Kind::Unavailable.of("liveness: the healed cluster did not settle".to_string())
             );
         }
-        self.referee.refused_stays_refused()?;
+        self.safety.refused_stays_refused()?;
         for core in self.nodes.values().filter_map(|node| node.core.as_ref()) {
-            self.referee.executed(core)?;
+            self.safety.executed(core)?;
         }
         match self.lost() {
             0 => Ok(()),
@@ -462,7 +462,7 @@ impl World {
 
     /// The number of acknowledged writes that the leader's log lacks.
     fn lost(&self) -> usize {
-        self.leading().map_or(0, |core| self.referee.lost(core).len())
+        self.leading().map_or(0, |core| self.safety.lost(core).len())
     }
 
     /// The leader with the highest epoch.
@@ -566,9 +566,9 @@ impl World {
 
     /// Creates a node's core from its disk.
     fn begin(&self, id: NodeId, node: &Node, seed: u64) -> Core {
-        let founders = (1..=self.shape.nodes).map(NodeId).filter(|peer| *peer != id).collect();
+        let founders = (1..=self.parameters.nodes).map(NodeId).filter(|peer| *peer != id).collect();
         let now = node.clock.shows(self.now);
-        let peers = (id.0 <= self.shape.nodes).then_some(founders);
+        let peers = (id.0 <= self.parameters.nodes).then_some(founders);
         Core::new(id, peers, self.settings.clone(), node.remembers(), seed, now)
     }
 
@@ -649,7 +649,7 @@ impl World {
             }
         };
         if self.forged.is_none() {
-            let result = self.referee.inspect(core);
+            let result = self.safety.inspect(core);
             self.record(result);
         }
         for effect in effects {
@@ -678,7 +678,7 @@ impl World {
             Action::Purge { upto } => self.purge(id, upto),
             Action::Lock { number, request: ask } => self.ask_lock_service(id, number, ask),
             Action::Members(_) => {}
-            Action::Archive { entries, .. } => return self.referee.cut(&entries, id),
+            Action::Archive { entries, .. } => return self.safety.cut(&entries, id),
             Action::Reply { .. } if self.forged.is_some() => {}
             Action::Report(Report::Rejected { from, why, .. }) => {
                 return Err(Kind::Rejected.of(format!("{id} rejected a message of {from}: {why}")));
@@ -690,7 +690,7 @@ impl World {
                 if let Report::Leads(leader_id) = report
                     && let Some(core) = &self.nodes[&id].core
                 {
-                    return self.referee.leads(core, leader_id);
+                    return self.safety.leads(core, leader_id);
                 }
             }
         }
@@ -698,7 +698,7 @@ impl World {
     }
 
     fn any_node(&mut self) -> NodeId {
-        NodeId(self.random.random_range(1..=self.shape.nodes + self.shape.spares))
+        NodeId(self.random.random_range(1..=self.parameters.nodes + self.parameters.spares))
     }
 
     fn chance(&mut self, percent: u32) -> bool {

@@ -21,19 +21,19 @@ impl World {
             }
             return;
         }
-        if self.chance(self.shape.loss) {
+        if self.chance(self.parameters.loss) {
             return;
         }
         // A link never sends a frame twice, and a forward is the one message that relies on it.
-        let once = matches!(message, Message::Forward { .. }) && !self.shape.doubles_forwards;
-        if !once && self.chance(self.shape.loss) {
+        let once = matches!(message, Message::Forward { .. }) && !self.parameters.doubles_forwards;
+        if !once && self.chance(self.parameters.loss) {
             self.deliver(from, to, message.clone());
         }
         self.deliver(from, to, message);
     }
 
     pub(super) fn deliver(&mut self, from: NodeId, to: NodeId, message: Message) {
-        let late = self.chance(2 * self.shape.loss);
+        let late = self.chance(2 * self.parameters.loss);
         let micros = self.random.random_range(if late { 1_000..400_000 } else { 50..1_500 });
         self.at(self.now + Duration::from_micros(micros), Event::Deliver { from, to, message });
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::super::referee::Violation;
+use super::super::safety::Violation;
 use super::{CLIENT_PATIENCE, Event, LOAD, World};
 use crate::single_leader::tests::*;
 

@@ -15,11 +15,11 @@ use crate::settings::Settings;
 use crate::single_leader::tests::*;
 use crate::state::{Command, Configuration};
 
-pub(super) type LifeId = u32;
+pub(super) type NodeStateId = u32;
 
 /// An interned message on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Mail {
+pub(super) struct Envelope {
     /// `sender * LINKS + receiver`, both counted from 0.
     pub(super) link: u16,
     message: u32,
@@ -28,7 +28,7 @@ pub(super) struct Mail {
 /// More than there are nodes in a model.
 const LINKS: u16 = 16;
 
-impl Mail {
+impl Envelope {
     /// The receiver, counted from zero.
     pub(super) fn to(self) -> usize {
         usize::from(self.link % LINKS)
@@ -41,8 +41,8 @@ impl Mail {
 
 /// An input of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Fed {
-    Mail(Mail),
+pub(super) enum NodeInput {
+    Envelope(Envelope),
     /// Its next timer fires. This is the only way in which its clock advances.
     Timer,
     Write,
@@ -56,7 +56,7 @@ pub(super) enum Fed {
 
 /// The part of a node's state that the properties use.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct Observation {
     pub(super) leads: Option<LeaderId>,
     pub(super) epoch: u64,
     pub(super) log: Vec<EntryId>,
@@ -70,39 +70,39 @@ pub(super) struct Seen {
 
 /// The next state of a node, and the messages that it sent.
 #[derive(Clone, Debug)]
-pub(super) struct After {
-    pub(super) life: LifeId,
-    pub(super) sent: Vec<Mail>,
+pub(super) struct Transition {
+    pub(super) node_state: NodeStateId,
+    pub(super) sent: Vec<Envelope>,
 }
 
 #[derive(Debug)]
-struct Life {
+struct NodeState {
     node: NodeId,
-    fed: Vec<Fed>,
-    seen: Seen,
+    inputs: Vec<NodeInput>,
+    seen: Observation,
 }
 
 /// All node states and messages so far.
 #[derive(Debug)]
-pub(super) struct Lives {
+pub(super) struct NodeStates {
     settings: Settings,
     founders: u16,
     /// Whether writes are durable at once.
     prompt: bool,
-    lives: Vec<Life>,
-    numbers: HashMap<(NodeId, u64), LifeId>,
+    node_states: Vec<NodeState>,
+    numbers: HashMap<(NodeId, u64), NodeStateId>,
     messages: Vec<(NodeId, NodeId, Message)>,
     numbers_of_messages: HashMap<(u16, Vec<u8>), u32>,
-    after: HashMap<(LifeId, Fed), After>,
+    after: HashMap<(NodeStateId, NodeInput), Transition>,
 }
 
-impl Lives {
+impl NodeStates {
     pub(super) fn new(settings: Settings, founders: u16, prompt: bool) -> Self {
-        Lives {
+        NodeStates {
             settings,
             founders,
             prompt,
-            lives: Vec::new(),
+            node_states: Vec::new(),
             numbers: HashMap::new(),
             messages: Vec::new(),
             numbers_of_messages: HashMap::new(),
@@ -111,56 +111,56 @@ impl Lives {
     }
 
     /// The initial state of a member, or of an empty node that waits to be added.
-    pub(super) fn newborn(&mut self, node: NodeId) -> LifeId {
+    pub(super) fn newborn(&mut self, node: NodeId) -> NodeStateId {
         let machine = Machine::new(node, self.founders, &self.settings, self.prompt);
         self.number(node, Vec::new(), &machine)
     }
 
-    pub(super) fn seen(&self, life: LifeId) -> &Seen {
-        &self.lives[life as usize].seen
+    pub(super) fn seen(&self, node_state: NodeStateId) -> &Observation {
+        &self.node_states[node_state as usize].seen
     }
 
-    pub(super) fn message(&self, mail: Mail) -> &(NodeId, NodeId, Message) {
+    pub(super) fn message(&self, mail: Envelope) -> &(NodeId, NodeId, Message) {
         &self.messages[mail.message as usize]
     }
 
     /// The number of node states.
     pub(super) fn count(&self) -> usize {
-        self.lives.len()
+        self.node_states.len()
     }
 
-    pub(super) fn feed(&mut self, life: LifeId, fed: Fed) -> After {
-        if let Some(after) = self.after.get(&(life, fed)) {
+    pub(super) fn feed(&mut self, node_state: NodeStateId, next: NodeInput) -> Transition {
+        if let Some(after) = self.after.get(&(node_state, next)) {
             return after.clone();
         }
-        let Life { node, fed: before, .. } = &self.lives[life as usize];
+        let NodeState { node, inputs: before, .. } = &self.node_states[node_state as usize];
         let (node, mut inputs) = (*node, before.clone());
         let mut machine = Machine::new(node, self.founders, &self.settings, self.prompt);
         for input in &inputs {
             machine.feed(*input, &self.messages);
         }
         machine.sent.clear();
-        machine.feed(fed, &self.messages);
-        inputs.push(fed);
+        machine.feed(next, &self.messages);
+        inputs.push(next);
         let sent = std::mem::take(&mut machine.sent);
         let sent = sent.into_iter().map(|(to, message)| self.mail(node, to, message)).collect();
-        let after = After { life: self.number(node, inputs, &machine), sent };
-        self.after.insert((life, fed), after.clone());
+        let after = Transition { node_state: self.number(node, inputs, &machine), sent };
+        self.after.insert((node_state, next), after.clone());
         after
     }
 
-    fn number(&mut self, node: NodeId, fed: Vec<Fed>, machine: &Machine) -> LifeId {
-        let next = LifeId::try_from(self.lives.len()).expect("fewer states than that");
+    fn number(&mut self, node: NodeId, inputs: Vec<NodeInput>, machine: &Machine) -> NodeStateId {
+        let next = NodeStateId::try_from(self.node_states.len()).expect("fewer states than that");
         match self.numbers.entry((node, machine.fingerprint())) {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(new) => {
-                self.lives.push(Life { node, fed, seen: machine.seen() });
+                self.node_states.push(NodeState { node, inputs, seen: machine.seen() });
                 *new.insert(next)
             }
         }
     }
 
-    fn mail(&mut self, from: NodeId, to: NodeId, message: Message) -> Mail {
+    fn mail(&mut self, from: NodeId, to: NodeId, message: Message) -> Envelope {
         let link = (from.0 - 1) * LINKS + to.0 - 1;
         let bytes = postcard::to_allocvec(&message).expect("a message encodes");
         let next = u32::try_from(self.messages.len()).expect("fewer messages than that");
@@ -171,7 +171,7 @@ impl Lives {
                 *new.insert(next)
             }
         };
-        Mail { link, message }
+        Envelope { link, message }
     }
 }
 
@@ -212,33 +212,33 @@ impl Machine {
         }
     }
 
-    fn feed(&mut self, fed: Fed, messages: &[(NodeId, NodeId, Message)]) {
-        match fed {
-            Fed::Mail(mail) => {
+    fn feed(&mut self, input: NodeInput, messages: &[(NodeId, NodeId, Message)]) {
+        match input {
+            NodeInput::Envelope(mail) => {
                 let (from, _, message) = &messages[mail.message as usize];
                 self.step(frame(*from, message.clone()));
             }
-            Fed::Timer => {
+            NodeInput::Timer => {
                 self.now = self.now.max(self.core.next_timer());
                 self.step(Input::Tick);
             }
-            Fed::Write => {
+            NodeInput::Write => {
                 self.requests += 1;
                 let value = self.requests.to_string().into();
                 let request = Request::Write(Command::Put { key: "k".into(), value }.into());
                 self.request(request);
             }
-            Fed::Add(node) => {
+            NodeInput::Add(node) => {
                 self.requests += 1;
                 let address = SocketAddr::from(([127, 0, 0, 1], node.0));
                 self.request(Request::Configure(ConfigurationChange::Add { node, address }));
             }
-            Fed::Remove(node) => {
+            NodeInput::Remove(node) => {
                 self.requests += 1;
                 self.request(Request::Configure(ConfigurationChange::Remove { node }));
             }
-            Fed::Flushed => self.flush(),
-            Fed::Crash(kept) => {
+            NodeInput::Flushed => self.flush(),
+            NodeInput::Crash(kept) => {
                 let records = self.pending.drain(..).flat_map(|(_, records)| records);
                 self.disk.extend(records.take(kept));
                 let (me, founding) = (self.core.me, self.founding.clone());
@@ -308,9 +308,9 @@ impl Machine {
         hasher.finish()
     }
 
-    fn seen(&self) -> Seen {
+    fn seen(&self) -> Observation {
         let core = &self.core;
-        Seen {
+        Observation {
             leads: match &core.role {
                 Role::Leader(leader) => Some(leader.id),
                 _ => None,

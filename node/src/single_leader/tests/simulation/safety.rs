@@ -1,6 +1,6 @@
 //! Checks the invariants after each step, and every answer.
 //!
-//! The referee keeps the one committed log. All nodes must commit the same entries, every new
+//! The safety checker keeps the one committed log. All nodes must commit the same entries, every new
 //! leader must have them, and every answer must match them. Each answer has an index. If the order
 //! of indices agrees with real time, the log is a linearization of the history.
 
@@ -54,7 +54,7 @@ impl std::fmt::Display for Violation {
 /// An operation of a simulated client.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
-    pub(super) request: Asked,
+    pub(super) request: ClientRequest,
     /// The lowest index that the answer may have.
     pub(super) floor: u64,
     /// How often it was sent before with the same idempotency key.
@@ -66,7 +66,7 @@ pub(super) struct Operation {
 pub(super) const ONCE: &str = "once/";
 
 #[derive(Clone, Debug)]
-pub(super) enum Asked {
+pub(super) enum ClientRequest {
     Write(Change),
     Read(Query),
     /// A read with a bound on its staleness, in true time.
@@ -79,7 +79,7 @@ pub(super) enum Asked {
 type Version = (u64, Option<Arc<str>>);
 
 #[derive(Default)]
-pub(super) struct Referee {
+pub(super) struct SafetyChecker {
     /// The leader of each epoch.
     leaders: BTreeMap<u64, NodeId>,
     /// The predecessor of each entry in any log.
@@ -118,11 +118,11 @@ struct Grant {
     given_up: bool,
 }
 
-impl Referee {
-    pub(super) fn begin(&self, request: Asked, retries: u32, begun: Now) -> Operation {
+impl SafetyChecker {
+    pub(super) fn begin(&self, request: ClientRequest, retries: u32, begun: Now) -> Operation {
         let floor = match &request {
-            Asked::Bounded(_, bound) => self.newest_at(begun.saturating_sub(*bound)),
-            Asked::After(_, id) => id.index,
+            ClientRequest::Bounded(_, bound) => self.newest_at(begun.saturating_sub(*bound)),
+            ClientRequest::After(_, id) => id.index,
             _ => self.newest,
         };
         Operation { request, floor, retries, begun }
@@ -279,11 +279,13 @@ impl Referee {
         answer: &Answer,
     ) -> Result<(), Violation> {
         match &operation.request {
-            Asked::Write(Change { command, .. }) => {
+            ClientRequest::Write(Change { command, .. }) => {
                 self.acknowledged.push((index, command.clone()));
                 self.write_answered(operation.floor, command, index, answer)?;
             }
-            Asked::Read(query) | Asked::Bounded(query, _) | Asked::After(query, _) => {
+            ClientRequest::Read(query)
+            | ClientRequest::Bounded(query, _)
+            | ClientRequest::After(query, _) => {
                 self.read_answered(operation.floor, query, index, answer)?;
             }
         }
@@ -409,7 +411,8 @@ impl Referee {
     /// A write that fails definitely must never be committed.
     pub(super) fn failed(&mut self, operation: &Operation, definite: bool) {
         // Writes with an idempotency key and lock commands may be resent, and succeed then.
-        if let (Asked::Write(Change { command, key: None }), true) = (&operation.request, definite)
+        if let (ClientRequest::Write(Change { command, key: None }), true) =
+            (&operation.request, definite)
             && !matches!(command, Command::Lock(_))
         {
             self.refused.push(command.clone());
