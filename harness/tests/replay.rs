@@ -10,7 +10,7 @@ use std::io::BufReader;
 use std::path::Path;
 use std::process::Command;
 
-use splitbrain_reports::measure::schedule::{self, Lived};
+use splitbrain_reports::measure::schedule::{self, FaultTiming};
 use splitbrain_reports::record::FaultId;
 use splitbrain_reports::record::json;
 use splitbrain_reports::units;
@@ -46,14 +46,14 @@ fn run(folder: &Path, arguments: &[&str]) -> String {
     stdout
 }
 
-fn lived(folder: &Path, run: &str) -> BTreeMap<FaultId, Lived> {
+fn fault_timings(folder: &Path, run: &str) -> BTreeMap<FaultId, FaultTiming> {
     let events = fs::File::open(folder.join(run).join("events.jsonl")).unwrap();
-    schedule::lived(&json::read_events(BufReader::new(events)).unwrap())
+    schedule::fault_timings(&json::read_events(BufReader::new(events)).unwrap())
 }
 
 /// The faults that began, in the order in which they did.
-fn order(faults: &BTreeMap<FaultId, Lived>) -> Vec<FaultId> {
-    let began = |(id, lived): (&FaultId, &Lived)| Some((lived.requested?, *id));
+fn order(faults: &BTreeMap<FaultId, FaultTiming>) -> Vec<FaultId> {
+    let began = |(id, timing): (&FaultId, &FaultTiming)| Some((timing.requested?, *id));
     let mut begun: Vec<(Micros, FaultId)> = faults.iter().filter_map(began).collect();
     begun.sort();
     begun.into_iter().map(|(_, id)| id).collect()
@@ -73,7 +73,7 @@ fn a_replay_keeps_the_order_of_many_faults_and_reports_by_how_much_it_missed_eac
     let folder = folder.path();
     fs::write(folder.join("many.yaml"), SUITE).unwrap();
     run(folder, &["run", "many.yaml", "--seed", "3", "--quiet", "--out", "first"]);
-    let then = lived(folder, "first/latest/many");
+    let then = fault_timings(folder, "first/latest/many");
     // What the replay plans: who began, in the order in which they did.
     let were = order(&then);
     assert!(were.len() >= 10, "only {} faults began: {then:?}", were.len());
@@ -87,7 +87,7 @@ fn a_replay_keeps_the_order_of_many_faults_and_reports_by_how_much_it_missed_eac
     for how in [&["--quiet"][..], &["--quiet", "--by-name"]] {
         let arguments = [&["replay", "first/latest/many", "--out", "again"][..], how].concat();
         let report = run(folder, &arguments);
-        let now = lived(&newest(&folder.join("again")), "many");
+        let now = fault_timings(&newest(&folder.join("again")), "many");
         let again: Vec<FaultId> = (1..).map(FaultId).take(were.len()).collect();
         assert_eq!(order(&now), again, "{how:?}: {report}");
         let said = row(&report, "order");

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::measure::regression::{self, Comparison};
 use splitbrain_reports::record::{RunResult, SuiteRecord};
-use splitbrain_reports::text::{self, Gated};
+use splitbrain_reports::text::{self, RegressionReport};
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, number, print};
@@ -40,7 +40,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let baseline: Vec<SuiteRecord> = baseline.into_iter().map(read).collect::<Result<_, _>>()?;
     let comparison = regression::compare(&now, &baseline, f64::from(args.least) / 100.0);
     let (code, reason) = decide(&now, &comparison);
-    let gated = Gated {
+    let gated = RegressionReport {
         now: &now,
         baseline: &baseline,
         comparison: &comparison,
@@ -66,7 +66,7 @@ fn decide(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, &'static str
     match (now.result, worse) {
         (RunResult::Fail, _) => (own, own.meaning()),
         (_, true) => (ExitCode::Fail, "a result or a measurement got worse than in the baseline"),
-        (RunResult::Pass, false) if comparison.is_blind() => {
+        (RunResult::Pass, false) if comparison.lacks_samples() => {
             (ExitCode::Undecided, "undecided: nothing could be compared with the baseline")
         }
         (RunResult::Pass, false) if !comparison.uncompared.is_empty() => {
@@ -82,20 +82,20 @@ fn decide(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, &'static str
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::measure::regression::{Compared, Standing};
+    use splitbrain_reports::measure::regression::{MeasureChange, Significance};
 
     use super::*;
     use crate::results::summary::empty as suite;
 
-    fn comparison(standing: Standing) -> Comparison {
-        let compared = Compared {
+    fn comparison(significance: Significance) -> Comparison {
+        let compared = MeasureChange {
             test: None,
             measure: "p99",
             before: String::new(),
             now: String::new(),
             change: 1.0,
             seen_from: 1.5,
-            standing,
+            significance,
         };
         Comparison { compared: vec![compared], ..Comparison::default() }
     }
@@ -116,15 +116,15 @@ mod tests {
     #[test]
     fn passes_only_if_the_suite_passed_was_compared_and_is_no_worse() {
         let code = |result, comparison: &Comparison| decide(&suite(result), comparison).0;
-        let held = comparison(Standing::Held);
+        let held = comparison(Significance::Held);
         assert_eq!(code(RunResult::Pass, &held), ExitCode::Pass);
-        assert_eq!(code(RunResult::Pass, &comparison(Standing::Worse)), ExitCode::Fail);
-        assert_eq!(code(RunResult::Undecided, &comparison(Standing::Worse)), ExitCode::Fail);
+        assert_eq!(code(RunResult::Pass, &comparison(Significance::Worse)), ExitCode::Fail);
+        assert_eq!(code(RunResult::Undecided, &comparison(Significance::Worse)), ExitCode::Fail);
         assert_eq!(code(RunResult::Fail, &held), ExitCode::Fail);
         assert_eq!(code(RunResult::Undecided, &held), ExitCode::Undecided);
         assert_eq!(code(RunResult::Environment, &held), ExitCode::Environment);
         assert_eq!(code(RunResult::Pass, &Comparison::default()), ExitCode::Undecided);
-        let blind = comparison(Standing::NotMeasured);
+        let blind = comparison(Significance::NotMeasured);
         assert_eq!(code(RunResult::Pass, &blind), ExitCode::Undecided);
         let missing = vec![("b".to_string(), "it was not run now".to_string())];
         let partly = Comparison { uncompared: missing, ..held.clone() };

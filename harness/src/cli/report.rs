@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use splitbrain_reports::export::{github, junit, markdown, svg};
 use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::{RunRecord, SuiteRecord, json};
-use splitbrain_reports::text::{self, RunDetail, Unfinished};
+use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, print};
@@ -65,7 +65,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
                     let begun = unfinished_runs(&directory, &summary);
                     text::unfinished(
                         &summary,
-                        &Unfinished { process, alive, begun },
+                        &UnfinishedSuite { process, alive, begun },
                         &detail,
                         &style,
                     )

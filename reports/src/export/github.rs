@@ -10,7 +10,7 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     for run in suite.runs.iter().filter(|run| run.result != RunResult::Pass) {
         let RunRecord { name, why, .. } = run;
         let again =
-            format!("{why}\nTo see it again: splitbrain replay {}", words::folder(suite, run));
+            format!("{why}\nTo see it again: splitbrain replay {}", words::directory(suite, run));
         writeln!(to, "{}", annotation(run.result, name, &again))?;
     }
     let verdict = words::verdict_of_suite(suite);

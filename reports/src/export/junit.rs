@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
-use crate::measure::shown::{Shown, shown};
+use crate::measure::main_anomaly::{MainAnomaly, main_anomaly};
 use crate::record::{Expectation, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::text::words;
 
@@ -53,14 +53,16 @@ fn test_case(suite: &SuiteRecord, run: &RunRecord) -> TestCase {
         RunResult::HarnessBug => problem(NonSuccessKind::Error, "harness-bug"),
     };
     let mut case = TestCase::new(&run.name, status);
-    case.set_classname(format!("{}.{}", suite.suite, words::part(&run.purpose)));
+    case.set_classname(format!("{}.{}", suite.suite, words::purpose(&run.purpose)));
     case.set_time(Duration::from_micros(run.load.0));
     case
 }
 
 /// Names the cause of a failure: an anomaly, a gate, or a canary that showed no anomaly.
 fn violated(run: &RunRecord) -> String {
-    if let (Some(shown), Expectation::Pass) = (shown(&run.judgements, None), &run.expectation) {
+    if let (Some(shown), Expectation::Pass) =
+        (main_anomaly(&run.judgements, None), &run.expectation)
+    {
         return shown.anomaly.kind.to_string();
     }
     if run.purpose == Purpose::Canary {
@@ -73,7 +75,9 @@ fn violated(run: &RunRecord) -> String {
 /// Describes the main anomaly, the missed gates and evidence, and the command for a replay.
 fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
     let mut lines = Vec::new();
-    if let Some(Shown { anomaly: first, .. }) = shown(&run.judgements, run.expectation.anomaly()) {
+    if let Some(MainAnomaly { anomaly: first, .. }) =
+        main_anomaly(&run.judgements, run.expectation.anomaly())
+    {
         lines.push(format!("{} of \"{}\"", first.kind, first.key));
         lines.extend(first.explanation.iter().cloned());
     }
@@ -87,7 +91,7 @@ fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
         let (name, rule, seen) = (&question.name, &question.rule, &question.observed);
         lines.push(format!("not enough evidence for {name}: required {rule}, got {seen}"));
     }
-    lines.push(format!("splitbrain replay {}", words::folder(suite, run)));
+    lines.push(format!("splitbrain replay {}", words::directory(suite, run)));
     lines.join("\n")
 }
 

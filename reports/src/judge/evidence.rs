@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::{NodeId, Op, OpKind, Outcome, Reason};
 use super::facts::Facts;
 use super::wording;
 use crate::measure::Window;
-use crate::measure::cluster::Cluster;
+use crate::measure::cluster::ClusterHistory;
 use crate::measure::coverage::{self, Coverage};
 use crate::measure::fault_coverage::Hit;
 use crate::record::{
@@ -232,7 +232,7 @@ fn effects(faults: &[FaultRecord]) -> Check {
 /// Requires that a client ran into each fault while it was active.
 fn traffic(history: &History, faults: &[FaultRecord]) -> Check {
     let counts = faults.iter().flat_map(|fault| {
-        let by_victim = coverage::asked_during(history, fault);
+        let by_victim = coverage::operations_during(history, fault);
         by_victim.into_iter().map(|(node, count)| (count, node, fault.id.0))
     });
     let lowest = counts.min();
@@ -284,7 +284,7 @@ fn served(run: &Facts<'_>) -> Option<Check> {
 /// Reports the faults that timed out waiting for a new leader or an acknowledged write: the failover
 /// was not tested, and the store may only need more time. A control may refuse a failover.
 fn failovers(run: &Facts<'_>) -> Option<Check> {
-    let cluster = Cluster::of(run.setup.target.nodes, run.events, &run.faults);
+    let cluster = ClusterHistory::of(run.setup.target.nodes, run.events, &run.faults);
     let timed_out = |failover: &Failover| {
         let fault = run.faults.iter().find(|fault| fault.id == failover.fault)?;
         let (began, ended) = (fault.requested?, fault.heal_requested?);
@@ -379,7 +379,7 @@ fn join(items: impl Iterator<Item = String>) -> String {
 mod tests {
     use super::*;
     use crate::record::{ClusterState, FaultId, VictimRole};
-    use crate::samples::Tape;
+    use crate::samples::HistoryBuilder;
 
     /// Checks a pause that took effect and a kill with the given effect.
     fn pause_and_kill(from_mix: bool, kill: Effect) -> EvidenceRecord {
@@ -419,12 +419,12 @@ mod tests {
 
     #[test]
     fn a_refusal_is_reported_only_if_it_hit_nearly_all_operations_of_a_kind() {
-        let mut tape = Tape::new("register", 3);
-        tape.read_failed(1, 1, "r0", 1_000, 2_000, "no-leader");
-        let refusal = dominant_refusal(&tape.history());
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.read_failed(1, 1, "r0", 1_000, 2_000, "no-leader");
+        let refusal = dominant_refusal(&builder.history());
         assert_eq!(refusal.as_deref(), Some("1 of 1 operations `read` failed with \"no-leader\""));
-        tape.read(1, 1, "r0", None, 3_000, 4_000);
-        assert_eq!(dominant_refusal(&tape.history()), None);
+        builder.read(1, 1, "r0", None, 3_000, 4_000);
+        assert_eq!(dominant_refusal(&builder.history()), None);
     }
 
     #[test]

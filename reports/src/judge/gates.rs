@@ -8,7 +8,7 @@ use splitbrain_workloads::verdict::{Judgement, Verdict};
 
 use super::facts::Facts;
 use crate::measure::recovery::{Longest, NO_POSITIONS};
-use crate::measure::restored::Served;
+use crate::measure::restored::ServiceLevel;
 use crate::measure::starvation::Starvation;
 use crate::measure::{RunMeasures, Window};
 use crate::record::GateOutcome::{Broken, Held, NotMeasured};
@@ -203,7 +203,7 @@ enum Sample {
     Share(f64),
     Count(u64),
     /// The quality of service in each second after the last heal.
-    Service(Vec<Served>),
+    Service(Vec<ServiceLevel>),
     /// A lower bound, and the reason why no more is known.
     AtLeast(Micros, String),
     /// The reason why there is no value.
@@ -269,7 +269,8 @@ fn compare(gate: &Gate, sample: &Sample) -> Reading {
         }
         (Sample::Service(seconds), Bound::Within(share, within)) => {
             let rounded = |share: f64| format!("{:.0} %", share * 100.0);
-            let is_restored = |second: &&Served| comparison.holds(second.share, fraction(share));
+            let is_restored =
+                |second: &&ServiceLevel| comparison.holds(second.share, fraction(share));
             if let Some(first) = seconds.iter().find(is_restored) {
                 let observed = format!("{} {}", rounded(first.share), units::after(first.after));
                 return (

@@ -30,8 +30,8 @@ use splitbrain_workloads::judge::{Assessment, Options, judge};
 use splitbrain_workloads::verdict::Verdict;
 use thiserror::Error;
 
-use crate::measure::shown::shown;
-use crate::measure::{Measured, RunMeasures, fault_coverage};
+use crate::measure::main_anomaly::main_anomaly;
+use crate::measure::{MeasureInput, RunMeasures, fault_coverage};
 use crate::record::{EventRecord, Opinion, Recheck, RunRecord, RunResult, Settling};
 pub use controls::with_controls;
 pub use exit_code::{ExitCode, exit_reason, worst};
@@ -58,7 +58,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
     let setup = run.setup;
     let Assessment { verdict, judgements, .. } = judge(history, Options::default());
-    let measures = RunMeasures::of(Measured {
+    let measures = RunMeasures::of(MeasureInput {
         history,
         load: run.load(),
         shed: run.shed,
@@ -80,7 +80,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         suite_gates: &suite_gates,
         evidence: &evidence,
     });
-    let shown = shown(&judgements, setup.expectation.anomaly());
+    let shown = main_anomaly(&judgements, setup.expectation.anomaly());
     let (recheck, minimal) = shown.map(|shown| recheck(history, shown)).unzip();
     if let Some(Recheck { opinion: Opinion::Contradicted, how, .. }) = &recheck {
         why = format!("the brute force disagrees with the checker: {how}; before: {why}");

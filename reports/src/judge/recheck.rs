@@ -4,12 +4,12 @@ use splitbrain_workloads::checker::recheck::brute_force;
 use splitbrain_workloads::history::{History, jsonl};
 use splitbrain_workloads::judge;
 
-use crate::measure::shown::Shown;
+use crate::measure::main_anomaly::MainAnomaly;
 use crate::record::{Opinion, Recheck};
 
 /// Rechecks an anomaly. Also returns its minimal history as JSON lines, if one can be built; that
 /// string is all that the brute-force checker sees.
-pub fn recheck(history: &History, shown: Shown<'_>) -> (Recheck, Option<String>) {
+pub fn recheck(history: &History, shown: MainAnomaly<'_>) -> (Recheck, Option<String>) {
     let minimal = match minimal_history(history, shown) {
         Ok(minimal) => minimal,
         Err(how) => return (Recheck { file: None, opinion: Opinion::NotGiven, how }, None),
@@ -41,7 +41,7 @@ pub fn recheck(history: &History, shown: Shown<'_>) -> (Recheck, Option<String>)
     (Recheck { file: None, opinion, how }, Some(minimal))
 }
 
-fn minimal_history(history: &History, shown: Shown<'_>) -> Result<String, String> {
+fn minimal_history(history: &History, shown: MainAnomaly<'_>) -> Result<String, String> {
     let minimal = judge::minimal(history, shown.judgement, shown.anomaly)?;
     let bytes = jsonl::write(&minimal, Vec::new())
         .map_err(|error| format!("cannot write the minimal history: {error}"))?;

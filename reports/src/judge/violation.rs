@@ -5,9 +5,9 @@ use splitbrain_workloads::history::{History, Micros, OperationId};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::wording;
-use crate::measure::cluster::Cluster;
+use crate::measure::cluster::ClusterHistory;
 use crate::measure::loss::{self, Blame};
-use crate::measure::shown::shown;
+use crate::measure::main_anomaly::main_anomaly;
 use crate::record::{EventRecord, FaultRecord, RunRecord};
 use crate::units;
 
@@ -26,7 +26,7 @@ pub fn describe(
 ) -> String {
     let text = found(judgements);
     let Some(times) = AnomalyTimes::of(history, judgements, expected) else { return text };
-    let cluster = Cluster::of(history.header.nodes, events, faults);
+    let cluster = ClusterHistory::of(history.header.nodes, events, faults);
     let lost =
         judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
     let lost: Vec<OperationId> = lost.flatten().copied().collect();
@@ -41,7 +41,7 @@ pub(crate) fn answers(
     events: &[EventRecord],
 ) -> Option<Vec<(&'static str, String)>> {
     let times = AnomalyTimes::of(history, &run.judgements, run.expectation.anomaly())?;
-    let cluster = Cluster::of(history.header.nodes, events, &run.faults);
+    let cluster = ClusterHistory::of(history.header.nodes, events, &run.faults);
     let others = times.are_lost.then(|| first_of_others(history, &run.judgements)).flatten();
     let subject = if others.is_some() { "lost writes: " } else { "" };
     let mut when = format!("{subject}sent at {} of the run", times.when());
@@ -96,7 +96,7 @@ pub(crate) fn fault<'r>(
     events: &[EventRecord],
 ) -> Option<&'r FaultRecord> {
     let times = AnomalyTimes::of(history, &run.judgements, run.expectation.anomaly())?;
-    let cluster = Cluster::of(history.header.nodes, events, &run.faults);
+    let cluster = ClusterHistory::of(history.header.nodes, events, &run.faults);
     let most = times.blamed(&run.faults, &cluster).into_iter().max_by_key(|blame| blame.count)?;
     run.faults.iter().find(|fault| fault.id == most.fault)
 }
@@ -145,7 +145,7 @@ impl AnomalyTimes {
         judgements: &[Judgement],
         expected: Option<AnomalyKind>,
     ) -> Option<AnomalyTimes> {
-        let are_lost = shown(judgements, expected)?.anomaly.kind == AnomalyKind::LostWrite;
+        let are_lost = main_anomaly(judgements, expected)?.anomaly.kind == AnomalyKind::LostWrite;
         // Only this checker knows which lost writes were acknowledged.
         let counter = |judgement: &&Judgement| judgement.checker == AnomalyKind::LostWrite.name();
         let counter = judgements
@@ -176,17 +176,17 @@ impl AnomalyTimes {
         }
     }
 
-    fn blamed(&self, faults: &[FaultRecord], cluster: &Cluster) -> Vec<Blame> {
+    fn blamed(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> Vec<Blame> {
         loss::blamed(&self.sorted, faults, cluster, self.are_lost)
     }
 
     /// Counts the operations that began before any fault that could explain them.
-    fn unexplained(&self, faults: &[FaultRecord], cluster: &Cluster) -> usize {
+    fn unexplained(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> usize {
         loss::unexplained(&self.sorted, faults, cluster, self.are_lost)
     }
 
     /// Names the faults, ordered by the number of operations that are attributed to each.
-    fn attribution(&self, faults: &[FaultRecord], cluster: &Cluster) -> String {
+    fn attribution(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> String {
         let mut blamed = self.blamed(faults, cluster);
         blamed.sort_by_key(|blame| std::cmp::Reverse(blame.count));
         let named = blamed.iter().take(FAULTS_MAX).filter_map(|blame| {
@@ -210,7 +210,12 @@ impl AnomalyTimes {
 
     /// Lists the leaders from the first anomaly until its faults were healed. The end of a term at
     /// `end`, the end of the run, is omitted.
-    fn leaders(&self, faults: &[FaultRecord], cluster: &Cluster, end: Micros) -> Option<String> {
+    fn leaders(
+        &self,
+        faults: &[FaultRecord],
+        cluster: &ClusterHistory,
+        end: Micros,
+    ) -> Option<String> {
         let blamed = self.blamed(faults, cluster);
         let healed =
             faults.iter().filter(|fault| blamed.iter().any(|blame| blame.fault == fault.id));
@@ -262,16 +267,16 @@ fn relative_time(blame: &Blame, name: Option<&str>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{Tape, fault, judgement, lost_write};
+    use crate::samples::{HistoryBuilder, fault, judgement, lost_write};
     use splitbrain_workloads::verdict::Anomaly;
 
     fn described(faults: &[FaultRecord], culprits: &[u32]) -> String {
-        let mut tape = Tape::new("set", 3);
-        tape.write(2, 3, "s/1", 1, 2_786_000, 2_789_000);
-        tape.write(2, 3, "s/2", 2, 2_795_000, 2_799_000);
+        let mut builder = HistoryBuilder::new("set", 3);
+        builder.write(2, 3, "s/1", 1, 2_786_000, 2_789_000);
+        builder.write(2, 3, "s/2", 2, 2_795_000, 2_799_000);
         let lost: Vec<_> = culprits.iter().map(|culprit| lost_write(*culprit, "s/")).collect();
         let judgements = [judgement("lost-write", Verdict::Fail, "", &lost)];
-        describe(&tape.history(), &judgements, None, &[], faults)
+        describe(&builder.history(), &judgements, None, &[], faults)
     }
 
     #[test]
@@ -299,16 +304,16 @@ mod tests {
 
     #[test]
     fn anomalies_before_any_fault_are_not_attributed_to_one() {
-        let mut tape = Tape::new("register", 3);
-        tape.read(1, 2, "r0", Some(1), 1_000_000, 1_001_000);
-        tape.read(1, 2, "r0", Some(1), 1_500_000, 1_501_000);
-        tape.read(1, 2, "r0", Some(1), 2_800_000, 2_801_000);
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.read(1, 2, "r0", Some(1), 1_000_000, 1_001_000);
+        builder.read(1, 2, "r0", Some(1), 1_500_000, 1_501_000);
+        builder.read(1, 2, "r0", Some(1), 2_800_000, 2_801_000);
         let stale = |culprit| Anomaly { kind: AnomalyKind::StaleRead, ..lost_write(culprit, "r0") };
         let reads = [0, 1, 2].map(stale);
         let judgements = [judgement("linearizable", Verdict::Fail, "", &reads)];
         let during = fault(1, "partition", &[3], 2_766_000, 3_000_000);
         insta::assert_snapshot!(
-            describe(&tape.history(), &judgements, None, &[], &[during]),
+            describe(&builder.history(), &judgements, None, &[], &[during]),
             @"3 stale reads, sent at 1.000 – 2.800 s, 2 of 3 before any fault; during fault 1 (partition of the leader n3)"
         );
     }

@@ -44,25 +44,25 @@ mod tests {
     use splitbrain_workloads::history::Micros;
 
     use super::*;
-    use crate::samples::Tape;
+    use crate::samples::HistoryBuilder;
 
     const LOAD: Window = Window { from: Micros(0), to: Micros(10_000_000) };
 
     #[test]
     fn a_cas_mismatch_is_a_success_and_a_shed_arrival_is_not() {
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 1_000_000, 1_001_000);
-        tape.mismatch(1, 2, "r0", 7, 8, 1, 2_000_000, 2_001_000);
-        tape.read_failed(2, 3, "r0", 3_000_000, 3_001_000, "no-leader");
-        tape.final_read(0, 1, "r0", Some(1), 9_000_000, 9_001_000);
-        let availability = over_load(&tape.history(), LOAD, 1);
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_000_000, 1_001_000);
+        builder.mismatch(1, 2, "r0", 7, 8, 1, 2_000_000, 2_001_000);
+        builder.read_failed(2, 3, "r0", 3_000_000, 3_001_000, "no-leader");
+        builder.final_read(0, 1, "r0", Some(1), 9_000_000, 9_001_000);
+        let availability = over_load(&builder.history(), LOAD, 1);
         assert_eq!(availability, Availability { ok: 2, asked: 4 });
         assert_eq!(availability.share(), Some(0.5));
     }
 
     #[test]
     fn availability_is_unknown_without_operations() {
-        let empty = Tape::new("register", 3).history();
+        let empty = HistoryBuilder::new("register", 3).history();
         assert_eq!(over_load(&empty, LOAD, 0).share(), None);
     }
 }

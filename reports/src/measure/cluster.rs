@@ -45,16 +45,16 @@ impl NodeState {
 
 /// The states of all nodes over time.
 #[derive(Clone, Debug)]
-pub struct Cluster {
+pub struct ClusterHistory {
     /// The state changes of each node, ordered by time.
     changes: BTreeMap<NodeId, Vec<(Micros, NodeState)>>,
 }
 
-impl Cluster {
+impl ClusterHistory {
     /// Reconstructs the states of `nodes` nodes from the events and faults of a run.
-    pub fn of(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Cluster {
+    pub fn of(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> ClusterHistory {
         let changes = |node| (node, changes_of(node, events, faults));
-        Cluster { changes: NodeId::first(nodes).map(changes).collect() }
+        ClusterHistory { changes: NodeId::first(nodes).map(changes).collect() }
     }
 
     /// The nodes, in order.
@@ -75,25 +75,25 @@ impl Cluster {
     }
 
     /// Returns the split-brain intervals, in which several nodes reported to be the leader.
-    pub fn splits(&self) -> Vec<Window> {
+    pub fn split_brains(&self) -> Vec<Window> {
         let changes = self.changes.values().flatten();
         let mut moments: Vec<Micros> = changes.map(|(moment, _)| *moment).collect();
         moments.sort_unstable();
         moments.dedup();
-        let mut splits = Vec::new();
+        let mut split_brains = Vec::new();
         let mut since = None;
         for at in moments {
             match (self.leaders(at).len() > 1, since) {
                 (true, None) => since = Some(at),
                 (false, Some(from)) => {
-                    splits.push(Window { from, to: at });
+                    split_brains.push(Window { from, to: at });
                     since = None;
                 }
                 _ => {}
             }
         }
-        splits.extend(since.map(|from| Window { from, to: Micros(u64::MAX) }));
-        splits
+        split_brains.extend(since.map(|from| Window { from, to: Micros(u64::MAX) }));
+        split_brains
     }
 
     /// Returns every interval in which a node reported to be the leader, ordered by start.
@@ -278,7 +278,7 @@ mod tests {
         let mut events = Events::default();
         events.started(0, 1).role(500, 1, Role::Leader);
         events.exited(1_000, 1).started(2_000, 1).role(2_500, 1, Role::Follower);
-        let cluster = Cluster::of(1, &events.records(), &[]);
+        let cluster = ClusterHistory::of(1, &events.records(), &[]);
         let at = |us| cluster.at(NodeId(1), Micros(us));
         assert_eq!(at(100), NodeState::Silent);
         assert_eq!(at(999), NodeState::Leader);
@@ -295,7 +295,7 @@ mod tests {
         let mut cut = fault(1, "partition", &[1], 900, 3_000);
         cut.in_force = Some(Micros(1_000));
         cut.links = vec!["n1->n2".parse().unwrap(), "n2->n1".parse().unwrap()];
-        let cluster = Cluster::of(3, &events.records(), &[cut]);
+        let cluster = ClusterHistory::of(3, &events.records(), &[cut]);
         assert_eq!(cluster.leaders(Micros(500)), [NodeId(1)]);
         assert_eq!(cluster.at(NodeId(1), Micros(1_500)), NodeState::CutOffLeader);
         assert_eq!(cluster.leaders(Micros(2_000)), [NodeId(1), NodeId(3)]);
@@ -306,7 +306,7 @@ mod tests {
         assert_eq!(cluster.stopped_leading(NodeId(1), Micros(500)), Some(Micros(3_500)));
         assert_eq!(cluster.stopped_leading(NodeId(3), Micros(2_000)), None);
         let led = |from, to| Window { from: Micros(from), to: Micros(to) };
-        assert_eq!(cluster.splits(), [led(1_800, 3_500)]);
+        assert_eq!(cluster.split_brains(), [led(1_800, 3_500)]);
         let terms = [(NodeId(1), led(0, 3_500)), (NodeId(3), led(1_800, u64::MAX))];
         assert_eq!(cluster.terms(), terms);
     }
@@ -315,7 +315,7 @@ mod tests {
     fn a_window_shows_the_state_that_lasted_longest_in_it() {
         let mut events = Events::default();
         events.started(0, 1).role(0, 1, Role::Follower).paused(600, 1).continued(1_000, 1);
-        let cluster = Cluster::of(1, &events.records(), &[]);
+        let cluster = ClusterHistory::of(1, &events.records(), &[]);
         let mostly =
             |from, to| cluster.mostly(NodeId(1), Window { from: Micros(from), to: Micros(to) });
         assert_eq!(mostly(0, 1_000), NodeState::Follower);

@@ -54,7 +54,7 @@ impl Coverage {
 ///
 /// For a victim that is not a node, such as a lock service, all operations count, because all nodes
 /// use it. The result is empty if the fault never took effect.
-pub fn asked_during(history: &History, fault: &FaultRecord) -> BTreeMap<NodeId, u64> {
+pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<NodeId, u64> {
     let Some(from) = fault.in_force else { return BTreeMap::new() };
     let to = fault.heal_requested.or(fault.healed).unwrap_or(Micros(u64::MAX));
     let (window, nodes) = (Window { from, to }, history.header.nodes);
@@ -79,17 +79,17 @@ pub fn succeeded_in(history: &History, window: Window) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{Tape, fault};
+    use crate::samples::{HistoryBuilder, fault};
 
     fn history() -> History {
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 1_000, 2_000);
-        tape.mismatch(1, 2, "r0", 7, 8, 1, 2_500, 2_600);
-        tape.read(0, 1, "r0", Some(1), 3_000, 3_100);
-        tape.read(0, 1, "r1", None, 3_200, 3_300);
-        tape.write_unknown(0, 1, "r0", 3, 4_000, 5_000, "timeout");
-        tape.final_read(0, 3, "r0", Some(1), 9_000, 9_100);
-        tape.history()
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_000, 2_000);
+        builder.mismatch(1, 2, "r0", 7, 8, 1, 2_500, 2_600);
+        builder.read(0, 1, "r0", Some(1), 3_000, 3_100);
+        builder.read(0, 1, "r1", None, 3_200, 3_300);
+        builder.write_unknown(0, 1, "r0", 3, 4_000, 5_000, "timeout");
+        builder.final_read(0, 3, "r0", Some(1), 9_000, 9_100);
+        builder.history()
     }
 
     #[test]
@@ -107,7 +107,7 @@ mod tests {
     fn an_operation_at_a_victim_counts_even_without_an_answer() {
         let history = history();
         let asked = |from, to, victims: &[u16]| {
-            asked_during(&history, &fault(1, "pause", victims, from, to))
+            operations_during(&history, &fault(1, "pause", victims, from, to))
         };
         assert_eq!(asked(3_500, 6_000, &[1]), BTreeMap::from([(NodeId(1), 1)]));
         assert_eq!(asked(3_500, 4_000, &[1]), BTreeMap::from([(NodeId(1), 0)]));
@@ -115,6 +115,6 @@ mod tests {
         assert_eq!(asked(0, 10_000, &[2, 3]), both);
         let mut skipped = fault(1, "pause", &[1], 0, 10_000);
         skipped.in_force = None;
-        assert!(asked_during(&history, &skipped).is_empty());
+        assert!(operations_during(&history, &skipped).is_empty());
     }
 }

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_workloads::history::Micros;
 
-use super::cluster::{Cluster, NodeState};
+use super::cluster::{ClusterHistory, NodeState};
 use crate::record::{
     ClusterState, CoverageCell, CoverageRecord, Effect, EventRecord, FaultRecord, VictimRole,
 };
@@ -37,7 +37,7 @@ pub struct Hit {
 /// Returns the faults of a run that took effect.
 pub fn hits(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Vec<Hit> {
     // Leave out the faults, because a node that is cut off still has a role.
-    let cluster = Cluster::of(nodes, events, &[]);
+    let cluster = ClusterHistory::of(nodes, events, &[]);
     let hit = |fault: &FaultRecord| {
         let requested = fault.requested.filter(|_| matches!(fault.effect, Effect::Seen(_)))?;
         // An event in the same microsecond may have been caused by this fault.
@@ -120,7 +120,7 @@ fn role(state: NodeState) -> VictimRole {
 }
 
 fn states(
-    cluster: &Cluster,
+    cluster: &ClusterHistory,
     faults: &[FaultRecord],
     own: &FaultRecord,
     at: Micros,

@@ -65,7 +65,7 @@ pub fn read(history: &History) -> BTreeMap<NodeId, Micros> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::Tape;
+    use crate::samples::HistoryBuilder;
 
     #[test]
     fn the_lag_of_a_node_is_the_longest_during_the_load() {
@@ -89,13 +89,13 @@ mod tests {
 
     #[test]
     fn a_read_is_as_old_as_the_first_write_that_it_missed() {
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 1_000, 2_000);
-        tape.write(0, 1, "r0", 2, 3_000, 4_000);
-        tape.write(0, 1, "r0", 3, 5_000, 6_000);
-        tape.read(1, 2, "r0", Some(1), 9_000, 9_500);
-        tape.read(2, 3, "r0", Some(3), 9_000, 9_500);
-        let read = read(&tape.history());
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_000, 2_000);
+        builder.write(0, 1, "r0", 2, 3_000, 4_000);
+        builder.write(0, 1, "r0", 3, 5_000, 6_000);
+        builder.read(1, 2, "r0", Some(1), 9_000, 9_500);
+        builder.read(2, 3, "r0", Some(3), 9_000, 9_500);
+        let read = read(&builder.history());
         assert_eq!(read[&NodeId(2)], Micros(5_000));
         assert_eq!(read[&NodeId(3)], Micros(0));
     }

@@ -74,7 +74,7 @@ mod tests {
     use splitbrain_workloads::history::Operations;
 
     use super::*;
-    use crate::samples::Tape;
+    use crate::samples::HistoryBuilder;
 
     #[test]
     fn one_slow_operation_does_not_blur_the_fast_ones() {
@@ -108,12 +108,12 @@ mod tests {
 
     #[test]
     fn latency_includes_the_wait_for_a_client_and_excludes_failures() {
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 5_000, 7_000);
-        tape.write_unknown(1, 2, "r0", 2, 5_000, 905_000, "timeout");
-        tape.read_failed(2, 3, "r0", 5_000, 605_000, "no-leader");
-        tape.final_read(0, 1, "r0", Some(1), 1_000_000, 1_500_000);
-        let mut history = tape.history();
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 5_000, 7_000);
+        builder.write_unknown(1, 2, "r0", 2, 5_000, 905_000, "timeout");
+        builder.read_failed(2, 3, "r0", 5_000, 605_000, "no-leader");
+        builder.final_read(0, 1, "r0", Some(1), 1_000_000, 1_500_000);
+        let mut history = builder.history();
         let mut operations = history.operations.into_vec();
         operations[0].waited = Micros(30_000);
         history.operations = Operations::new(operations).unwrap();

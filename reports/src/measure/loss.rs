@@ -20,7 +20,7 @@ use splitbrain_workloads::operation::{NodeId, Op, Reply, Value};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::Window;
-use super::cluster::Cluster;
+use super::cluster::ClusterHistory;
 use crate::record::{FaultId, FaultRecord};
 
 /// A summary of the acknowledged writes that were lost.
@@ -101,7 +101,7 @@ pub fn of(
     history: &History,
     lost: &[OperationId],
     faults: &[FaultRecord],
-    cluster: &Cluster,
+    cluster: &ClusterHistory,
 ) -> Option<Loss> {
     let writes: Vec<_> =
         lost.iter().filter_map(|id| history.operations.get(id.0 as usize)).collect();
@@ -109,11 +109,11 @@ pub fn of(
         |write: &Operation| write.completed.map_or(write.invoked.at, |stamp| stamp.at);
     let first_invoked = writes.iter().map(|write| write.invoked.at).min()?;
     let last_acknowledged = writes.iter().map(|write| acknowledged(write)).max()?;
-    let splits = cluster.splits();
+    let split_brains = cluster.split_brains();
     // The interval of lost writes for each fault.
     let mut spans: BTreeMap<FaultId, (Micros, Micros)> = BTreeMap::new();
     for write in &writes {
-        for fault in culprits(write.invoked.at, faults, &splits, true) {
+        for fault in culprits(write.invoked.at, faults, &split_brains, true) {
             let struck = fault.in_force.unwrap_or(acknowledged(write));
             let (from, to) = spans.entry(fault.id).or_insert((write.invoked.at, struck));
             (*from, *to) = ((*from).min(write.invoked.at), (*to).max(acknowledged(write)));
@@ -149,11 +149,11 @@ fn merged(spans: impl Iterator<Item = (Micros, Micros)>) -> impl Iterator<Item =
 pub fn unexplained(
     moments: &[Micros],
     faults: &[FaultRecord],
-    cluster: &Cluster,
+    cluster: &ClusterHistory,
     is_loss: bool,
 ) -> usize {
-    let splits = cluster.splits();
-    let has_none = |at: &&Micros| culprits(**at, faults, &splits, is_loss).is_empty();
+    let split_brains = cluster.split_brains();
+    let has_none = |at: &&Micros| culprits(**at, faults, &split_brains, is_loss).is_empty();
     moments.iter().filter(has_none).count()
 }
 
@@ -162,13 +162,13 @@ pub fn unexplained(
 pub fn blamed(
     moments: &[Micros],
     faults: &[FaultRecord],
-    cluster: &Cluster,
+    cluster: &ClusterHistory,
     is_loss: bool,
 ) -> Vec<Blame> {
-    let splits = cluster.splits();
+    let split_brains = cluster.split_brains();
     let mut blamed: BTreeMap<FaultId, Blame> = BTreeMap::new();
     for at in moments {
-        for fault in culprits(*at, faults, &splits, is_loss) {
+        for fault in culprits(*at, faults, &split_brains, is_loss) {
             let blame = blamed.entry(fault.id).or_insert(Blame {
                 fault: fault.id,
                 count: 0,
@@ -196,10 +196,10 @@ pub fn blamed(
 fn culprits<'a>(
     at: Micros,
     faults: &'a [FaultRecord],
-    splits: &[Window],
+    split_brains: &[Window],
     is_loss: bool,
 ) -> Vec<&'a FaultRecord> {
-    let split = splits.iter().find(|split| split.contains(at));
+    let split = split_brains.iter().find(|split| split.contains(at));
     let at = split.map_or(at, |split| split.from);
     let windows = faults.iter().filter_map(|fault| Some((fault, Window::of_fault(fault)?)));
     let windows: Vec<_> = windows.filter(|(_, window)| is_loss || window.from <= at).collect();
@@ -222,28 +222,28 @@ mod tests {
 
     use super::*;
     use crate::record::Role;
-    use crate::samples::{Events, Tape, fault};
+    use crate::samples::{Events, HistoryBuilder, fault};
 
     fn of(history: &History, lost: &[OperationId], faults: &[FaultRecord]) -> Option<Loss> {
-        super::of(history, lost, faults, &Cluster::of(3, &[], faults))
+        super::of(history, lost, faults, &ClusterHistory::of(3, &[], faults))
     }
 
     fn during(fault: u32, count: u64) -> Blame {
         Blame { fault: FaultId(fault), count, during: true, before: None, after: None }
     }
 
-    fn tape() -> Tape {
-        let mut tape = Tape::new("set", 3);
-        tape.write(0, 1, "s/1", 1, 1_000_000, 1_001_000);
-        tape.write(0, 1, "s/2", 2, 2_100_000, 2_101_000);
-        tape.write(0, 1, "s/3", 3, 2_200_000, 2_203_000);
-        tape.write(0, 1, "s/4", 4, 5_000_000, 5_001_000);
-        tape
+    fn builder() -> HistoryBuilder {
+        let mut builder = HistoryBuilder::new("set", 3);
+        builder.write(0, 1, "s/1", 1, 1_000_000, 1_001_000);
+        builder.write(0, 1, "s/2", 2, 2_100_000, 2_101_000);
+        builder.write(0, 1, "s/3", 3, 2_200_000, 2_203_000);
+        builder.write(0, 1, "s/4", 4, 5_000_000, 5_001_000);
+        builder
     }
 
     #[test]
     fn the_window_spans_the_lost_writes_and_names_the_faults_over_it() {
-        let history = tape().history();
+        let history = builder().history();
         let faults = [
             fault(1, "partition", &[1], 2_000_000, 3_000_000),
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_write_just_before_a_fault_is_attributed_to_it() {
-        let history = tape().history();
+        let history = builder().history();
         let faults = [
             fault(1, "kill", &[1], 1_002_000, 1_500_000),
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn a_write_just_after_a_heal_is_attributed_to_the_healed_fault() {
-        let history = tape().history();
+        let history = builder().history();
         let faults = [
             fault(1, "partition", &[1], 1_500_000, 2_090_000),
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
@@ -300,38 +300,38 @@ mod tests {
             fault(1, "partition", &[1], 2_000_000, 3_000_000),
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
         ];
-        let cluster = Cluster::of(3, &events.records(), &faults);
+        let cluster = ClusterHistory::of(3, &events.records(), &faults);
         let lost = [OperationId(2), OperationId(3)];
-        let loss = super::of(&tape().history(), &lost, &faults, &cluster).unwrap();
+        let loss = super::of(&builder().history(), &lost, &faults, &cluster).unwrap();
         assert_eq!(loss.blamed, [Blame { after: Some(Micros(2_000_000)), ..during(1, 2) }]);
     }
 
     #[test]
     fn only_a_lost_write_is_attributed_to_a_later_fault() {
         let faults = [fault(1, "kill", &[1], 2_000_000, 3_000_000)];
-        let cluster = Cluster::of(3, &[], &faults);
+        let cluster = ClusterHistory::of(3, &[], &faults);
         assert_eq!(blamed(&[Micros(1_900_000)], &faults, &cluster, false), []);
         assert_eq!(blamed(&[Micros(1_900_000)], &faults, &cluster, true).len(), 1);
     }
 
     #[test]
     fn lost_writes_that_a_node_still_holds_are_counted() {
-        let mut tape = tape();
+        let mut builder = builder();
         let list = |consistency| Op::List { prefix: Key::new("s/"), consistency };
         let listed = |values: &[i64]| {
             Outcome::Ok(Reply::Listed(values.iter().map(|value| Value(*value)).collect()))
         };
         let (one, all) = (Consistency::Local, Consistency::Linearizable);
-        tape.push(1, 2, list(all), listed(&[1, 4]), true, 9_000_000, 9_001_000);
-        tape.push(1, 1, list(one), listed(&[1, 2, 3]), true, 9_002_000, 9_003_000);
-        tape.push(1, 2, list(one), listed(&[1, 4]), true, 9_004_000, 9_005_000);
+        builder.push(1, 2, list(all), listed(&[1, 4]), true, 9_000_000, 9_001_000);
+        builder.push(1, 1, list(one), listed(&[1, 2, 3]), true, 9_002_000, 9_003_000);
+        builder.push(1, 2, list(one), listed(&[1, 4]), true, 9_004_000, 9_005_000);
         let lost = [OperationId(1), OperationId(2)];
-        assert_eq!(still_held(&tape.history(), &lost), BTreeMap::from([(NodeId(1), 2)]));
+        assert_eq!(still_held(&builder.history(), &lost), BTreeMap::from([(NodeId(1), 2)]));
     }
 
     #[test]
     fn the_recovery_point_is_that_of_the_worst_fault() {
-        let history = tape().history();
+        let history = builder().history();
         let faults = [
             fault(1, "partition", &[1], 2_000_000, 3_000_000),
             fault(2, "kill", &[2], 5_500_000, 6_000_000),
@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn a_loss_needs_lost_writes_but_no_fault() {
-        let history = tape().history();
+        let history = builder().history();
         assert_eq!(of(&history, &[], &[]), None);
         let loss = of(&history, &[OperationId(1)], &[]).unwrap();
         assert!(loss.blamed.is_empty());
@@ -354,7 +354,7 @@ mod tests {
             verdict: Verdict::Pass,
             ..Judgement::unknown("counter", "every sum is explained")
         };
-        let history = |workload| Tape::new(workload, 3).history();
+        let history = |workload| HistoryBuilder::new(workload, 3).history();
         assert_eq!(lost_writes(&history("counter"), std::slice::from_ref(&passed)), None);
         assert_eq!(lost_writes(&history("set"), &[passed]), Some(Vec::new()));
     }
@@ -362,6 +362,6 @@ mod tests {
     #[test]
     fn an_undecided_history_has_no_number_of_lost_writes() {
         let judgements = [Judgement::unknown("lost-write", "cut off")];
-        assert_eq!(lost_writes(&tape().history(), &judgements), None);
+        assert_eq!(lost_writes(&builder().history(), &judgements), None);
     }
 }

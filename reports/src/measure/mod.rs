@@ -11,6 +11,7 @@ pub mod lag;
 pub mod latency;
 pub mod leaders;
 pub mod loss;
+pub mod main_anomaly;
 pub mod operations;
 pub mod progress;
 pub mod rate;
@@ -19,7 +20,6 @@ pub mod regions;
 pub mod regression;
 pub mod restored;
 pub mod schedule;
-pub mod shown;
 pub mod starvation;
 pub mod timeline;
 
@@ -28,10 +28,10 @@ use splitbrain_workloads::verdict::Judgement;
 
 use crate::record::{EventRecord, FaultId, FaultRecord, LatencyRecord, OperationStats};
 use availability::Availability;
-use cluster::Cluster;
+use cluster::ClusterHistory;
 use loss::Loss;
 use recovery::{Longest, Recovery, Service};
-use restored::Served;
+use restored::ServiceLevel;
 
 /// A half-open time interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl Window {
 
 /// The input of [`RunMeasures::of`].
 #[derive(Clone, Copy, Debug)]
-pub struct Measured<'a> {
+pub struct MeasureInput<'a> {
     /// The operations.
     pub history: &'a History,
     /// The load phase.
@@ -101,7 +101,7 @@ pub struct RunMeasures {
     /// The number of leader changes; `None` if no node reported to be the leader.
     pub leader_changes: Option<u64>,
     /// The service level in each second after the last heal, or the reason why it is unknown.
-    pub restored: Result<Vec<Served>, &'static str>,
+    pub restored: Result<Vec<ServiceLevel>, &'static str>,
 }
 
 /// The measures of one fault.
@@ -119,9 +119,9 @@ pub struct FaultMeasures {
 
 impl RunMeasures {
     /// Computes all measures of a run.
-    pub fn of(run: Measured<'_>) -> RunMeasures {
+    pub fn of(run: MeasureInput<'_>) -> RunMeasures {
         let lost = loss::lost_writes(run.history, run.judgements);
-        let cluster = Cluster::of(run.history.header.nodes, run.events, run.faults);
+        let cluster = ClusterHistory::of(run.history.header.nodes, run.events, run.faults);
         let loss = |lost: &Vec<_>| loss::of(run.history, lost, run.faults, &cluster);
         let loss = lost.as_ref().map(loss);
         RunMeasures {
@@ -172,26 +172,26 @@ impl RunMeasures {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{Tape, fault};
+    use crate::samples::{HistoryBuilder, fault};
 
-    fn measured(tape: &Tape, faults: &[FaultRecord]) -> RunMeasures {
-        let history = tape.history();
+    fn measured(builder: &HistoryBuilder, faults: &[FaultRecord]) -> RunMeasures {
+        let history = builder.history();
         let load = Window { from: Micros(0), to: Micros(10_000_000) };
         let run =
-            Measured { history: &history, load, shed: 0, events: &[], faults, judgements: &[] };
+            MeasureInput { history: &history, load, shed: 0, events: &[], faults, judgements: &[] };
         RunMeasures::of(run)
     }
 
     /// A history with an outage from 2 s until `back_at`, at all three nodes.
-    fn outage(back_at: u64) -> Tape {
-        let mut tape = Tape::new("register", 3);
+    fn outage(back_at: u64) -> HistoryBuilder {
+        let mut builder = HistoryBuilder::new("register", 3);
         for node in 1..=3_u16 {
             let (client, value) = (u32::from(node), i64::from(node));
-            tape.write(client, node, "r0", value, 1_900_000, 1_901_000);
-            tape.write_unknown(client, node, "r0", value + 10, 2_100_000, 2_900_000, "timeout");
-            tape.write(client, node, "r0", value + 20, back_at, back_at + 1_000);
+            builder.write(client, node, "r0", value, 1_900_000, 1_901_000);
+            builder.write_unknown(client, node, "r0", value + 10, 2_100_000, 2_900_000, "timeout");
+            builder.write(client, node, "r0", value + 20, back_at, back_at + 1_000);
         }
-        tape
+        builder
     }
 
     #[test]

@@ -63,18 +63,18 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::Tape;
+    use crate::samples::HistoryBuilder;
 
     #[test]
     fn operations_are_counted_by_kind_and_final_reads_are_left_out() {
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 1_000, 2_000);
-        tape.write(1, 2, "r0", 2, 1_500, 4_500);
-        tape.write_unknown(2, 3, "r0", 3, 2_000, 3_000, "timeout");
-        tape.read(0, 1, "r0", Some(2), 5_000, 5_500);
-        tape.read_failed(1, 2, "r0", 5_000, 6_000, "no-leader");
-        tape.final_read(0, 1, "r0", Some(2), 9_000, 9_100);
-        let counted = count(&tape.history());
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_000, 2_000);
+        builder.write(1, 2, "r0", 2, 1_500, 4_500);
+        builder.write_unknown(2, 3, "r0", 3, 2_000, 3_000, "timeout");
+        builder.read(0, 1, "r0", Some(2), 5_000, 5_500);
+        builder.read_failed(1, 2, "r0", 5_000, 6_000, "no-leader");
+        builder.final_read(0, 1, "r0", Some(2), 9_000, 9_100);
+        let counted = count(&builder.history());
 
         assert_eq!(counted.len(), 2);
         let (read, write) = (&counted[0], &counted[1]);
@@ -88,6 +88,6 @@ mod tests {
 
     #[test]
     fn a_history_without_operations_counts_nothing() {
-        assert!(count(&Tape::new("register", 3).history()).is_empty());
+        assert!(count(&HistoryBuilder::new("register", 3).history()).is_empty());
     }
 }

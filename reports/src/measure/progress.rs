@@ -26,7 +26,7 @@ pub const IDLE: Micros = Micros(2_000_000);
 
 /// An interval in which a connected majority must accept writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Demanded {
+pub struct MajorityWindow {
     /// The majority.
     pub nodes: Vec<NodeId>,
     /// The nodes of the majority that clients can reach.
@@ -63,7 +63,7 @@ pub fn demanded(
     load: Window,
     events: &[EventRecord],
     faults: &[FaultRecord],
-) -> Vec<Demanded> {
+) -> Vec<MajorityWindow> {
     let mut moments = BTreeSet::from([load.from, load.to]);
     moments.extend(events.iter().filter(|record| is_process(record)).map(|record| record.us));
     for fault in faults {
@@ -72,7 +72,7 @@ pub fn demanded(
     }
     let within: Vec<Micros> =
         moments.into_iter().filter(|at| load.from <= *at && *at <= load.to).collect();
-    let mut windows: Vec<Demanded> = Vec::new();
+    let mut windows: Vec<MajorityWindow> = Vec::new();
     for pair in within.windows(2) {
         let &[from, to] = pair else { continue };
         let Some((nodes, reachable)) = servers(nodes, from, events, faults) else { continue };
@@ -82,14 +82,14 @@ pub fn demanded(
             {
                 last.window.to = to;
             }
-            _ => windows.push(Demanded { nodes, reachable, window: Window { from, to } }),
+            _ => windows.push(MajorityWindow { nodes, reachable, window: Window { from, to } }),
         }
     }
     windows
 }
 
 /// Measures the waits in these windows. A wait longer than `bound` is a stall.
-pub fn progress(history: &History, demanded: &[Demanded], bound: Micros) -> Progress {
+pub fn progress(history: &History, demanded: &[MajorityWindow], bound: Micros) -> Progress {
     let mut progress = Progress::default();
     for demand in demanded {
         progress.windows += u64::from(demand.window.length() > bound);
@@ -104,7 +104,7 @@ pub fn progress(history: &History, demanded: &[Demanded], bound: Micros) -> Prog
     progress
 }
 
-fn waits(history: &History, demand: &Demanded) -> Vec<Window> {
+fn waits(history: &History, demand: &MajorityWindow) -> Vec<Window> {
     let Window { from, to } = demand.window;
     let is_relevant = |write: &&Operation| {
         !write.is_final
@@ -223,7 +223,7 @@ fn running(nodes: u16, at: Micros, events: &[EventRecord]) -> Vec<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{Events, Tape, fault};
+    use crate::samples::{Events, HistoryBuilder, fault};
 
     const SECOND: u64 = 1_000_000;
     const LOAD: Window = Window { from: Micros(0), to: Micros(10 * SECOND) };
@@ -247,7 +247,7 @@ mod tests {
 
     fn of(events: &Events, faults: &[FaultRecord]) -> Vec<(Vec<u16>, u64, u64)> {
         let demanded = demanded(3, LOAD, &events.records(), faults);
-        let row = |demand: &Demanded| {
+        let row = |demand: &MajorityWindow| {
             let nodes = demand.nodes.iter().map(|node| node.0).collect();
             (nodes, demand.window.from.0 / SECOND, demand.window.to.0 / SECOND)
         };
@@ -256,20 +256,20 @@ mod tests {
 
     /// A write at every node each 100 ms; those invoked while `stuck` holds end unknown.
     fn writes(stuck: impl Fn(u16, u64) -> bool) -> History {
-        let mut tape = Tape::new("register", 3);
+        let mut builder = HistoryBuilder::new("register", 3);
         for tick in 0..100 {
             for node in 1..=3 {
                 let at = tick * 100_000 + u64::from(node);
                 let (client, value) = (node.into(), (tick * 10) as i64 + i64::from(node));
                 match stuck(node, at) {
                     true => {
-                        tape.write_unknown(client, node, "r", value, at, at + 90_000, "timeout")
+                        builder.write_unknown(client, node, "r", value, at, at + 90_000, "timeout")
                     }
-                    false => tape.write(client, node, "r", value, at, at + 1_000),
+                    false => builder.write(client, node, "r", value, at, at + 1_000),
                 }
             }
         }
-        tape.history()
+        builder.history()
     }
 
     #[test]
@@ -307,14 +307,14 @@ mod tests {
     #[test]
     fn a_workload_without_more_writes_does_not_stall() {
         let demanded = demanded(3, LOAD, &started().records(), &[]);
-        let mut tape = Tape::new("set", 3);
-        tape.write(1, 1, "s/1", 1, SECOND, SECOND + 1_000);
-        tape.write_unknown(1, 1, "s/2", 2, 2 * SECOND, 3 * SECOND, "timeout");
-        let ended = progress(&tape.history(), &demanded, BOUND);
+        let mut builder = HistoryBuilder::new("set", 3);
+        builder.write(1, 1, "s/1", 1, SECOND, SECOND + 1_000);
+        builder.write_unknown(1, 1, "s/2", 2, 2 * SECOND, 3 * SECOND, "timeout");
+        let ended = progress(&builder.history(), &demanded, BOUND);
         assert_eq!((ended.longest, &ended.stalls[..]), (Some(Micros(SECOND)), &[][..]));
         // A later write starts a new wait and does not extend the earlier one.
-        tape.write(1, 1, "s/3", 3, 9 * SECOND, 9 * SECOND + 1_000);
-        let again = progress(&tape.history(), &demanded, BOUND);
+        builder.write(1, 1, "s/3", 3, 9 * SECOND, 9 * SECOND + 1_000);
+        let again = progress(&builder.history(), &demanded, BOUND);
         assert_eq!((again.longest, &again.stalls[..]), (Some(Micros(SECOND)), &[][..]));
     }
 
@@ -355,7 +355,7 @@ mod tests {
         let around = [(vec![1, 2, 3], 0, 2), (vec![1, 2, 3], 8, 10)];
         assert_eq!(of(&started(), &[cut(&of_clients)]), around);
         let demanded = demanded(3, LOAD, &started().records(), &[]);
-        let idle = Tape::new("register", 3).history();
+        let idle = HistoryBuilder::new("register", 3).history();
         assert_eq!(progress(&idle, &demanded, BOUND).longest, None);
     }
 }

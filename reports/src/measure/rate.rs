@@ -9,14 +9,14 @@ use std::fmt;
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
-use super::shown::shown;
+use super::main_anomaly::main_anomaly;
 use crate::record::{GateOutcome, RunRecord, RunResult, Symptom};
 
 impl Symptom {
     /// What a recorded run is recognized by: the expected anomaly where it was found, else the
     /// anomaly found first, else the first broken gate.
     pub fn of(run: &RunRecord) -> Symptom {
-        if let Some(shown) = shown(&run.judgements, run.expectation.anomaly()) {
+        if let Some(shown) = main_anomaly(&run.judgements, run.expectation.anomaly()) {
             return Symptom::Anomaly(shown.anomaly.kind);
         }
         let broken = run.gates.iter().find(|gate| gate.outcome == GateOutcome::Broken);

@@ -35,7 +35,7 @@ pub enum Service {
     /// The fault never took effect.
     NoFault,
     /// Writes continued.
-    Kept,
+    Uninterrupted,
     /// Writes stopped and resumed.
     Lost {
         /// The start of the outage.
@@ -51,9 +51,9 @@ pub enum Service {
         at_least: Micros,
     },
     /// Unknown, because clients sent no write that could have shown it.
-    NotWatched {
+    NotObserved {
         /// When the last write of the run was sent; `None` when there was none.
-        last_asked: Option<Micros>,
+        last_sent: Option<Micros>,
         /// A lower bound of the outage; `None` if no write went unserved.
         at_least: Option<Micros>,
     },
@@ -63,14 +63,14 @@ impl Service {
     pub(super) fn outage(self) -> Longest {
         match self {
             Service::Lost { from, until } => Longest::Exactly(Micros(until.0 - from.0)),
-            Service::Kept => Longest::Exactly(Micros(0)),
+            Service::Uninterrupted => Longest::Exactly(Micros(0)),
             Service::NotRestored { at_least, .. } => {
                 Longest::AtLeast(at_least, "no write succeeded until the load ended".to_string())
             }
-            Service::NotWatched { last_asked: Some(last), at_least: Some(time) } => {
+            Service::NotObserved { last_sent: Some(last), at_least: Some(time) } => {
                 Longest::AtLeast(time, format!("no write was sent after {}", units::moment(last)))
             }
-            Service::NoFault | Service::NotWatched { .. } => Longest::Unknown,
+            Service::NoFault | Service::NotObserved { .. } => Longest::Unknown,
         }
     }
 
@@ -79,9 +79,9 @@ impl Service {
         match self {
             Service::Lost { from, until } => Some(Micros(until.0 - from.0)),
             Service::NoFault
-            | Service::Kept
+            | Service::Uninterrupted
             | Service::NotRestored { .. }
-            | Service::NotWatched { .. } => None,
+            | Service::NotObserved { .. } => None,
         }
     }
 }
@@ -90,7 +90,7 @@ impl Service {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Recovery {
     /// Unknown: the fault was not healed, or no client sent a request after the heal.
-    NotWatched,
+    NotObserved,
     /// Every node served and had caught up, the last after this time.
     After(Micros),
     /// Every node served after this time, but none is known to have caught up: the target reports
@@ -151,7 +151,7 @@ impl Recovery {
                     format!("{} had not come back by then", missing.join(", ")),
                 )
             }
-            Recovery::NotWatched => Longest::Unknown,
+            Recovery::NotObserved => Longest::Unknown,
         }
     }
 
@@ -159,7 +159,7 @@ impl Recovery {
     pub fn after(&self) -> Option<Micros> {
         match self {
             Recovery::After(time) => Some(*time),
-            Recovery::NotWatched | Recovery::Served(_) | Recovery::Never { .. } => None,
+            Recovery::NotObserved | Recovery::Served(_) | Recovery::Never { .. } => None,
         }
     }
 }
@@ -182,25 +182,25 @@ pub fn service(history: &History, fault: &FaultRecord) -> Service {
             longest = Some((from, until));
         }
         if until.0 > healed.0.saturating_add(HEALING.0) {
-            return kept_or_lost(longest);
+            return outage(longest);
         }
         from = until;
     }
     // No write succeeded after `from`. That is an outage only if clients were still sending writes.
-    let last_asked = writes.iter().map(|write| write.invoked.at).max();
-    let in_vain = last_asked.filter(|last| last.0 >= from.0 + STRETCH_MIN.0);
+    let last_sent = writes.iter().map(|write| write.invoked.at).max();
+    let in_vain = last_sent.filter(|last| last.0 >= from.0 + STRETCH_MIN.0);
     match in_vain {
         Some(last) if last >= healed => {
             Service::NotRestored { from, at_least: Micros(last.0 - from.0) }
         }
         Some(last) => {
             let at_least = Some(Micros(last.0 - from.0));
-            Service::NotWatched { last_asked, at_least }
+            Service::NotObserved { last_sent, at_least }
         }
         None if writes.iter().all(|write| ended_at(write) < in_force) => {
-            Service::NotWatched { last_asked, at_least: None }
+            Service::NotObserved { last_sent, at_least: None }
         }
-        None => kept_or_lost(longest),
+        None => outage(longest),
     }
 }
 
@@ -212,7 +212,7 @@ pub fn recovery(
     fault: &FaultRecord,
 ) -> Recovery {
     let (Some(_), Some(healed)) = (fault.in_force, fault.healed) else {
-        return Recovery::NotWatched;
+        return Recovery::NotObserved;
     };
     let caught_up: BTreeMap<NodeId, Micros> = events
         .iter()
@@ -232,7 +232,7 @@ pub fn recovery(
             None => CatchUp::NotUntil(end),
         };
         let Some(seen) = node_recovery(history, node, healed, caught_up) else {
-            return Recovery::NotWatched;
+            return Recovery::NotObserved;
         };
         let (NodeRecovery::Recovered(until) | NodeRecovery::Missing(until)) = seen;
         let others = faults.iter().filter(|other| other.id != fault.id);
@@ -289,16 +289,16 @@ fn node_recovery(
     let asked = history.operations.iter();
     let asked = asked.filter(|op| op.node == Some(node) && !op.is_final && !op.op.is_local());
     let served = asked.clone().filter_map(succeeded_at).filter(|at| *at >= healed).min();
-    let last_asked = asked.clone().map(|op| op.invoked.at).max().filter(|at| *at >= healed);
+    let last_sent = asked.clone().map(|op| op.invoked.at).max().filter(|at| *at >= healed);
     match data {
         CatchUp::NotReported => {
-            served.map(NodeRecovery::Recovered).or(last_asked.map(NodeRecovery::Missing))
+            served.map(NodeRecovery::Recovered).or(last_sent.map(NodeRecovery::Missing))
         }
         CatchUp::NotUntil(end) => Some(NodeRecovery::Missing(end)),
         CatchUp::At(caught_up) => {
             let refused = asked.filter(|op| op.outcome.is_refusal()).map(ended_at);
             let answered = served.or_else(|| refused.filter(|at| *at >= healed).min());
-            Some(match (answered, last_asked) {
+            Some(match (answered, last_sent) {
                 (Some(at), _) => NodeRecovery::Recovered(at.max(caught_up)),
                 (None, Some(last)) if last >= caught_up => NodeRecovery::Missing(last),
                 // The clients ended before it came back, so only its data tells.
@@ -315,8 +315,8 @@ fn can_block(fault: &FaultRecord, node: NodeId, nodes: u16) -> bool {
         || fault.victims.len() * 2 >= usize::from(nodes)
 }
 
-fn kept_or_lost(longest: Option<(Micros, Micros)>) -> Service {
-    longest.map_or(Service::Kept, |(from, until)| Service::Lost { from, until })
+fn outage(longest: Option<(Micros, Micros)>) -> Service {
+    longest.map_or(Service::Uninterrupted, |(from, until)| Service::Lost { from, until })
 }
 
 /// Returns the completion time, or the maximum time for a pending operation.
@@ -349,7 +349,7 @@ mod tests {
 
     use super::*;
     use crate::record::FaultId;
-    use crate::samples::{Tape, fault};
+    use crate::samples::{HistoryBuilder, fault};
 
     /// The recovery from the only fault of a run.
     fn recovery(history: &History, events: &[EventRecord], fault: &FaultRecord) -> Recovery {
@@ -363,7 +363,7 @@ mod tests {
 
     #[test]
     fn a_node_that_another_fault_keeps_away_counts_until_that_fault_began() {
-        let tape = steady(5, 9_000_000, |node, at| match node {
+        let builder = steady(5, 9_000_000, |node, at| match node {
             2 => (1_000_000..2_400_000).contains(&at),
             3 => (1_500_000..7_000_000).contains(&at),
             _ => false,
@@ -374,7 +374,7 @@ mod tests {
         };
         let faults = [pause(1, 2, 1_000_000, 2_000_000), pause(2, 3, 1_500_000, 7_000_000)];
         let of_first = |faults| {
-            super::recovery(&tape.history(), &[], faults, &pause(1, 2, 1_000_000, 2_000_000))
+            super::recovery(&builder.history(), &[], faults, &pause(1, 2, 1_000_000, 2_000_000))
         };
         assert_eq!(of_first(&faults), Recovery::Served(Micros(402_200)), "n2 still counts");
         let later = [pause(2, 3, 6_000_000, 7_000_000)];
@@ -382,28 +382,36 @@ mod tests {
     }
 
     /// A write at every node every 20 ms. It times out if `silent(node, time)`.
-    fn steady(nodes: u16, until: u64, silent: impl Fn(u16, u64) -> bool) -> Tape {
-        let mut tape = Tape::new("register", nodes);
+    fn steady(nodes: u16, until: u64, silent: impl Fn(u16, u64) -> bool) -> HistoryBuilder {
+        let mut builder = HistoryBuilder::new("register", nodes);
         for tick in 0..until / 20_000 {
             let at = tick * 20_000;
             for node in 1..=nodes {
                 let value = (tick * 10 + u64::from(node)) as i64;
                 let at = at + u64::from(node) * 100;
                 if silent(node, at) {
-                    tape.write_unknown(node.into(), node, "r0", value, at, at + 15_000, "timeout");
+                    builder.write_unknown(
+                        node.into(),
+                        node,
+                        "r0",
+                        value,
+                        at,
+                        at + 15_000,
+                        "timeout",
+                    );
                 } else {
-                    tape.write(node.into(), node, "r0", value, at, at + 2_000);
+                    builder.write(node.into(), node, "r0", value, at, at + 2_000);
                 }
             }
         }
-        tape
+        builder
     }
 
     #[test]
     fn an_outage_lasts_from_the_fault_to_the_first_successful_write() {
-        let tape = steady(3, 5_000_000, |_, at| (2_000_000..2_900_000).contains(&at));
+        let builder = steady(3, 5_000_000, |_, at| (2_000_000..2_900_000).contains(&at));
         let kill = fault(1, "kill", &[1], 2_000_000, 3_000_000);
-        let Service::Lost { from, until } = service(&tape.history(), &kill) else {
+        let Service::Lost { from, until } = service(&builder.history(), &kill) else {
             panic!("service was lost");
         };
         assert_eq!(from, Micros(2_000_000));
@@ -412,9 +420,9 @@ mod tests {
 
     #[test]
     fn a_node_that_rejoins_can_cause_an_outage() {
-        let tape = steady(3, 9_000_000, |_, at| (3_050_000..7_000_000).contains(&at));
+        let builder = steady(3, 9_000_000, |_, at| (3_050_000..7_000_000).contains(&at));
         let partition = fault(1, "partition", &[1], 2_000_000, 3_000_000);
-        let Service::Lost { from, until } = service(&tape.history(), &partition) else {
+        let Service::Lost { from, until } = service(&builder.history(), &partition) else {
             panic!("service was lost");
         };
         assert_eq!((from, until), (Micros(3_042_300), Micros(7_002_100)));
@@ -422,11 +430,11 @@ mod tests {
 
     #[test]
     fn a_majority_that_serves_through_a_partition_keeps_the_service() {
-        let tape =
+        let builder =
             steady(3, 5_000_000, |node, at| node == 1 && (2_000_000..3_000_000).contains(&at));
         let partition = fault(1, "partition", &[1], 2_000_000, 3_000_000);
-        assert_eq!(service(&tape.history(), &partition), Service::Kept);
-        let Recovery::Served(time) = recovery(&tape.history(), &[], &partition) else {
+        assert_eq!(service(&builder.history(), &partition), Service::Uninterrupted);
+        let Recovery::Served(time) = recovery(&builder.history(), &[], &partition) else {
             panic!("every node served again");
         };
         assert!(time.0 < 25_000, "{time:?}");
@@ -434,22 +442,22 @@ mod tests {
 
     #[test]
     fn idle_clients_cause_no_outage_but_a_waiting_one_does() {
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 1_900_000, 1_901_000);
-        tape.write(0, 1, "r0", 2, 2_800_000, 2_801_000);
-        tape.write(0, 1, "r0", 3, 3_100_000, 3_101_000);
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_900_000, 1_901_000);
+        builder.write(0, 1, "r0", 2, 2_800_000, 2_801_000);
+        builder.write(0, 1, "r0", 3, 3_100_000, 3_101_000);
         let kill = fault(1, "kill", &[3], 2_000_000, 3_000_000);
-        assert_eq!(service(&tape.history(), &kill), Service::Kept);
-        tape.write(1, 2, "r0", 4, 2_050_000, 2_790_000);
+        assert_eq!(service(&builder.history(), &kill), Service::Uninterrupted);
+        builder.write(1, 2, "r0", 4, 2_050_000, 2_790_000);
         let expected = Service::Lost { from: Micros(2_000_000), until: Micros(2_790_000) };
-        assert_eq!(service(&tape.history(), &kill), expected);
+        assert_eq!(service(&builder.history(), &kill), expected);
     }
 
     #[test]
     fn an_outage_without_an_end_has_no_length() {
-        let tape = steady(3, 5_000_000, |_, at| at >= 2_000_000);
+        let builder = steady(3, 5_000_000, |_, at| at >= 2_000_000);
         let kill = fault(1, "kill", &[1], 2_000_000, 3_000_000);
-        let history = tape.history();
+        let history = builder.history();
         assert_eq!(
             service(&history, &kill),
             Service::NotRestored { from: Micros(2_000_000), at_least: Micros(2_980_300) }
@@ -461,37 +469,37 @@ mod tests {
     #[test]
     fn an_outage_is_not_permanent_just_because_clients_stopped_writing() {
         // Like a set workload that has added all elements: only reads continue.
-        let mut tape = steady(3, 2_500_000, |_, at| at >= 2_000_000);
+        let mut builder = steady(3, 2_500_000, |_, at| at >= 2_000_000);
         for node in 1..=3 {
-            tape.read(node.into(), node, "r0", Some(1), 3_500_000, 3_501_000);
+            builder.read(node.into(), node, "r0", Some(1), 3_500_000, 3_501_000);
         }
-        let history = tape.history();
+        let history = builder.history();
         let kill = fault(1, "kill", &[1], 2_000_000, 3_000_000);
-        let last_asked = Some(Micros(2_480_300));
+        let last_sent = Some(Micros(2_480_300));
         let at_least = Some(Micros(480_300));
-        assert_eq!(service(&history, &kill), Service::NotWatched { last_asked, at_least });
+        assert_eq!(service(&history, &kill), Service::NotObserved { last_sent, at_least });
         let later = fault(2, "kill", &[1], 3_200_000, 3_300_000);
-        assert_eq!(service(&history, &later), Service::NotWatched { last_asked, at_least: None });
+        assert_eq!(service(&history, &later), Service::NotObserved { last_sent, at_least: None });
         let Recovery::Served(_) = recovery(&history, &[], &kill) else { panic!("reads show it") };
     }
 
     #[test]
     fn a_node_that_never_serves_after_the_heal_is_named() {
-        let tape = steady(3, 5_000_000, |node, at| node == 2 && at >= 2_000_000);
+        let builder = steady(3, 5_000_000, |node, at| node == 2 && at >= 2_000_000);
         let kill = fault(1, "kill", &[2], 2_000_000, 3_000_000);
         let expected = never(&[2], 1_980_200);
-        assert_eq!(recovery(&tape.history(), &[], &kill), expected);
+        assert_eq!(recovery(&builder.history(), &[], &kill), expected);
     }
 
     #[test]
     fn a_follower_that_refuses_clients_has_recovered_once_it_has_caught_up() {
-        let mut tape = steady(3, 5_000_000, |node, _| node == 3);
+        let mut builder = steady(3, 5_000_000, |node, _| node == 3);
         for at in [1_000_000, 3_300_000] {
             let op = Op::Write { key: Key::new("r0"), value: Value(7) };
             let refusal = Outcome::Fail(Reason::new("read-only"));
-            tape.push(9, 3, op, refusal, false, at, at + 1_000);
+            builder.push(9, 3, op, refusal, false, at, at + 1_000);
         }
-        let history = tape.history();
+        let history = builder.history();
         let kill = fault(1, "kill", &[1], 2_000_000, 3_000_000);
         let expected = never(&[3], 1_980_300);
         assert_eq!(recovery(&history, &[], &kill), expected, "nobody knows what it has");
@@ -504,17 +512,17 @@ mod tests {
 
     #[test]
     fn a_node_can_recover_after_the_clients_have_stopped() {
-        let tape = steady(3, 3_500_000, |node, at| node == 2 && at >= 2_000_000);
+        let builder = steady(3, 3_500_000, |node, at| node == 2 && at >= 2_000_000);
         let kill = fault(1, "kill", &[2], 2_000_000, 3_000_000);
         let caught_up = |node, us| EventRecord {
             us: Micros(us),
             event: Event::CaughtUp { fault: FaultId(1), node: NodeId(node) },
         };
         let events = [caught_up(1, 3_000_100), caught_up(3, 3_000_100), caught_up(2, 3_900_000)];
-        let back = recovery(&tape.history(), &events, &kill);
+        let back = recovery(&builder.history(), &events, &kill);
         assert_eq!(back, Recovery::After(Micros(900_000)));
         let events = [caught_up(1, 3_000_100), caught_up(3, 3_000_100), caught_up(2, 3_400_000)];
-        let back = recovery(&tape.history(), &events, &kill);
+        let back = recovery(&builder.history(), &events, &kill);
         assert_eq!(back, never(&[2], 480_200));
     }
 
@@ -536,10 +544,10 @@ mod tests {
 
     #[test]
     fn recovery_is_unknown_if_the_clients_stopped_before_the_heal() {
-        let tape = steady(3, 2_500_000, |node, at| node == 1 && at >= 2_000_000);
+        let builder = steady(3, 2_500_000, |node, at| node == 1 && at >= 2_000_000);
         let partition = fault(1, "partition", &[1], 2_000_000, 3_000_000);
-        assert_eq!(recovery(&tape.history(), &[], &partition), Recovery::NotWatched);
-        assert_eq!(service(&tape.history(), &partition), Service::Kept);
+        assert_eq!(recovery(&builder.history(), &[], &partition), Recovery::NotObserved);
+        assert_eq!(service(&builder.history(), &partition), Service::Uninterrupted);
     }
 
     #[test]
@@ -548,6 +556,6 @@ mod tests {
         (skipped.in_force, skipped.healed) = (None, None);
         let history = steady(3, 3_000_000, |_, _| false).history();
         assert_eq!(service(&history, &skipped), Service::NoFault);
-        assert_eq!(recovery(&history, &[], &skipped), Recovery::NotWatched);
+        assert_eq!(recovery(&history, &[], &skipped), Recovery::NotObserved);
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::NodeId;
 
-use super::cluster::Cluster;
+use super::cluster::ClusterHistory;
 use super::latency::{Latencies, latency};
 use crate::record::RegionsRecord;
 
@@ -24,7 +24,7 @@ pub struct Writes {
 /// Groups the writes of a history by (region of the leader, region of the receiving node).
 pub fn writes<'r>(
     history: &History,
-    cluster: &Cluster,
+    cluster: &ClusterHistory,
     regions: &'r RegionsRecord,
 ) -> BTreeMap<(&'r str, &'r str), Writes> {
     let mut all: BTreeMap<(&str, &str), Writes> = BTreeMap::new();
@@ -74,7 +74,7 @@ pub fn at_least(regions: &RegionsRecord, (leader, asked): (&str, &str), nodes: u
 mod tests {
     use super::*;
     use crate::record::{DistanceRecord, Role};
-    use crate::samples::{Events, Tape};
+    use crate::samples::{Events, HistoryBuilder};
 
     fn regions() -> RegionsRecord {
         let distance = |one: &str, other: &str, asked| DistanceRecord {
@@ -102,14 +102,14 @@ mod tests {
         let mut events = Events::default();
         events.role(0, 1, Role::Leader).role(0, 3, Role::Follower);
         events.role(500_000, 1, Role::Follower).role(500_000, 3, Role::Leader);
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 1_000, 83_000);
-        tape.write(0, 2, "r0", 2, 100_000, 184_000);
-        tape.write(0, 1, "r0", 3, 499_000, 630_000);
-        tape.read(1, 2, "r0", Some(1), 100_000, 101_000);
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_000, 83_000);
+        builder.write(0, 2, "r0", 2, 100_000, 184_000);
+        builder.write(0, 1, "r0", 3, 499_000, 630_000);
+        builder.read(1, 2, "r0", Some(1), 100_000, 101_000);
         let regions = regions();
-        let cluster = Cluster::of(3, &events.records(), &[]);
-        let writes = writes(&tape.history(), &cluster, &regions);
+        let cluster = ClusterHistory::of(3, &events.records(), &[]);
+        let writes = writes(&builder.history(), &cluster, &regions);
         let medians: Vec<_> = writes
             .iter()
             .map(|(between, writes)| {

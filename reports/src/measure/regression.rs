@@ -100,7 +100,7 @@ const MEASURES: [Measure; 5] = [
 
 /// The outcome of comparing one measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum Significance {
     /// Not significantly worse.
     Held,
     /// Significantly worse.
@@ -111,7 +111,7 @@ pub enum Standing {
 
 /// The change of one measure, in one test or in all tests together.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Compared {
+pub struct MeasureChange {
     /// The test; `None` for all together.
     pub test: Option<String>,
     /// The name of the measure.
@@ -125,14 +125,14 @@ pub struct Compared {
     /// The smallest ratio that would have been significant; infinite if unknown.
     pub seen_from: f64,
     /// The outcome.
-    pub standing: Standing,
+    pub significance: Significance,
 }
 
 /// The comparison of a suite with its baseline.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Comparison {
     /// Each measure for all tests together, then for each test.
-    pub compared: Vec<Compared>,
+    pub compared: Vec<MeasureChange>,
     /// Tests of the baseline that cannot be compared, with the reason.
     pub uncompared: Vec<(String, String)>,
     /// Tests that the baseline does not have.
@@ -144,14 +144,14 @@ pub struct Comparison {
 
 impl Comparison {
     /// Returns the measures that got worse.
-    pub fn worse(&self) -> impl Iterator<Item = &Compared> {
-        self.compared.iter().filter(|compared| compared.standing == Standing::Worse)
+    pub fn worse(&self) -> impl Iterator<Item = &MeasureChange> {
+        self.compared.iter().filter(|compared| compared.significance == Significance::Worse)
     }
 
     /// Whether there are too few runs to compare any measure.
-    pub fn is_blind(&self) -> bool {
+    pub fn lacks_samples(&self) -> bool {
         let mut together = self.compared.iter().filter(|compared| compared.test.is_none());
-        together.all(|compared| compared.standing == Standing::NotMeasured)
+        together.all(|compared| compared.significance == Significance::NotMeasured)
     }
 }
 
@@ -241,7 +241,11 @@ fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
 }
 
 /// Compares one measure: first for all tests together, then for each.
-fn judge(measure: Measure, tests: &[(String, Vec<f64>, Vec<f64>)], least: f64) -> Vec<Compared> {
+fn judge(
+    measure: Measure,
+    tests: &[(String, Vec<f64>, Vec<f64>)],
+    least: f64,
+) -> Vec<MeasureChange> {
     let log = |value: &f64| (value + measure.noise_floor).ln();
     let mean = |values: &[f64]| values.iter().map(log).sum::<f64>() / values.len() as f64;
     let squares = |values: &[f64]| {
@@ -261,8 +265,8 @@ fn judge(measure: Measure, tests: &[(String, Vec<f64>, Vec<f64>)], least: f64) -
     };
     // `runs` is the variance of the difference if one run has variance 1. `count` is the number of
     // current runs.
-    let standing = |difference: f64, variance: f64, runs: f64, count: usize| match critical {
-        None => (f64::INFINITY, Standing::NotMeasured),
+    let significance = |difference: f64, variance: f64, runs: f64, count: usize| match critical {
+        None => (f64::INFINITY, Significance::NotMeasured),
         Some(critical) => {
             let measured = critical * variance.sqrt();
             let assumed =
@@ -270,29 +274,29 @@ fn judge(measure: Measure, tests: &[(String, Vec<f64>, Vec<f64>)], least: f64) -
             let least = if count == 1 { SINGLE_RUN_FACTOR } else { 1.0 + least };
             let seen_from = measured.max(assumed).max(least.ln());
             match difference > seen_from {
-                _ if seen_from > DETECTABLE_MAX.ln() => (f64::INFINITY, Standing::NotMeasured),
-                true => (seen_from.exp(), Standing::Worse),
-                false => (seen_from.exp(), Standing::Held),
+                _ if seen_from > DETECTABLE_MAX.ln() => (f64::INFINITY, Significance::NotMeasured),
+                true => (seen_from.exp(), Significance::Worse),
+                false => (seen_from.exp(), Significance::Held),
             }
         }
     };
     let each = tests.iter().map(|(name, before, now)| {
         let difference = mean(now) - mean(before);
-        let (seen_from, standing) =
-            standing(difference, variance(before, now), of_mean(before, now), now.len());
+        let (seen_from, significance) =
+            significance(difference, variance(before, now), of_mean(before, now), now.len());
         let typical =
             |values: &[f64]| (measure.show)((mean(values).exp() - measure.noise_floor).max(0.0));
-        Compared {
+        MeasureChange {
             test: Some(name.clone()),
             measure: measure.name,
             before: typical(before),
             now: typical(now),
             change: difference.exp(),
             seen_from,
-            standing,
+            significance,
         }
     });
-    let each: Vec<Compared> = each.collect();
+    let each: Vec<MeasureChange> = each.collect();
     if each.is_empty() {
         return each;
     }
@@ -307,16 +311,16 @@ fn judge(measure: Measure, tests: &[(String, Vec<f64>, Vec<f64>)], least: f64) -
     let all: f64 = together.iter().map(|(_, (_, before, now))| variance(before, now)).sum();
     let runs: f64 = together.iter().map(|(_, (_, before, now))| of_mean(before, now)).sum();
     let now: usize = together.iter().map(|(_, (_, _, now))| now.len()).sum();
-    let (seen_from, standing) =
-        standing(difference, all / count.powi(2), runs / count.powi(2), now);
-    let all = Compared {
+    let (seen_from, significance) =
+        significance(difference, all / count.powi(2), runs / count.powi(2), now);
+    let all = MeasureChange {
         test: None,
         measure: measure.name,
         before: String::new(),
         now: String::new(),
         change: difference.exp(),
         seen_from,
-        standing,
+        significance,
     };
     [all].into_iter().chain(each).collect()
 }
@@ -381,7 +385,7 @@ mod tests {
     }
 
     fn worse(comparison: &Comparison) -> Vec<String> {
-        let name = |change: &Compared| {
+        let name = |change: &MeasureChange| {
             format!("{} {}", change.test.as_deref().unwrap_or("all"), change.measure)
         };
         comparison.worse().map(name).collect()
@@ -394,7 +398,7 @@ mod tests {
             let comparison = compare(&noisy(seed, 1.0), &baseline, LEAST);
             assert_eq!(worse(&comparison), Vec::<String>::new(), "{seed}");
             assert!(comparison.uncompared.is_empty() && comparison.new.is_empty());
-            assert!(!comparison.is_blind());
+            assert!(!comparison.lacks_samples());
         }
     }
 
@@ -468,7 +472,7 @@ mod tests {
     #[test]
     fn a_baseline_of_one_run_is_not_enough() {
         let comparison = compare(&noisy(1, 9.0), &[noisy(2, 1.0)], LEAST);
-        assert!(comparison.is_blind() && comparison.worse().next().is_none());
+        assert!(comparison.lacks_samples() && comparison.worse().next().is_none());
     }
 
     #[test]
@@ -487,7 +491,7 @@ mod tests {
         suite.repeat = Some(5);
         let comparison = compare(&noisy(9, 1.0), &[suite], LEAST);
         assert!(comparison.new.is_empty() && comparison.uncompared.is_empty());
-        assert!(!comparison.is_blind());
+        assert!(!comparison.lacks_samples());
     }
 
     #[test]

@@ -21,7 +21,7 @@ const OPERATIONS_MIN: usize = 20;
 
 /// The service level in one second.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Served {
+pub struct ServiceLevel {
     /// The time from the last heal to the start of this second.
     pub after: Micros,
     /// 1.0 means the same as before the first fault.
@@ -34,7 +34,7 @@ pub fn restored(
     history: &History,
     load: Window,
     faults: &[FaultRecord],
-) -> Result<Vec<Served>, &'static str> {
+) -> Result<Vec<ServiceLevel>, &'static str> {
     let windows: Vec<Window> = faults.iter().filter_map(Window::of_fault).collect();
     let first = windows.iter().map(|window| window.from).min().ok_or("no fault was active")?;
     let healed = windows.iter().map(|window| window.to).max().unwrap_or(first);
@@ -59,9 +59,9 @@ pub fn restored(
             let now = answered_in(Window { from, to: Micros(from.0 + SECOND) });
             let throughput = now.len() as f64 / SECOND as f64 / rate;
             let speed = if now.is_empty() { 0.0 } else { typical / median(now).max(1.0) };
-            Served { after: Micros(from.0 - healed.0), share: throughput.min(speed) }
+            ServiceLevel { after: Micros(from.0 - healed.0), share: throughput.min(speed) }
         });
-    let seconds: Vec<Served> = seconds.collect();
+    let seconds: Vec<ServiceLevel> = seconds.collect();
     if seconds.is_empty() { Err("the load ended with the last fault") } else { Ok(seconds) }
 }
 
@@ -74,19 +74,19 @@ fn median(answered: &[(Micros, Micros)]) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{Tape, fault};
+    use crate::samples::{HistoryBuilder, fault};
 
     /// Ten writes per second for 2 s; from 3 s on, `later` writes per second of `latency` ms each.
     fn history(later: u64, latency: u64) -> History {
-        let mut tape = Tape::new("register", 3);
+        let mut builder = HistoryBuilder::new("register", 3);
         let mut value = 0;
         let mut write = |at: u64, latency: u64| {
             value += 1;
-            tape.write(1, 1, "r0", value, at, at + latency * 1000);
+            builder.write(1, 1, "r0", value, at, at + latency * 1000);
         };
         (0..20).for_each(|index| write(index * 100_000, 10));
         (0..3 * later).for_each(|index| write(3_000_000 + index * SECOND / later, latency));
-        tape.history()
+        builder.history()
     }
 
     fn best(later: u64, latency: u64) -> f64 {

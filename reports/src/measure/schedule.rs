@@ -17,7 +17,7 @@ pub const ON_TIME: Micros = Micros(50_000);
 
 /// The schedule accuracy of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Kept {
+pub struct ScheduleAccuracy {
     /// The number of faults that had a planned time and were started.
     pub timed: u64,
     /// Those of them that missed by at most [`ON_TIME`].
@@ -37,12 +37,12 @@ pub fn miss(load_began: Micros, fault: &FaultRecord) -> Option<Micros> {
 }
 
 /// Returns the schedule accuracy, or `None` if no fault has a miss.
-pub fn kept(load_began: Micros, faults: &[FaultRecord]) -> Option<Kept> {
+pub fn accuracy(load_began: Micros, faults: &[FaultRecord]) -> Option<ScheduleAccuracy> {
     let missed = |fault: &FaultRecord| Some((miss(load_began, fault)?, fault.id));
     let mut misses: Vec<(Micros, FaultId)> = faults.iter().filter_map(missed).collect();
     misses.sort();
     let (most, _) = *misses.last()?;
-    Some(Kept {
+    Some(ScheduleAccuracy {
         timed: misses.len() as u64,
         on_time: misses.iter().filter(|(miss, _)| *miss <= ON_TIME).count() as u64,
         median: misses[misses.len() / 2].0,
@@ -53,7 +53,7 @@ pub fn kept(load_began: Micros, faults: &[FaultRecord]) -> Option<Kept> {
 
 /// The times and victims of a fault, from its events. Times count from the start of the load.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lived {
+pub struct FaultTiming {
     /// When the nemesis began to inject it; `None` when it was skipped or the run ended first.
     pub requested: Option<Micros>,
     /// When it was confirmed to be in force.
@@ -64,7 +64,7 @@ pub struct Lived {
     pub victims: Vec<NodeId>,
 }
 
-impl Lived {
+impl FaultTiming {
     /// Returns how long the fault was in force before its heal began.
     pub fn lasted(&self) -> Option<Micros> {
         Some(Micros(self.heal_requested?.0.saturating_sub(self.in_force?.0)))
@@ -72,21 +72,21 @@ impl Lived {
 }
 
 /// Returns the timing of every fault that has an event.
-pub fn lived(events: &[EventRecord]) -> BTreeMap<FaultId, Lived> {
+pub fn fault_timings(events: &[EventRecord]) -> BTreeMap<FaultId, FaultTiming> {
     let load = events.iter().find(|record| record.event == Event::Phase(Phase::Load));
     let Some(load) = load else { return BTreeMap::new() };
-    let mut faults: BTreeMap<FaultId, Lived> = BTreeMap::new();
+    let mut faults: BTreeMap<FaultId, FaultTiming> = BTreeMap::new();
     for record in events {
         let Event::Fault { fault, step } = &record.event else { continue };
-        let lived = faults.entry(*fault).or_default();
+        let timing = faults.entry(*fault).or_default();
         let at = Some(Micros(record.us.0.saturating_sub(load.us.0)));
         match step {
             FaultStep::Requested { victims, .. } => {
-                lived.requested = at;
-                lived.victims.clone_from(victims);
+                timing.requested = at;
+                timing.victims.clone_from(victims);
             }
-            FaultStep::InForce => lived.in_force = at,
-            FaultStep::HealRequested => lived.heal_requested = at,
+            FaultStep::InForce => timing.in_force = at,
+            FaultStep::HealRequested => timing.heal_requested = at,
             FaultStep::Healed | FaultStep::Skipped { .. } => {}
         }
     }
@@ -111,10 +111,10 @@ mod tests {
             planned(2, 2_000_000, 2_498_000),
             planned(3, 3_000_000, 3_560_000),
         ];
-        let kept = kept(Micros(500_000), &faults).unwrap();
-        assert_eq!((kept.timed, kept.on_time), (3, 2));
-        assert_eq!((kept.median, kept.most), (Micros(2_000), Micros(60_000)));
-        assert_eq!(kept.worst, FaultId(3));
+        let accuracy = accuracy(Micros(500_000), &faults).unwrap();
+        assert_eq!((accuracy.timed, accuracy.on_time), (3, 2));
+        assert_eq!((accuracy.median, accuracy.most), (Micros(2_000), Micros(60_000)));
+        assert_eq!(accuracy.worst, FaultId(3));
     }
 
     #[test]
@@ -123,8 +123,8 @@ mod tests {
         on_condition.planned = None;
         let mut skipped = planned(2, 1_000_000, 0);
         skipped.requested = None;
-        assert_eq!(kept(Micros(0), &[on_condition, skipped]), None);
-        assert_eq!(kept(Micros(0), &[]), None);
+        assert_eq!(accuracy(Micros(0), &[on_condition, skipped]), None);
+        assert_eq!(accuracy(Micros(0), &[]), None);
     }
 
     #[test]
@@ -146,11 +146,11 @@ mod tests {
             step(5_100, 1, FaultStep::HealRequested),
             step(5_200, 1, FaultStep::Healed),
         ];
-        let faults = lived(&events);
+        let faults = fault_timings(&events);
         let first = &faults[&FaultId(1)];
         assert_eq!((first.requested, first.lasted()), (Some(Micros(1_000)), Some(Micros(3_000))));
         assert_eq!(first.victims, victims);
         assert_eq!(faults[&FaultId(2)].requested, None);
-        assert_eq!(lived(&events[2..]), BTreeMap::new(), "no load, no faults");
+        assert_eq!(fault_timings(&events[2..]), BTreeMap::new(), "no load, no faults");
     }
 }

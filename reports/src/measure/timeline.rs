@@ -7,7 +7,7 @@ use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::NodeId;
 
 use super::Window;
-use super::cluster::{Cluster, NodeState};
+use super::cluster::{ClusterHistory, NodeState};
 use super::latency::{Latencies, latency};
 use crate::record::{EventRecord, FaultId, FaultRecord};
 
@@ -85,7 +85,7 @@ impl Timeline {
         // Beyond the longest round length the columns are as long as they have to be.
         let column = LENGTHS.iter().find(fits).copied();
         let column = Micros(column.unwrap_or(length.div_ceil(columns_max as u64)));
-        let cluster = Cluster::of(history.header.nodes, events, faults);
+        let cluster = ClusterHistory::of(history.header.nodes, events, faults);
         let mut timeline = Timeline {
             window,
             column,
@@ -122,7 +122,7 @@ impl Timeline {
 
     /// Shows a leadership that is too short to dominate any column, in the column that has most of
     /// it. Otherwise a leader that is killed right after its election would be invisible.
-    fn show_leading(&self, cluster: &Cluster, node: NodeId, states: &mut [NodeState]) {
+    fn show_leading(&self, cluster: &ClusterHistory, node: NodeId, states: &mut [NodeState]) {
         for (led, state) in cluster.led_in(node, self.window) {
             let Some(first) = self.column_of(led.from) else { continue };
             let last = self.column_of(Micros(led.to.0 - 1)).unwrap_or(states.len() - 1);
@@ -179,16 +179,16 @@ impl Timeline {
 mod tests {
     use super::*;
     use crate::record::Role;
-    use crate::samples::{Events, Tape, fault};
+    use crate::samples::{Events, HistoryBuilder, fault};
 
     const SECOND: u64 = 1_000_000;
 
     fn timeline(columns_max: usize) -> Timeline {
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 1_100_000, 1_102_000);
-        tape.write(0, 1, "r0", 2, 1_200_000, 1_209_000);
-        tape.write_unknown(0, 1, "r0", 3, 2_100_000, 3_100_000, "timeout");
-        tape.final_read(0, 1, "r0", Some(2), 5_500_000, 5_501_000);
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_100_000, 1_102_000);
+        builder.write(0, 1, "r0", 2, 1_200_000, 1_209_000);
+        builder.write_unknown(0, 1, "r0", 3, 2_100_000, 3_100_000, "timeout");
+        builder.final_read(0, 1, "r0", Some(2), 5_500_000, 5_501_000);
         let mut events = Events::default();
         events.role(0, 1, Role::Leader).role(0, 2, Role::Follower).role(2_100_000, 2, Role::Leader);
         let faults = [
@@ -196,7 +196,7 @@ mod tests {
             fault(2, "pause", &[2], 9_000_000, 9_500_000),
         ];
         let window = Window { from: Micros(SECOND), to: Micros(6 * SECOND) };
-        Timeline::of(&tape.history(), &events.records(), &faults, window, columns_max)
+        Timeline::of(&builder.history(), &events.records(), &faults, window, columns_max)
     }
 
     #[test]
@@ -233,7 +233,7 @@ mod tests {
         let mut events = Events::default();
         events.started(0, 2).role(0, 2, Role::Follower).role(3_100_000, 2, Role::Leader);
         events.exited(3_104_000, 2);
-        let history = Tape::new("register", 3).history();
+        let history = HistoryBuilder::new("register", 3).history();
         let window = Window { from: Micros(SECOND), to: Micros(6 * SECOND) };
         let timeline = Timeline::of(&history, &events.records(), &[], window, 5);
         let (follows, leads, down) = (NodeState::Follower, NodeState::Leader, NodeState::Down);

@@ -9,7 +9,7 @@ use splitbrain_workloads::history::{Micros, OperationId, Operations};
 use super::suites::{self, Sample};
 use crate::measure::regression;
 use crate::record::{Effect, FaultId, FaultRecord, Purpose, RunRecord};
-use crate::text::{self, Charset, Style, Unfinished};
+use crate::text::{self, Charset, Style, UnfinishedSuite};
 
 const PLAIN: Style = Style { charset: Charset::Unicode, color: false };
 
@@ -179,7 +179,7 @@ fn the_report_of_a_regression_matches_its_sample() {
     now.runs[0].recovery = Some(Micros(9_100_000));
     now.runs[1].name = "leader-cut".into();
     let gated = text::gated(
-        &text::Gated {
+        &text::RegressionReport {
             now: &now,
             baseline: &baseline,
             comparison: &regression::compare(&now, &baseline, 0.2),
@@ -297,7 +297,7 @@ fn an_unfinished_suite_shows_its_progress() {
     suite.planned = Some(59);
     let told = |alive| {
         let begun = vec!["leader-paused".to_string()];
-        let unfinished = Unfinished { process: Some(4711), alive, begun };
+        let unfinished = UnfinishedSuite { process: Some(4711), alive, begun };
         let detail = |run: &RunRecord| details.get(&run.name).cloned();
         text::unfinished(&suite, &unfinished, &detail, &PLAIN)
     };

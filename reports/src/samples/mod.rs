@@ -21,15 +21,15 @@ use crate::record::{Effect, Event, EventRecord, FaultId, FaultRecord, ProcessCha
 pub(crate) use suites::{lost_write_on_raft, release_gate};
 
 /// Collects operations in any order and builds a history of them.
-pub(crate) struct Tape {
+pub(crate) struct HistoryBuilder {
     header: Header,
     operations: Vec<Operation>,
 }
 
-impl Tape {
-    pub(crate) fn new(workload: &str, nodes: u16) -> Tape {
+impl HistoryBuilder {
+    pub(crate) fn new(workload: &str, nodes: u16) -> HistoryBuilder {
         let header = Header::new(workload, nodes);
-        Tape { header, operations: Vec::new() }
+        HistoryBuilder { header, operations: Vec::new() }
     }
 
     pub(crate) fn write(

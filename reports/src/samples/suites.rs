@@ -13,16 +13,16 @@ use splitbrain_workloads::operation::{
 };
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
-use super::{Events, Tape, fault};
+use super::{Events, HistoryBuilder, fault};
 use crate::measure::coverage::Coverage;
-use crate::measure::shown::{Shown, shown};
-use crate::measure::{Measured, RunMeasures, Window, fault_coverage, operations};
+use crate::measure::main_anomaly::{MainAnomaly, main_anomaly};
+use crate::measure::{MeasureInput, RunMeasures, Window, fault_coverage, operations};
 use crate::record::{
     DistanceRecord, Effect, Event, EventRecord, EvidenceRecord, Expectation, FaultRecord,
     GateOutcome, GateRecord, HostRecord, Opinion, Purpose, Quantity, Recheck, RegionsRecord, Role,
     RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
 };
-use crate::text::{self, Checked, RunDetail, Style};
+use crate::text::{self, HistoryReport, RunDetail, Style};
 
 /// A suite and, by the names of its runs, their histories and events.
 pub(crate) type Sample = (SuiteRecord, BTreeMap<String, RunDetail>);
@@ -39,8 +39,8 @@ enum Answer {
 }
 
 /// Six clients, two for each node, on four registers for eight seconds.
-fn register_load(answer: impl Fn(u16, u64) -> Answer) -> Tape {
-    let mut tape = Tape::new("register", 3);
+fn register_load(answer: impl Fn(u16, u64) -> Answer) -> HistoryBuilder {
+    let mut builder = HistoryBuilder::new("register", 3);
     let mut value = 100;
     let mut held = [None; 4];
     for step in 0..(ENDED - BEGAN) / 40_000 {
@@ -52,37 +52,37 @@ fn register_load(answer: impl Fn(u16, u64) -> Answer) -> Tape {
         let name = format!("r{key}");
         value += 1;
         match (answer(node, from), step % 3) {
-            (Answer::Ok, 0) => tape.read(client, node, &name, held[key], from, from + took),
+            (Answer::Ok, 0) => builder.read(client, node, &name, held[key], from, from + took),
             (Answer::Ok, _) => {
-                tape.write(client, node, &name, value, from, from + took);
+                builder.write(client, node, &name, value, from, from + took);
                 held[key] = Some(value);
             }
             (Answer::Slow, _) => {
-                tape.write(client, node, &name, value, from, from + 60_000 + took * 10);
+                builder.write(client, node, &name, value, from, from + 60_000 + took * 10);
                 held[key] = Some(value);
             }
             (Answer::NoLeader, _) => {
-                tape.read_failed(client, node, &name, from, from + 900, "no-leader");
+                builder.read_failed(client, node, &name, from, from + 900, "no-leader");
             }
             (Answer::Timeout, _) => {
-                tape.write_unknown(client, node, &name, value, from, from + 200_000, "timeout");
+                builder.write_unknown(client, node, &name, value, from, from + 200_000, "timeout");
             }
         }
     }
     for (key, value) in held.iter().enumerate() {
-        final_reads(&mut tape, &format!("r{key}"), *value, 10_400_000 + key as u64 * 10_000);
+        final_reads(&mut builder, &format!("r{key}"), *value, 10_400_000 + key as u64 * 10_000);
     }
-    tape
+    builder
 }
 
 /// Adds the final read of a register, and a local read at each node.
-fn final_reads(tape: &mut Tape, key: &str, value: Option<i64>, from: u64) {
-    tape.final_read(100, 1, key, value, from, from + 1_100);
+fn final_reads(builder: &mut HistoryBuilder, key: &str, value: Option<i64>, from: u64) {
+    builder.final_read(100, 1, key, value, from, from + 1_100);
     for node in 1..=3 {
         let op = Op::Read { key: Key::new(key), consistency: Consistency::Local };
         let from = from + u64::from(node) * 2_000;
         let reply = Outcome::Ok(Reply::Read(value.map(Value)));
-        tape.push(100, node, op, reply, true, from, from + 900);
+        builder.push(100, node, op, reply, true, from, from + 900);
     }
 }
 
@@ -97,8 +97,8 @@ fn fault_free_events() -> Events {
     events
 }
 
-fn killed() -> (Tape, Events, FaultRecord) {
-    let tape = register_load(|node, at| match at {
+fn killed() -> (HistoryBuilder, Events, FaultRecord) {
+    let builder = register_load(|node, at| match at {
         3_000_000..3_620_000 if node == 1 => Answer::Timeout,
         3_000_000..3_620_000 => Answer::NoLeader,
         3_620_000..3_700_000 => Answer::Slow,
@@ -113,11 +113,11 @@ fn killed() -> (Tape, Events, FaultRecord) {
     kill.planned = Some(Micros(3_000_000 - BEGAN));
     kill.in_force = Some(Micros(3_004_000));
     kill.effect = Effect::Seen("process 4701 of n1 ended, process 4731 replaced it".into());
-    (tape, events, kill)
+    (builder, events, kill)
 }
 
-fn cut_off() -> (Tape, Events, FaultRecord) {
-    let tape = register_load(|node, at| match at {
+fn cut_off() -> (HistoryBuilder, Events, FaultRecord) {
+    let builder = register_load(|node, at| match at {
         3_000_000..3_700_000 if node == 1 => Answer::Timeout,
         3_000_000..3_700_000 => Answer::NoLeader,
         3_700_000..6_100_000 if node == 1 => Answer::NoLeader,
@@ -126,7 +126,7 @@ fn cut_off() -> (Tape, Events, FaultRecord) {
     let mut events = fault_free_events();
     events.role(3_600_000, 3, Role::Candidate).role(3_700_000, 3, Role::Leader);
     events.role(3_900_000, 1, Role::Follower);
-    (tape, events, partition())
+    (builder, events, partition())
 }
 
 fn partition() -> FaultRecord {
@@ -141,8 +141,8 @@ fn partition() -> FaultRecord {
 }
 
 /// A split brain: the set elements that `n1` acknowledges during the partition are lost.
-fn two_leaders() -> (Tape, Events, FaultRecord) {
-    let mut tape = Tape::new("set", 3);
+fn two_leaders() -> (HistoryBuilder, Events, FaultRecord) {
+    let mut builder = HistoryBuilder::new("set", 3);
     let mut kept = Vec::new();
     for step in 0..(ENDED - BEGAN) / 33_000 {
         let client = (step % 6) as u32;
@@ -152,13 +152,13 @@ fn two_leaders() -> (Tape, Events, FaultRecord) {
         let (element, key) = (step as i64, format!("s/{step}"));
         match from {
             3_003_000..3_800_000 if node != 1 => {
-                tape.write_unknown(client, node, &key, element, from, from + 180_000, "timeout");
+                builder.write_unknown(client, node, &key, element, from, from + 180_000, "timeout");
             }
             3_003_000..6_000_000 if node == 1 => {
-                tape.write(client, node, &key, element, from, to);
+                builder.write(client, node, &key, element, from, to);
             }
             _ => {
-                tape.write(client, node, &key, element, from, to);
+                builder.write(client, node, &key, element, from, to);
                 kept.push(element);
             }
         }
@@ -171,7 +171,7 @@ fn two_leaders() -> (Tape, Events, FaultRecord) {
         let from = 10_300_000 + place as u64 * 5_000;
         let reply = Outcome::Ok(Reply::Listed(listed.clone()));
         let list = Op::List { prefix: Key::new("s/"), consistency };
-        tape.push(100, node, list, reply, true, from, from + 2_100);
+        builder.push(100, node, list, reply, true, from, from + 2_100);
     }
     let mut events = fault_free_events();
     events.role(3_780_000, 2, Role::Leader).role(6_120_000, 1, Role::Follower);
@@ -181,7 +181,7 @@ fn two_leaders() -> (Tape, Events, FaultRecord) {
     cut.description =
         "leader alone, until 50 writes acknowledged by the victim, at most 10s".into();
     cut.planned = None;
-    (tape, events, cut)
+    (builder, events, cut)
 }
 
 struct RunSpec {
@@ -198,11 +198,11 @@ struct RunSpec {
 /// Builds the record of a run and computes its measures.
 fn run(
     spec: RunSpec,
-    tape: &Tape,
+    builder: &HistoryBuilder,
     events: &Events,
     mut faults: Vec<FaultRecord>,
 ) -> (RunRecord, RunDetail) {
-    let history = tape.history();
+    let history = builder.history();
     let load = Window { from: Micros(BEGAN), to: Micros(ENDED) };
     let judgements = judge(&history, Options::default()).judgements;
     let shed = if faults.is_empty() { 0 } else { 2 };
@@ -212,7 +212,7 @@ fn run(
         events.extend(NodeId::first(3).map(caught_up));
     }
     events.sort_by_key(|record| record.us);
-    let measures = RunMeasures::of(Measured {
+    let measures = RunMeasures::of(MeasureInput {
         history: &history,
         load,
         shed,
@@ -367,7 +367,7 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
 
 /// Confirms the main anomaly with the second checker.
 fn second_opinion(history: &History, judgements: &[Judgement]) -> Option<Recheck> {
-    let Shown { judgement, anomaly } = shown(judgements, None)?;
+    let MainAnomaly { judgement, anomaly } = main_anomaly(judgements, None)?;
     let minimal = splitbrain_workloads::judge::minimal(history, judgement, anomaly).unwrap();
     let text = String::from_utf8(jsonl::write(&minimal, Vec::new()).unwrap()).unwrap();
     let judged = brute_force::judge_file(&text).unwrap();
@@ -424,12 +424,12 @@ fn passing_test(name: &'static str) -> RunSpec {
 
 /// Two tests, and a canary with its control and its fault-free run.
 pub(crate) fn release_gate() -> Sample {
-    let (tape, events, kill) = killed();
-    let first = run(passing_test("leader-killed"), &tape, &events, vec![kill]);
-    let (tape, events, cut) = cut_off();
-    let second = run(passing_test("leader-cut-off"), &tape, &events, vec![cut.clone()]);
+    let (builder, events, kill) = killed();
+    let first = run(passing_test("leader-killed"), &builder, &events, vec![kill]);
+    let (builder, events, cut) = cut_off();
+    let second = run(passing_test("leader-cut-off"), &builder, &events, vec![cut.clone()]);
 
-    let (tape, events, mut until) = two_leaders();
+    let (builder, events, mut until) = two_leaders();
     until.leaders = vec![NodeId(1)];
     let canary = RunSpec {
         name: "canary-two-leaders",
@@ -440,13 +440,13 @@ pub(crate) fn release_gate() -> Sample {
         result: RunResult::Pass,
         why: "found lost-write, as predicted; control and fault-free run passed",
     };
-    let canary = run(canary, &tape, &events, vec![until]);
+    let canary = run(canary, &builder, &events, vec![until]);
 
-    let (tape, events, cut) = cut_off();
+    let (builder, events, cut) = cut_off();
     let of = || "canary-two-leaders".to_string();
     let mut control = passing_test("canary-two-leaders-control");
     control.purpose = Purpose::Control { of: of() };
-    let control = run(control, &tape, &events, vec![cut]);
+    let control = run(control, &builder, &events, vec![cut]);
     let mut calm = passing_test("canary-two-leaders-fault-free");
     (calm.purpose, calm.profile) = (Purpose::FaultFree { of: of() }, "async");
     let calm = run(calm, &register_load(|_, _| Answer::Ok), &fault_free_events(), vec![]);
@@ -456,18 +456,18 @@ pub(crate) fn release_gate() -> Sample {
 
 /// A Raft store that lost a write when its leader was killed, and one run that passed.
 pub(crate) fn lost_write_on_raft() -> Sample {
-    let (tape, events, cut) = cut_off();
-    let good = run(passing_test("leader-cut-off"), &tape, &events, vec![cut]);
+    let (builder, events, cut) = cut_off();
+    let good = run(passing_test("leader-cut-off"), &builder, &events, vec![cut]);
 
-    let (mut tape, events, kill) = killed();
+    let (mut builder, events, kill) = killed();
     // The leader acknowledged 901 and was killed before it replicated it.
-    tape.write(104, 2, "x", 899, 2_930_100, 2_933_000);
-    tape.write(102, 1, "x", 901, 2_996_200, 2_998_900);
-    tape.read(105, 3, "x", Some(899), 3_871_000, 3_872_600);
-    tape.read(103, 2, "x", Some(899), 3_880_000, 3_881_900);
-    final_reads(&mut tape, "x", Some(899), 10_452_000);
+    builder.write(104, 2, "x", 899, 2_930_100, 2_933_000);
+    builder.write(102, 1, "x", 901, 2_996_200, 2_998_900);
+    builder.read(105, 3, "x", Some(899), 3_871_000, 3_872_600);
+    builder.read(103, 2, "x", Some(899), 3_880_000, 3_881_900);
+    final_reads(&mut builder, "x", Some(899), 10_452_000);
     let spec = RunSpec { result: RunResult::Fail, ..passing_test("leader-killed") };
-    let bad = run(spec, &tape, &events, vec![kill]);
+    let bad = run(spec, &builder, &events, vec![kill]);
     suite("leader-failover", vec![bad, good], 1, "a violation was proven")
 }
 
@@ -488,7 +488,7 @@ fn regions() -> RegionsRecord {
 
 /// A partition whose links carried no traffic, so the run is undecided.
 pub(crate) fn partition_without_effect() -> Sample {
-    let tape = register_load(|_, _| Answer::Ok);
+    let builder = register_load(|_, _| Answer::Ok);
     let mut cut = partition();
     cut.effect = Effect::None("no bytes were sent on a cut link".into());
     let spec = RunSpec {
@@ -497,7 +497,7 @@ pub(crate) fn partition_without_effect() -> Sample {
               of each kind, got 0 of 1; no effect: #1 partition",
         ..passing_test("leader-cut-off")
     };
-    let mut run = run(spec, &tape, &fault_free_events(), vec![cut]);
+    let mut run = run(spec, &builder, &fault_free_events(), vec![cut]);
     run.0.regions = Some(regions());
     let reason = "no violation was found, but there is too little evidence to pass";
     suite("leader-failover", vec![run], 3, reason)
@@ -505,18 +505,18 @@ pub(crate) fn partition_without_effect() -> Sample {
 
 /// The report of `check` on a history with one stale read.
 pub(crate) fn stale_read_checked(style: &Style) -> String {
-    let mut tape = Tape::new("register", 3);
-    tape.write(1, 1, "r3", 7, 1_970_000, 1_972_000);
-    tape.write(4, 2, "r3", 8, 18_240_000, 18_262_000);
-    tape.read(2, 2, "r3", Some(8), 18_256_000, 18_278_000);
-    tape.read(0, 1, "r3", Some(7), 18_285_000, 18_301_000);
-    tape.read(0, 1, "r4", None, 18_400_000, 18_401_000);
-    tape.write_unknown(5, 3, "r4", 9, 18_500_000, 19_500_000, "timeout");
-    let history = tape.history();
+    let mut builder = HistoryBuilder::new("register", 3);
+    builder.write(1, 1, "r3", 7, 1_970_000, 1_972_000);
+    builder.write(4, 2, "r3", 8, 18_240_000, 18_262_000);
+    builder.read(2, 2, "r3", Some(8), 18_256_000, 18_278_000);
+    builder.read(0, 1, "r3", Some(7), 18_285_000, 18_301_000);
+    builder.read(0, 1, "r4", None, 18_400_000, 18_401_000);
+    builder.write_unknown(5, 3, "r4", 9, 18_500_000, 19_500_000, "timeout");
+    let history = builder.history();
     let judgements = judge(&history, Options::default()).judgements;
     let levels = consistency::summarize_levels(&history, &judgements);
     let recheck = second_opinion(&history, &judgements);
-    let checked = Checked {
+    let history_report = HistoryReport {
         file: "stale.jsonl",
         foreign: None,
         history: &history,
@@ -527,17 +527,17 @@ pub(crate) fn stale_read_checked(style: &Style) -> String {
         exit_code: 1,
         exit_reason: "a violation was proven",
     };
-    text::checked(&checked, style)
+    text::history_report(&history_report, style)
 }
 
 /// The report of `check` on a history with a read skew.
 pub(crate) fn read_skew_checked(style: &Style) -> String {
-    let mut tape = Tape::new("append", 3);
+    let mut builder = HistoryBuilder::new("append", 3);
     let mut transaction = |client, node, steps: Vec<(Step, StepReply)>, from, to| {
         let (then, results) = steps.into_iter().unzip();
         let op = Op::Transaction(Box::new(Transaction { then, ..Transaction::default() }));
         let reply = Reply::Transacted { succeeded: true, results };
-        tape.push(client, node, op, Outcome::Ok(reply), false, from, to);
+        builder.push(client, node, op, Outcome::Ok(reply), false, from, to);
     };
     let append = |key: &str, value| (Step::Append(Key::new(key), Value(value)), StepReply::Done);
     let read = |key: &str, values: &[i64]| {
@@ -548,11 +548,11 @@ pub(crate) fn read_skew_checked(style: &Style) -> String {
     transaction(1, 1, vec![append("l0", 17), append("l1", 18)], 1_310_000, 1_324_000);
     transaction(2, 2, vec![read("l0", &[16, 17]), read("l1", &[])], 1_316_000, 1_329_000);
     transaction(0, 3, vec![read("l0", &[16, 17]), read("l1", &[18])], 1_402_000, 1_406_000);
-    let history = tape.history();
+    let history = builder.history();
     let judgements = [list::check(&history), transactions::check(&history)];
     let levels = consistency::summarize_levels(&history, &judgements);
     let recheck = second_opinion(&history, &judgements);
-    let checked = Checked {
+    let history_report = HistoryReport {
         file: "skew.jsonl",
         foreign: None,
         history: &history,
@@ -563,5 +563,5 @@ pub(crate) fn read_skew_checked(style: &Style) -> String {
         exit_code: 1,
         exit_reason: "a violation was proven",
     };
-    text::checked(&checked, style)
+    text::history_report(&history_report, style)
 }

@@ -14,7 +14,7 @@ use splitbrain_workloads::verdict::{Anomaly, Judgement};
 
 use super::table::{shortened, wrapped};
 use super::{faults, page, words};
-use crate::measure::cluster::Cluster;
+use crate::measure::cluster::ClusterHistory;
 use crate::record::{EventRecord, FaultRecord, Opinion, Recheck};
 use crate::units;
 
@@ -37,7 +37,7 @@ const OTHERS_MAX: usize = 3;
 
 /// The data of the run in which a counterexample occurred.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Surroundings<'a> {
+pub(super) struct RunData<'a> {
     pub(super) history: &'a History,
     /// Empty for a history that was recorded elsewhere.
     pub(super) events: &'a [EventRecord],
@@ -46,7 +46,7 @@ pub(super) struct Surroundings<'a> {
 }
 
 /// Draws the first of the anomalies and names some of the others.
-pub(super) fn section(anomalies: &[&Anomaly], total: u64, around: Surroundings<'_>) -> Vec<String> {
+pub(super) fn section(anomalies: &[&Anomaly], total: u64, around: RunData<'_>) -> Vec<String> {
     let Some(first) = anomalies.first() else { return Vec::new() };
     let operations = operations(first, around.history);
     let title =
@@ -135,7 +135,7 @@ struct Tick {
     gap_before: bool,
 }
 
-fn draw(anomaly: &Anomaly, operations: &[&Operation], around: Surroundings<'_>) -> Vec<String> {
+fn draw(anomaly: &Anomaly, operations: &[&Operation], around: RunData<'_>) -> Vec<String> {
     let who: Vec<String> = operations.iter().map(|operation| caller(operation)).collect();
     let asked: Vec<String> = operations.iter().map(|operation| asked(operation)).collect();
     let widest = |texts: &[String], max: usize| {
@@ -146,7 +146,7 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], around: Surroundings<'_>) 
         let (who, asked) = (shortened(who, CALLER_MAX), shortened(asked, REQUEST_MAX));
         format!("  {who:who_width$}  {asked:asked_width$}  ")
     };
-    let cluster = Cluster::of(around.history.header.nodes, around.events, around.faults);
+    let cluster = ClusterHistory::of(around.history.header.nodes, around.events, around.faults);
     let leads = |at, _| {
         let leaders = cluster.leaders(at);
         if leaders.is_empty() {
@@ -425,7 +425,7 @@ fn mark_gaps(line: &mut [char], ticks: &[Tick]) {
 }
 
 /// Describes the faults and leaders at the invocation of the culprit.
-fn circumstances(anomaly: &Anomaly, around: Surroundings<'_>) -> Vec<String> {
+fn circumstances(anomaly: &Anomaly, around: RunData<'_>) -> Vec<String> {
     let Some(culprit) = around.history.operations.get(anomaly.culprit.0 as usize) else {
         return Vec::new();
     };
@@ -433,7 +433,7 @@ fn circumstances(anomaly: &Anomaly, around: Surroundings<'_>) -> Vec<String> {
         return Vec::new();
     }
     let at = culprit.invoked.at;
-    let cluster = Cluster::of(around.history.header.nodes, around.events, around.faults);
+    let cluster = ClusterHistory::of(around.history.header.nodes, around.events, around.faults);
     let leaders = cluster.leaders(at);
     let verb = match leaders.len() {
         0 => "was seen leading",
@@ -514,14 +514,19 @@ fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> 
 mod tests {
     use super::*;
     use crate::record::Role;
-    use crate::samples::{Events, Tape, fault, lost_write};
+    use crate::samples::{Events, HistoryBuilder, fault, lost_write};
     use crate::text::WIDTH;
 
-    fn drawn(tape: &Tape, mut anomaly: Anomaly, events: &Events, faults: &[FaultRecord]) -> String {
-        let history = tape.history();
+    fn drawn(
+        builder: &HistoryBuilder,
+        mut anomaly: Anomaly,
+        events: &Events,
+        faults: &[FaultRecord],
+    ) -> String {
+        let history = builder.history();
         anomaly.operations = (0..history.operations.len() as u32).map(OperationId).collect();
         let events = events.records();
-        let around = Surroundings { history: &history, events: &events, faults, recheck: None };
+        let around = RunData { history: &history, events: &events, faults, recheck: None };
         let lines = section(&[&anomaly], 1, around);
         assert!(lines.iter().all(|line| line.chars().count() <= WIDTH), "{lines:#?}");
         lines.into_iter().map(|line| line.trim_end().to_string()).collect::<Vec<_>>().join("\n")
@@ -529,12 +534,12 @@ mod tests {
 
     #[test]
     fn overlapping_operations_keep_their_order_and_an_open_one_has_no_end() {
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 1_000_000, 1_005_000);
-        tape.write_unknown(1, 2, "r0", 2, 1_002_000, 1_502_000, "timeout");
-        tape.read(2, 3, "r0", Some(2), 1_004_000, 1_006_000);
-        tape.read(2, 3, "r0", None, 5_000_000, 5_001_000);
-        let text = drawn(&tape, lost_write(0, "r0"), &Events::default(), &[]);
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_000_000, 1_005_000);
+        builder.write_unknown(1, 2, "r0", 2, 1_002_000, 1_502_000, "timeout");
+        builder.read(2, 3, "r0", Some(2), 1_004_000, 1_006_000);
+        builder.read(2, 3, "r0", None, 5_000_000, 5_001_000);
+        let text = drawn(&builder, lost_write(0, "r0"), &Events::default(), &[]);
         insta::assert_snapshot!(text, @r#"
 
         COUNTEREXAMPLE  lost write on "r0": a write that was acknowledged or read is gone, and nothing
@@ -551,13 +556,13 @@ mod tests {
 
     #[test]
     fn two_simultaneous_leaders_are_shown_above_the_operations() {
-        let mut tape = Tape::new("register", 3);
-        tape.write(0, 1, "r0", 1, 2_500_000, 2_501_000);
-        tape.read(2, 3, "r0", None, 2_600_000, 2_601_000);
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 2_500_000, 2_501_000);
+        builder.read(2, 3, "r0", None, 2_600_000, 2_601_000);
         let mut events = Events::default();
         events.role(0, 1, Role::Leader).role(2_200_000, 3, Role::Leader);
         let faults = [fault(1, "partition", &[1], 2_000_000, 3_000_000)];
-        let text = drawn(&tape, lost_write(0, "r0"), &events, &faults);
+        let text = drawn(&builder, lost_write(0, "r0"), &events, &faults);
         insta::assert_snapshot!(text, @r#"
 
         COUNTEREXAMPLE  lost write on "r0": a write that was acknowledged or read is gone, and nothing
@@ -577,13 +582,22 @@ mod tests {
 
     #[test]
     fn a_long_proof_is_cut_but_keeps_the_culprit() {
-        let mut tape = Tape::new("register", 3);
+        let mut builder = HistoryBuilder::new("register", 3);
         for step in 0..12 {
             let (client, from) = (1_000 + step as u32, 1_000_000 + step * 2_000_000);
             let value = 123_456_789_000 + step as i64;
-            tape.mismatch(client, 3, "a-register", value, value + 1, value, from, from + 900_000);
+            builder.mismatch(
+                client,
+                3,
+                "a-register",
+                value,
+                value + 1,
+                value,
+                from,
+                from + 900_000,
+            );
         }
-        let text = drawn(&tape, lost_write(11, "a-register"), &Events::default(), &[]);
+        let text = drawn(&builder, lost_write(11, "a-register"), &Events::default(), &[]);
         assert!(text.contains("and 4 more, not drawn"), "{text}");
         assert!(text.contains("\n> c1011 -> n3"), "{text}");
     }

@@ -11,7 +11,7 @@ use crate::units;
 /// The maximum number of links that are named.
 const LINKS_MAX: usize = 6;
 
-/// Shown if no write was sent that could have shown an outage or its end.
+/// MainAnomaly if no write was sent that could have shown an outage or its end.
 const NOT_KNOWN: &str = "not known";
 
 /// Renders the faults in order of their start, each followed by its evidence.
@@ -46,7 +46,7 @@ fn columns(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let services =
         detail.map(|detail| services.map(|fault| recovery::service(&detail.history, fault)));
     let unwatched = services.into_iter().flatten().find_map(|service| match service {
-        Service::NotWatched { last_asked, .. } => Some(last_asked),
+        Service::NotObserved { last_sent, .. } => Some(last_sent),
         _ => None,
     });
     match unwatched {
@@ -70,21 +70,21 @@ fn columns(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
 
 /// Describes how far the faults were from their planned times, which matters for a replay.
 fn timing(run: &RunRecord) -> Vec<String> {
-    let Some(kept) = schedule::kept(run.load_began, &run.faults) else { return Vec::new() };
-    let most = units::duration(kept.most);
+    let Some(accuracy) = schedule::accuracy(run.load_began, &run.faults) else { return Vec::new() };
+    let most = units::duration(accuracy.most);
     let conditions = run.faults.iter().filter(|fault| fault.planned.is_none()).count() as u64;
     let fixed = if conditions > 0 { "with a fixed time " } else { "" };
-    let mut text = match kept.timed {
+    let mut text = match accuracy.timed {
         1 if conditions == 0 => format!("the fault began within {most} of its planned time"),
-        1 => format!("the one fault {fixed}began within {most} of it (fault {})", kept.worst.0),
+        1 => format!("the one fault {fixed}began within {most} of it (fault {})", accuracy.worst.0),
         _ => format!(
             "{} of {} faults {fixed}began within {} of their planned times; median difference {}, \
              largest {most} (fault {})",
-            units::count(kept.on_time),
-            units::count(kept.timed),
+            units::count(accuracy.on_time),
+            units::count(accuracy.timed),
             units::duration(schedule::ON_TIME),
-            units::duration(kept.median),
-            kept.worst.0
+            units::duration(accuracy.median),
+            accuracy.worst.0
         ),
     };
     if conditions > 0 {
@@ -118,8 +118,8 @@ fn stopped(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
     match (fault.unavailable, detail.map(|detail| recovery::service(&detail.history, fault))) {
         (Some(time), _) => units::duration(time),
         (None, Some(Service::NotRestored { .. })) => "until the end".to_string(),
-        (None, Some(Service::Kept)) => "no".to_string(),
-        (None, Some(Service::NotWatched { .. })) => NOT_KNOWN.to_string(),
+        (None, Some(Service::Uninterrupted)) => "no".to_string(),
+        (None, Some(Service::NotObserved { .. })) => NOT_KNOWN.to_string(),
         (None, _) => "-".to_string(),
     }
 }
@@ -218,23 +218,23 @@ fn last_healed(faults: &[FaultRecord], at: Micros) -> Option<(Micros, &FaultReco
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{Tape, fault, release_gate};
+    use crate::samples::{HistoryBuilder, fault, release_gate};
 
     /// A run whose workload stopped writing during the faults. The faults began in the reverse
     /// order of the plan.
     fn used_up() -> (RunRecord, RunDetail) {
         let (suite, _) = release_gate();
         let mut run = suite.runs[0].clone();
-        let mut tape = Tape::new("set", 3);
-        tape.write(1, 1, "s/1", 1, 1_000_000, 1_001_000);
-        tape.write_unknown(1, 1, "s/2", 2, 2_400_000, 2_600_000, "timeout");
+        let mut builder = HistoryBuilder::new("set", 3);
+        builder.write(1, 1, "s/1", 1, 1_000_000, 1_001_000);
+        builder.write_unknown(1, 1, "s/2", 2, 2_400_000, 2_600_000, "timeout");
         run.faults = vec![
             fault(1, "kill", &[1], 3_500_000, 4_000_000),
             fault(2, "pause", &[2], 2_000_000, 3_000_000),
         ];
         run.faults[0].planned = None;
         run.faults[1].lost_writes = Some(2);
-        (run, RunDetail { history: tape.history(), events: Vec::new() })
+        (run, RunDetail { history: builder.history(), events: Vec::new() })
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub(super) fn section(
     lines.extend(table::wrapped("FINDINGS  ", &format!("what {store} lost or got wrong")));
     let rows: Vec<Vec<String>> = rows.into_iter().map(Row::cells).collect();
     lines.extend(table::folded(&["settings", "fault", "found", "none with"], &rows));
-    let report = format!("splitbrain report {}", words::folder(suite, first));
+    let report = format!("splitbrain report {}", words::directory(suite, first));
     lines.extend(page::command("  to see one: ", &report));
     lines
 }

@@ -7,7 +7,6 @@
 //! The text is for people and may change. Programs should read `summary.json`.
 
 mod brief;
-mod checked;
 mod counterexample;
 mod coverage;
 mod explore;
@@ -15,8 +14,9 @@ mod failure_rate;
 mod faults;
 mod findings;
 mod gates;
+mod history_report;
 mod lag;
-mod modelled;
+mod model_report;
 mod next;
 mod operations;
 mod page;
@@ -40,12 +40,12 @@ use splitbrain_workloads::history::History;
 use crate::measure::fault_coverage;
 use crate::record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
-pub use checked::{Checked, checked};
 pub use explore::{ExploreReport, ExploreStep, explore, explore_step};
 pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
-pub use modelled::{Modelled, modelled};
+pub use history_report::{HistoryReport, history_report};
+pub use model_report::{ModelReport, model_report};
 pub use page::{fitted, of_width};
-pub use regression::{Gated, gated};
+pub use regression::{RegressionReport, gated};
 pub use replay::{Replay, ReplayedFault, replay};
 pub use selftest::{CanaryResult, Power, Selftest, selftest};
 pub use shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
@@ -89,7 +89,7 @@ pub fn brief(
 
 /// The state of a suite that is still running, or whose harness was killed.
 #[derive(Clone, Debug)]
-pub struct Unfinished {
+pub struct UnfinishedSuite {
     /// The process id of its harness, if known.
     pub process: Option<u32>,
     /// Whether that process is still running.
@@ -101,7 +101,7 @@ pub struct Unfinished {
 /// Renders the report of the runs that an unfinished suite has completed.
 pub fn unfinished(
     suite: &SuiteRecord,
-    unfinished: &Unfinished,
+    unfinished: &UnfinishedSuite,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
     style: &Style,
 ) -> String {
@@ -110,7 +110,7 @@ pub fn unfinished(
 
 fn full_report(
     suite: &SuiteRecord,
-    unfinished: Option<&Unfinished>,
+    unfinished: Option<&UnfinishedSuite>,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
     style: &Style,
 ) -> String {

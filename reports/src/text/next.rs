@@ -4,13 +4,13 @@ use splitbrain_workloads::verdict::Verdict;
 
 use super::table::wrapped;
 use super::{page, words};
-use crate::measure::shown::shown;
+use crate::measure::main_anomaly::main_anomaly;
 use crate::record::{RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
 /// Renders the commands for investigating a failed run or a canary.
 pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
-    let folder = words::folder(suite, run);
+    let folder = words::directory(suite, run);
     let mut lines = vec![String::new(), "NEXT".to_string()];
     lines.extend(page::command("  check again   ", &format!("splitbrain check {folder}")));
     lines.extend(page::command("  run again     ", &format!("splitbrain replay {folder}")));
@@ -21,7 +21,7 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
             &format!("splitbrain check {folder}/{file}"),
         ));
     }
-    if let Some(shown) = shown(&run.judgements, run.expectation.anomaly()) {
+    if let Some(shown) = main_anomaly(&run.judgements, run.expectation.anomaly()) {
         lines.extend(page::command(
             "  what it is    ",
             &format!("splitbrain explain {}", shown.anomaly.kind),

@@ -21,7 +21,7 @@ pub fn run_begins(
     workload: &str,
     style: &Style,
 ) -> String {
-    let (part, target) = (words::part(part), words::target(target));
+    let (part, target) = (words::purpose(part), words::target(target));
     one(format!("RUN {number} of {of}  {name}  {part} on {target}, {workload}"), style)
 }
 

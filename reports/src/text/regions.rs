@@ -1,7 +1,7 @@
 //! The section REGIONS: the distances between regions, and the write latency that they caused.
 
 use super::{RunDetail, table};
-use crate::measure::cluster::Cluster;
+use crate::measure::cluster::ClusterHistory;
 use crate::measure::regions::{at_least, writes};
 use crate::record::RunRecord;
 use crate::units;
@@ -9,7 +9,7 @@ use crate::units;
 /// Renders one row for each pair of leader region and receiving region. Empty without regions.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let Some(regions) = &run.regions else { return Vec::new() };
-    let cluster = Cluster::of(run.target.nodes, &detail.events, &run.faults);
+    let cluster = ClusterHistory::of(run.target.nodes, &detail.events, &run.faults);
     let or_none = |time: Option<_>| time.map_or("-".to_string(), units::duration);
     let rows = writes(&detail.history, &cluster, regions).into_iter().map(|(between, writes)| {
         let latency = writes.latencies.record();

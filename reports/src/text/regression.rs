@@ -1,13 +1,13 @@
 //! The report of `splitbrain gate`: a suite compared with a baseline.
 
 use super::{Style, next, table, theme, words};
-use crate::measure::regression::{Compared, Comparison, Standing};
+use crate::measure::regression::{Comparison, MeasureChange, Significance};
 use crate::record::{RunResult, SuiteRecord};
 use crate::units;
 
 /// The input of the report of `splitbrain gate`.
 #[derive(Clone, Copy, Debug)]
-pub struct Gated<'a> {
+pub struct RegressionReport<'a> {
     /// The suite that is to be released.
     pub now: &'a SuiteRecord,
     /// The earlier runs of the suite.
@@ -21,8 +21,8 @@ pub struct Gated<'a> {
 }
 
 /// Renders the comparison of a suite with its baseline.
-pub fn gated(gated: &Gated<'_>, style: &Style) -> String {
-    let Gated { now, baseline, comparison, .. } = gated;
+pub fn gated(gated: &RegressionReport<'_>, style: &Style) -> String {
+    let RegressionReport { now, baseline, comparison, .. } = gated;
     let earlier = units::counted(baseline.len() as u64, "earlier run");
     let mut lines = table::wrapped("GATE  ", &format!("{} against {earlier}", now.directory));
     lines.push(String::new());
@@ -37,9 +37,10 @@ pub fn gated(gated: &Gated<'_>, style: &Style) -> String {
     lines.extend(table::wrapped("  results      ", &results));
     lines.extend(table::wrapped("  regressions  ", &regressions(comparison)));
     // Single tests get a row only if they got worse.
-    let is_shown = |one: &&Compared| one.test.is_none() || one.standing == Standing::Worse;
+    let is_shown =
+        |one: &&MeasureChange| one.test.is_none() || one.significance == Significance::Worse;
     let rows: Vec<Vec<String>> = comparison.compared.iter().filter(is_shown).map(row).collect();
-    if !rows.is_empty() && !comparison.is_blind() {
+    if !rows.is_empty() && !comparison.lacks_samples() {
         lines.push(String::new());
         let header = ["test", "measure", "before", "now", "change", "seen from", "result"];
         lines.extend(table::blank(&header, &rows, &[2, 3, 4, 5], 0));
@@ -82,7 +83,7 @@ fn regressions(comparison: &Comparison) -> String {
     let compared = units::counted(comparison.compared.len() as u64, "comparison");
     match comparison.worse().count() {
         _ if comparison.compared.is_empty() => "nothing was compared".to_string(),
-        _ if comparison.is_blind() => {
+        _ if comparison.lacks_samples() => {
             "not known: there are too few runs to tell what differs by chance; give several earlier \
              ones, or one made with `run --repeat 5`"
                 .to_string()
@@ -92,17 +93,17 @@ fn regressions(comparison: &Comparison) -> String {
     }
 }
 
-fn row(one: &Compared) -> Vec<String> {
+fn row(one: &MeasureChange) -> Vec<String> {
     let change = |times: f64| match (times - 1.0) * 100.0 {
         _ if !times.is_finite() => "-".to_string(),
         // Beyond that, percents are hard to read.
         _ if times >= 3.0 => format!("{times:.1} times"),
         percent => format!("{percent:+.0} %"),
     };
-    let standing = match one.standing {
-        Standing::Held => "held",
-        Standing::Worse => "WORSE",
-        Standing::NotMeasured => "NOT MEASURED",
+    let significance = match one.significance {
+        Significance::Held => "held",
+        Significance::Worse => "WORSE",
+        Significance::NotMeasured => "NOT MEASURED",
     };
     vec![
         one.test.clone().unwrap_or_else(|| "all".to_string()),
@@ -111,6 +112,6 @@ fn row(one: &Compared) -> Vec<String> {
         one.now.clone(),
         change(one.change),
         change(one.seen_from),
-        standing.to_string(),
+        significance.to_string(),
     ]
 }

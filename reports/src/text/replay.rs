@@ -4,7 +4,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
 use super::{Style, table, theme, words};
-use crate::measure::schedule::{Lived, ON_TIME};
+use crate::measure::schedule::{FaultTiming, ON_TIME};
 use crate::record::{FaultId, RunRecord, TargetRecord};
 use crate::units;
 
@@ -35,9 +35,9 @@ pub struct ReplayedFault {
     /// Whether the fault waits for a condition, so that its start times are not comparable.
     pub on_condition: bool,
     /// The timing and victims in the recorded run.
-    pub then: Lived,
+    pub then: FaultTiming,
     /// The timing and victims in the replay.
-    pub now: Lived,
+    pub now: FaultTiming,
 }
 
 /// Renders the section, which is printed above the report of the replay.
@@ -93,7 +93,7 @@ fn found(then: Option<&RunRecord>, now: &RunRecord) -> String {
 /// Returns the faults that began, in the order in which they did.
 fn begun(
     faults: &[ReplayedFault],
-    when: impl Fn(&ReplayedFault) -> &Lived,
+    when: impl Fn(&ReplayedFault) -> &FaultTiming,
 ) -> Vec<(Micros, FaultId)> {
     let began = |fault: &ReplayedFault| Some((when(fault).requested?, fault.id));
     let mut begun: Vec<(Micros, FaultId)> = faults.iter().filter_map(began).collect();
@@ -171,11 +171,11 @@ mod tests {
     use super::*;
     use crate::samples;
 
-    fn lived(requested: u64, victim: u16) -> Lived {
-        Lived {
+    fn fault_timings(requested: u64, victim: u16) -> FaultTiming {
+        FaultTiming {
             requested: Some(Micros(requested)),
             victims: vec![NodeId(victim)],
-            ..Lived::default()
+            ..FaultTiming::default()
         }
     }
 
@@ -192,9 +192,9 @@ mod tests {
             now,
         };
         let faults = vec![
-            kill(1, lived(1_000_000, 1), lived(1_001_300, 1)),
-            kill(2, lived(4_000_000, 3), lived(4_070_000, 2)),
-            kill(3, Lived::default(), lived(9_000_000, 2)),
+            kill(1, fault_timings(1_000_000, 1), fault_timings(1_001_300, 1)),
+            kill(2, fault_timings(4_000_000, 3), fault_timings(4_070_000, 2)),
+            kill(3, FaultTiming::default(), fault_timings(9_000_000, 2)),
         ];
         let text = replay(
             &Replay {

@@ -3,14 +3,14 @@
 //! A run that did not pass, and the only run of a suite, are shown in full. A test that passed
 //! shows its faults, a canary its counterexample, and a control only two lines.
 
-use super::counterexample::Surroundings;
+use super::counterexample::RunData;
 use super::{
     RunDetail, counterexample, coverage, faults, gates, lag, next, operations, regions, table,
     theme, timeline, watch, words,
 };
-use crate::measure::cluster::Cluster;
+use crate::measure::cluster::ClusterHistory;
 use crate::measure::loss;
-use crate::measure::shown;
+use crate::measure::main_anomaly;
 use crate::record::{GateOutcome, Purpose, RunRecord, RunResult, Sufficiency, SuiteRecord};
 use crate::units;
 
@@ -89,7 +89,7 @@ fn depth(suite: &SuiteRecord, run: &RunRecord) -> Depth {
 
 /// Renders the heading of a run: its name, result and purpose.
 fn rule(run: &RunRecord) -> String {
-    let (result, part) = (words::result(run.result), words::part(&run.purpose));
+    let (result, part) = (words::result(run.result), words::purpose(&run.purpose));
     theme::rule(&format!("{}  {result}  {part}", run.name))
 }
 
@@ -159,7 +159,7 @@ fn evidence(run: &RunRecord) -> String {
 /// Renders the section LOSS: the lost writes and the recovery point.
 fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let lost = loss::lost_writes(&detail.history, &run.judgements).unwrap_or_default();
-    let cluster = Cluster::of(run.target.nodes, &detail.events, &run.faults);
+    let cluster = ClusterHistory::of(run.target.nodes, &detail.events, &run.faults);
     let Some(loss) = loss::of(&detail.history, &lost, &run.faults, &cluster) else {
         return Vec::new();
     };
@@ -185,7 +185,7 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
 
 /// Renders the counterexample of a run's main anomaly.
 pub(super) fn shown_counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
-    let listed = shown::listed(&run.judgements, run.expectation.anomaly());
+    let listed = main_anomaly::listed(&run.judgements, run.expectation.anomaly());
     let Some(first) = listed.first() else { return Vec::new() };
     let Some(detail) = detail else {
         let mut lines =
@@ -193,7 +193,7 @@ pub(super) fn shown_counterexample(run: &RunRecord, detail: Option<&RunDetail>) 
         lines.extend(first.explanation.iter().flat_map(|sentence| table::wrapped("  ", sentence)));
         return lines;
     };
-    let around = Surroundings {
+    let around = RunData {
         history: &detail.history,
         events: &detail.events,
         faults: &run.faults,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 
-use super::{RunDetail, Unfinished, findings, page, table, words};
+use super::{RunDetail, UnfinishedSuite, findings, page, table, words};
 use crate::judge::violation;
 use crate::record::{Expectation, Opinion, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
@@ -36,7 +36,7 @@ pub(super) fn head(suite: &SuiteRecord) -> Vec<String> {
 }
 
 /// Renders the progress of an unfinished suite and its failures so far.
-pub(super) fn so_far(suite: &SuiteRecord, unfinished: &Unfinished) -> Vec<String> {
+pub(super) fn so_far(suite: &SuiteRecord, unfinished: &UnfinishedSuite) -> Vec<String> {
     let process = match unfinished.process {
         Some(process) => format!("process {process}"),
         None => "its process".to_string(),
@@ -122,7 +122,7 @@ fn failure(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> V
             lines.extend(table::wrapped(&format!("    {question:6}  "), line));
         }
     }
-    let replay = format!("splitbrain replay {}", words::folder(suite, run));
+    let replay = format!("splitbrain replay {}", words::directory(suite, run));
     lines.extend(page::command("    again   ", &replay));
     lines
 }
@@ -140,7 +140,7 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
             vec![
                 words::result(run.result).to_string(),
                 run.name.clone(),
-                words::part(&run.purpose).to_string(),
+                words::purpose(&run.purpose).to_string(),
                 words::target_and_settings(&run.target, &suite.runs),
                 units::count(words::successes(run)),
                 if planned == 0 { "none".to_string() } else { format!("{seen} of {planned}") },

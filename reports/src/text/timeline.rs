@@ -191,20 +191,20 @@ mod tests {
     use splitbrain_workloads::verdict::Judgement;
 
     use super::*;
-    use crate::samples::{self, Tape};
+    use crate::samples::{self, HistoryBuilder};
 
     #[test]
     fn anomalies_beyond_the_listed_ones_are_marked_too() {
-        let mut tape = Tape::new("set", 3);
+        let mut builder = HistoryBuilder::new("set", 3);
         let step = 20_000;
         for element in 0..400 {
             let from = 1_000_000 + element * step;
-            tape.write(1, 1, &format!("s/{element:03}"), element as i64, from, from + 1_000);
+            builder.write(1, 1, &format!("s/{element:03}"), element as i64, from, from + 1_000);
         }
         let op = Op::List { prefix: Key::new("s/"), consistency: Consistency::Linearizable };
         let nothing = Outcome::Ok(Reply::Listed(Vec::new()));
-        tape.push(2, 2, op, nothing, true, 9_500_000, 9_501_000);
-        let history = tape.history();
+        builder.push(2, 2, op, nothing, true, 9_500_000, 9_501_000);
+        let history = builder.history();
 
         let (suite, _) = samples::release_gate();
         let mut run = suite.runs[0].clone();

@@ -49,13 +49,13 @@ pub(crate) fn quoted(path: &str) -> String {
 }
 
 /// The directory of a run, for a command line.
-pub(crate) fn folder(suite: &SuiteRecord, run: &RunRecord) -> String {
+pub(crate) fn directory(suite: &SuiteRecord, run: &RunRecord) -> String {
     quoted(&format!("{}/{}", suite.directory, run.directory))
 }
 
 /// The purpose of a run.
-pub(crate) fn part(part: &Purpose) -> &'static str {
-    match part {
+pub(crate) fn purpose(purpose: &Purpose) -> &'static str {
+    match purpose {
         Purpose::Test => "test",
         Purpose::Canary => "canary",
         Purpose::Control { .. } => "control",

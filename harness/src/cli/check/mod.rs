@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 
 use clap::builder::PossibleValuesParser;
 use splitbrain_reports::judge::{ExitCode, recheck, wording};
-use splitbrain_reports::measure::shown::{Shown, shown};
+use splitbrain_reports::measure::main_anomaly::{MainAnomaly, main_anomaly};
 use splitbrain_reports::record::Opinion;
-use splitbrain_reports::text::{self, Checked, Modelled};
+use splitbrain_reports::text::{self, HistoryReport, ModelReport};
 use splitbrain_workloads::checker::consistency::LevelSummary;
 use splitbrain_workloads::checker::recheck::brute_force;
 use splitbrain_workloads::history::History;
@@ -143,7 +143,7 @@ fn one(source: &Source, args: &Args) -> CommandResult {
         (Some(Conclusion { sentence, explanation }), _) => {
             let verdict = &assessment.verdict;
             let code = if written.is_refused { ExitCode::HarnessBug } else { code(*verdict) };
-            let report = Modelled {
+            let report = ModelReport {
                 file: &path.display().to_string(),
                 format: format.name(),
                 model: parsed.model().name(),
@@ -155,7 +155,7 @@ fn one(source: &Source, args: &Args) -> CommandResult {
                 exit_code: code as u8,
                 exit_reason: reason(code),
             };
-            print(&text::modelled(&report, &style::stdout(args.style)));
+            print(&text::model_report(&report, &style::stdout(args.style)));
             Ok(code)
         }
     }
@@ -210,7 +210,7 @@ fn told(
     written: &Written,
 ) -> CommandResult {
     let code = code(overall(judgements));
-    let shown = shown(judgements, None);
+    let shown = main_anomaly(judgements, None);
     let recheck = shown.filter(is_small).map(|shown| recheck(history, shown).0);
     let disagrees = written.is_refused
         || recheck.as_ref().is_some_and(|recheck| recheck.opinion == Opinion::Contradicted);
@@ -229,8 +229,8 @@ fn told(
             "none was given; help: if something was there at first, say so with --initial VALUE";
         lines.push(("initial", help.to_string()));
     }
-    let text = text::checked(
-        &Checked {
+    let text = text::history_report(
+        &HistoryReport {
             file: &path.display().to_string(),
             foreign,
             history,
@@ -249,7 +249,7 @@ fn told(
 
 /// Whether the counterexample is small enough for the brute force. One from a history whose values
 /// repeat need not be.
-fn is_small(shown: &Shown<'_>) -> bool {
+fn is_small(shown: &MainAnomaly<'_>) -> bool {
     let operations = shown.anomaly.operations.len() + shown.anomaly.swaps.len();
     operations <= brute_force::OPERATIONS_MAX
 }

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use splitbrain_reports::measure::schedule::Lived;
+use splitbrain_reports::measure::schedule::FaultTiming;
 use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
 
@@ -22,7 +22,7 @@ use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
 const ROLES: [&str; 3] = ["leader", "follower", "random"];
 
 /// Rewrites a plan with the recorded victims and times.
-pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, Lived>) -> ReplayPlan {
+pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming>) -> ReplayPlan {
     ReplayPlan::from_timings(plan, timings, |fault, timing, began, notes| {
         let named = named(&fault.fault, &timing.victims).unwrap_or_else(|| {
             notes.push(format!(
@@ -129,7 +129,7 @@ mod tests {
         // The first waited for a leader until the third was over.
         let timings = BTreeMap::from([
             (FaultId(1), timing(4_500_000, 1_000_000, &[2])),
-            (FaultId(2), Lived::default()),
+            (FaultId(2), FaultTiming::default()),
             (FaultId(3), timing(3_000_000, 1_000_000, &[3])),
         ]);
         let ReplayPlan { plan, recorded_ids, notes } = rewrite(&plan, &timings);

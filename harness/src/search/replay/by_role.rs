@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_reports::measure::schedule::Lived;
+use splitbrain_reports::measure::schedule::FaultTiming;
 use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
 
@@ -15,7 +15,7 @@ use crate::faults::Selector;
 use crate::suite::plan::{PlannedFault, PlannedRun, Start};
 
 /// Rewrites a plan with the recorded times. Without recorded events the plan stays unchanged.
-pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, Lived>) -> ReplayPlan {
+pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming>) -> ReplayPlan {
     if timings.is_empty() {
         let recorded_ids = plan.faults.iter().map(|fault| fault.id).collect();
         return ReplayPlan { plan: plan.clone(), recorded_ids, notes: Vec::new() };

@@ -11,7 +11,7 @@ mod recorded;
 use std::collections::BTreeMap;
 
 use splitbrain_reports::measure::rate::{self};
-use splitbrain_reports::measure::schedule::{self, Lived};
+use splitbrain_reports::measure::schedule::{self, FaultTiming};
 use splitbrain_reports::record::{FaultId, RunRecord, Symptom};
 use splitbrain_reports::text::ReplayedFault;
 use splitbrain_workloads::history::Micros;
@@ -58,8 +58,8 @@ impl ReplayPlan {
     /// timing and its start time, and may add notes.
     fn from_timings(
         plan: &PlannedRun,
-        timings: &BTreeMap<FaultId, Lived>,
-        rewrite: impl Fn(&PlannedFault, &Lived, Time, &mut Vec<String>) -> PlannedFault,
+        timings: &BTreeMap<FaultId, FaultTiming>,
+        rewrite: impl Fn(&PlannedFault, &FaultTiming, Time, &mut Vec<String>) -> PlannedFault,
     ) -> ReplayPlan {
         let (mut faults, mut notes) = (Vec::new(), Vec::new());
         for fault in &plan.faults {
@@ -109,7 +109,7 @@ impl ReplayPlan {
 
     /// Pairs the timing of each fault in the recorded run with that in the finished `replay`.
     pub fn compare(&self, recorded: &RecordedRun, replay: &RunDirectory) -> Vec<ReplayedFault> {
-        let timings = schedule::lived(&read_events(&replay.events()).unwrap_or_default());
+        let timings = schedule::fault_timings(&read_events(&replay.events()).unwrap_or_default());
         let faults = self.plan.faults.iter().zip(&self.recorded_ids);
         let pairs = faults.map(|(fault, recorded_id)| ReplayedFault {
             id: fault.id,
@@ -153,8 +153,8 @@ pub(super) mod tests {
         from_yaml("s.yaml", &yaml, &kinds()).unwrap()
     }
 
-    pub(crate) fn timing(requested: u64, lasted: u64, victims: &[u16]) -> Lived {
-        Lived {
+    pub(crate) fn timing(requested: u64, lasted: u64, victims: &[u16]) -> FaultTiming {
+        FaultTiming {
             requested: Some(Micros(requested)),
             in_force: Some(Micros(requested + 700)),
             heal_requested: Some(Micros(requested + 700 + lasted)),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::measure::schedule::{self, Lived};
+use splitbrain_reports::measure::schedule::{self, FaultTiming};
 use splitbrain_reports::record::{FaultId, RunRecord, RunResult, Symptom};
 
 use crate::config::usage::usage;
@@ -24,7 +24,7 @@ pub struct RecordedRun {
     /// The plan from `plan.yaml`.
     pub plan: PlannedRun,
     /// The times and victims of the faults, from `events.jsonl`. Empty if that file is missing.
-    pub faults: BTreeMap<FaultId, Lived>,
+    pub faults: BTreeMap<FaultId, FaultTiming>,
     /// The entry in the suite's summary. `None` if the directory was copied without it.
     pub record: Option<RunRecord>,
 }
@@ -68,7 +68,7 @@ impl RecordedRun {
         let summary = suite.and_then(|suite| suite.read_summary().ok());
         let record =
             summary.and_then(|suite| suite.runs.into_iter().find(|run| run.name == plan.name));
-        Ok(RecordedRun { directory, plan, faults: schedule::lived(&events), record })
+        Ok(RecordedRun { directory, plan, faults: schedule::fault_timings(&events), record })
     }
 
     /// Returns the failure that a repetition must show to count as the same one.

@@ -1,4 +1,4 @@
-//! The report of `splitbrain check FILE` for a history in our own operations. [`super::modelled`]
+//! The report of `splitbrain check FILE` for a history in our own operations. [`super::model_report`]
 //! renders histories that only a model can judge.
 
 use std::collections::BTreeSet;
@@ -8,15 +8,15 @@ use splitbrain_workloads::history::History;
 use splitbrain_workloads::operation::{ClientId, NodeId, Op};
 use splitbrain_workloads::verdict::{Judgement, Verdict};
 
-use super::counterexample::Surroundings;
+use super::counterexample::RunData;
 use super::{Style, counterexample, gates, next, table, theme, words};
-use crate::measure::{operations, shown};
+use crate::measure::{main_anomaly, operations};
 use crate::record::Recheck;
 use crate::units;
 
 /// The input of the report on one history file.
 #[derive(Clone, Copy, Debug)]
-pub struct Checked<'a> {
+pub struct HistoryReport<'a> {
     /// The history's file, as the command line named it.
     pub file: &'a str,
     /// The name of the file's format, if it is another tool's.
@@ -38,19 +38,15 @@ pub struct Checked<'a> {
 }
 
 /// Renders the report on one history file.
-pub fn checked(checked: &Checked<'_>, style: &Style) -> String {
-    let mut lines = head(checked);
-    lines.extend(gates::checkers(checked.judgements, true));
-    let listed = shown::listed(checked.judgements, None);
-    let around = Surroundings {
-        history: checked.history,
-        events: &[],
-        faults: &[],
-        recheck: checked.recheck,
-    };
-    let total = words::found(checked.judgements).values().sum();
+pub fn history_report(report: &HistoryReport<'_>, style: &Style) -> String {
+    let mut lines = head(report);
+    lines.extend(gates::checkers(report.judgements, true));
+    let listed = main_anomaly::listed(report.judgements, None);
+    let around =
+        RunData { history: report.history, events: &[], faults: &[], recheck: report.recheck };
+    let total = words::found(report.judgements).values().sum();
     lines.extend(counterexample::section(&listed, total, around));
-    lines.extend(next::exit(checked.exit_code, checked.exit_reason));
+    lines.extend(next::exit(report.exit_code, report.exit_reason));
     theme::finish(&lines, style)
 }
 
@@ -60,17 +56,17 @@ fn verdict(judgements: &[Judgement]) -> Verdict {
     verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown)
 }
 
-fn head(checked: &Checked<'_>) -> Vec<String> {
-    let history = checked.history;
-    let mut lines = table::wrapped("", &format!("history {}", checked.file));
-    let level = |verdict| consistency::judged(history, checked.judgements, verdict);
-    let (word, sentence) = match verdict(checked.judgements) {
+fn head(report: &HistoryReport<'_>) -> Vec<String> {
+    let history = report.history;
+    let mut lines = table::wrapped("", &format!("history {}", report.file));
+    let level = |verdict| consistency::judged(history, report.judgements, verdict);
+    let (word, sentence) = match verdict(report.judgements) {
         Verdict::Pass => {
             let level = level(Verdict::Pass).map_or(String::new(), |level| format!("{level}: "));
             ("PASS", format!("{level}every checker passes this history"))
         }
         Verdict::Fail => {
-            let found = words::found(checked.judgements);
+            let found = words::found(report.judgements);
             let found: Vec<String> =
                 found.iter().map(|(kind, number)| words::anomalies(*number, *kind)).collect();
             let refuted = match level(Verdict::Fail) {
@@ -100,7 +96,7 @@ fn head(checked: &Checked<'_>) -> Vec<String> {
     };
     lines.push(String::new());
     lines.extend(table::wrapped(&format!("{word}  "), &sentence));
-    if let Some(levels) = checked.levels {
+    if let Some(levels) = report.levels {
         lines.extend(table::wrapped("      ", &format!("levels of consistency: {levels}")));
         if let Some(weaker) = levels.weaker().filter(|_| word == "FAIL") {
             let ask = format!("if the store promises less, check that: --consistency {weaker}");
@@ -130,9 +126,9 @@ fn head(checked: &Checked<'_>) -> Vec<String> {
         .collect();
     let counted = if counted.is_empty() { "none".to_string() } else { counted.join("; ") };
     lines.extend(table::wrapped("  operations  ", &counted));
-    if let Some(format) = checked.foreign {
+    if let Some(format) = report.foreign {
         lines.extend(table::wrapped("  format      ", format));
-        lines.extend(written(checked));
+        lines.extend(written(report));
         return lines;
     }
     let whole = if history.complete {
@@ -141,11 +137,11 @@ fn head(checked: &Checked<'_>) -> Vec<String> {
         "NO: the file is cut off, so it cannot pass; a violation in it is still proven"
     };
     lines.extend(table::wrapped("  complete    ", whole));
-    lines.extend(written(checked));
+    lines.extend(written(report));
     lines
 }
 
-fn written(checked: &Checked<'_>) -> Vec<String> {
+fn written(report: &HistoryReport<'_>) -> Vec<String> {
     let line = |(name, what): &(&str, String)| table::wrapped(&format!("  {name:10}  "), what);
-    checked.written.iter().flat_map(line).collect()
+    report.written.iter().flat_map(line).collect()
 }

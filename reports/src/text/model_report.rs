@@ -9,7 +9,7 @@ use crate::units;
 
 /// The input of the report on a history that a model judged.
 #[derive(Clone, Copy, Debug)]
-pub struct Modelled<'a> {
+pub struct ModelReport<'a> {
     /// The history's file, as the command line named it.
     pub file: &'a str,
     /// The name of its format.
@@ -33,24 +33,24 @@ pub struct Modelled<'a> {
 }
 
 /// Renders the report on a history that a model judged.
-pub fn modelled(modelled: &Modelled<'_>, style: &Style) -> String {
-    let word = match modelled.verdict {
+pub fn model_report(report: &ModelReport<'_>, style: &Style) -> String {
+    let word = match report.verdict {
         Verdict::Pass => "PASS",
         Verdict::Fail => "FAIL",
         Verdict::Unknown => "UNDECIDED",
     };
-    let mut lines = table::wrapped("", &format!("history {}", modelled.file));
+    let mut lines = table::wrapped("", &format!("history {}", report.file));
     lines.push(String::new());
-    lines.extend(table::wrapped(&format!("{word}  "), modelled.sentence));
+    lines.extend(table::wrapped(&format!("{word}  "), report.sentence));
     lines.push(String::new());
-    let operations = units::count(modelled.operations as u64);
-    lines.push(format!("  model       {}", modelled.model));
-    lines.push(format!("  format      {}", modelled.format));
+    let operations = units::count(report.operations as u64);
+    lines.push(format!("  model       {}", report.model));
+    lines.push(format!("  format      {}", report.format));
     lines.push(format!("  operations  {operations}"));
-    for (name, what) in modelled.written {
+    for (name, what) in report.written {
         lines.extend(table::wrapped(&format!("  {name:10}  "), what));
     }
-    if let Some(explanation) = modelled.explanation {
+    if let Some(explanation) = report.explanation {
         lines.push(String::new());
         let count = units::counted(explanation.calls.len() as u64, "operation");
         lines.push(format!("COUNTEREXAMPLE  proven by {count} of {operations}"));
@@ -71,7 +71,7 @@ pub fn modelled(modelled: &Modelled<'_>, style: &Style) -> String {
             lines.extend(table::wrapped("  ", sentence));
         }
     }
-    lines.extend(next::exit(modelled.exit_code, modelled.exit_reason));
+    lines.extend(next::exit(report.exit_code, report.exit_reason));
     theme::finish(&lines, style)
 }
 

@@ -9,7 +9,7 @@ use splitbrain_workloads::verdict::{Anomaly, AnomalyKind, Judgement};
 
 /// The main anomaly of a run, and the judgement that contains it.
 #[derive(Clone, Copy, Debug)]
-pub struct Shown<'a> {
+pub struct MainAnomaly<'a> {
     /// The judgement of the checker that found the anomaly.
     pub judgement: &'a Judgement,
     /// The first anomaly of its kind.
@@ -17,10 +17,13 @@ pub struct Shown<'a> {
 }
 
 /// Returns the main anomaly, or `None` if the checkers found none.
-pub fn shown(judgements: &[Judgement], expected: Option<AnomalyKind>) -> Option<Shown<'_>> {
+pub fn main_anomaly(
+    judgements: &[Judgement],
+    expected: Option<AnomalyKind>,
+) -> Option<MainAnomaly<'_>> {
     let all = || {
         judgements.iter().flat_map(|judgement| {
-            judgement.anomalies.iter().map(move |anomaly| Shown { judgement, anomaly })
+            judgement.anomalies.iter().map(move |anomaly| MainAnomaly { judgement, anomaly })
         })
     };
     let of = |kind| all().find(|shown| shown.anomaly.kind == kind);
@@ -31,7 +34,7 @@ pub fn shown(judgements: &[Judgement], expected: Option<AnomalyKind>) -> Option<
 pub fn listed(judgements: &[Judgement], expected: Option<AnomalyKind>) -> Vec<&Anomaly> {
     let mut listed: Vec<&Anomaly> =
         judgements.iter().flat_map(|judgement| &judgement.anomalies).collect();
-    if let Some(shown) = shown(judgements, expected) {
+    if let Some(shown) = main_anomaly(judgements, expected) {
         listed.sort_by_key(|anomaly| anomaly.kind != shown.anomaly.kind);
     }
     listed
@@ -54,7 +57,7 @@ mod tests {
             judgement("lost-write", Verdict::Fail, "", &[lost_write(3, "x")]),
         ];
         let culprit = |judgements: &[Judgement], expected| {
-            shown(judgements, expected).map(|shown| shown.anomaly.culprit)
+            main_anomaly(judgements, expected).map(|shown| shown.anomaly.culprit)
         };
         assert_eq!(culprit(&judgements, Some(AnomalyKind::StaleRead)), Some(OperationId(1)));
         assert_eq!(culprit(&judgements, Some(AnomalyKind::Phantom)), Some(OperationId(3)));
