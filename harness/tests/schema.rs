@@ -1,12 +1,12 @@
-//! The JSON Schema of suites takes what the parser takes, and refuses a misspelled key where the
-//! parser does. It is checked here by as much of JSON Schema as it uses.
+//! The JSON Schema of suites accepts what the parser accepts, refuses misspellings, and describes
+//! every key. The tests validate with the small part of JSON Schema that it uses.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use regex_lite::Regex;
 use serde_json::Value as Json;
-use splitbrain::config::units::Time;
 
 fn schema() -> Json {
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain")).arg("schema").output().unwrap();
@@ -14,80 +14,60 @@ fn schema() -> Json {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-/// Where a value is not what a schema asks for, and what that is.
-fn problem(root: &Json, schema: &Json, value: &Json, at: &str) -> Option<String> {
-    let problem_of =
-        |schema, value, key: &str| problem(root, schema, value, &format!("{at}/{key}"));
-    let refused = || Some(format!("{at}: {value} is not {schema:.300}"));
-    for (rule, asked) in schema.as_object().expect("a schema is a map") {
-        let found = match rule.as_str() {
-            "$ref" => {
-                let name = asked.as_str().unwrap().trim_start_matches('#');
-                problem(root, root.pointer(name).expect("a definition"), value, at)
+/// Returns the path and the reason of the first violation of `schema` by `value`.
+fn violation(root: &Json, schema: &Json, value: &Json, path: &str) -> Option<String> {
+    let check = |schema, value, key: &str| violation(root, schema, value, &format!("{path}/{key}"));
+    let unless = |holds: bool| (!holds).then(|| format!("{path}: {value} is not {schema:.300}"));
+    let Some(keywords) = schema.as_object() else { return unless(schema == true) };
+    let mut entries = value.as_object().into_iter().flatten();
+    let in_entry = entries.find_map(|(key, value)| {
+        let by_pattern =
+            schema["patternProperties"].get("[.]yaml$").filter(|_| key.ends_with(".yaml"));
+        let own = schema["properties"].get(key).or(by_pattern);
+        check(own.or(schema.get("additionalProperties"))?, value, key)
+    });
+    let by_keyword = |(keyword, argument): (&String, &Json)| {
+        let list = argument.as_array().map_or(std::slice::from_ref(argument), Vec::as_slice);
+        match keyword.as_str() {
+            "$ref" => check(root.pointer(&argument.as_str().unwrap()[1..]).unwrap(), value, ""),
+            "allOf" => list.iter().find_map(|schema| check(schema, value, "")),
+            "anyOf" | "oneOf" => {
+                let all: Option<Vec<String>> =
+                    list.iter().map(|form| check(form, value, "")).collect();
+                all?.into_iter().max_by_key(String::len)
             }
-            "anyOf" => {
-                let found = asked.as_array().unwrap().iter().map(|one| problem_of(one, value, ""));
-                let found: Option<Vec<String>> = found.collect();
-                found.map(|found| found.into_iter().max_by_key(String::len).unwrap_or_default())
-            }
-            "type" => {
-                let is = |name: &Json| match name.as_str().unwrap() {
-                    "object" => value.is_object(),
-                    "array" => value.is_array(),
-                    "string" => value.is_string(),
-                    "number" => value.is_number(),
-                    "integer" => value.is_u64(),
-                    "boolean" => value.is_boolean(),
-                    "null" => value.is_null(),
-                    other => panic!("unknown type {other}"),
-                };
-                let fits = asked.as_array().map_or_else(|| is(asked), |all| all.iter().any(is));
-                if fits { None } else { refused() }
-            }
-            "enum" if !asked.as_array().unwrap().contains(value) => refused(),
-            "pattern" => {
-                let text = value.as_str().unwrap_or("");
-                let is_node = || text.strip_prefix('n').is_some_and(|n| n.parse::<u16>().is_ok());
-                let fits = match asked.as_str().unwrap() {
-                    node if node.starts_with("^n") => is_node(),
-                    region if region.starts_with("^region ") => text.starts_with("region "),
-                    _ => text.parse::<Time>().is_ok(),
-                };
-                if fits { None } else { refused() }
-            }
-            "items" => {
-                value.as_array().into_iter().flatten().find_map(|it| problem_of(asked, it, "-"))
-            }
-            "properties" => {
-                value.as_object().into_iter().flatten().find_map(|(key, value)| {
-                    match (asked.get(key), schema.get("additionalProperties")) {
-                        (Some(schema), _) => problem_of(schema, value, key),
-                        (None, Some(_)) if !key.ends_with(".yaml") => {
-                            Some(format!("{at}: {key} is unknown"))
-                        }
-                        _ => None,
-                    }
-                })
-            }
+            "type" => unless(list.iter().any(|name| has_type(value, name.as_str().unwrap()))),
+            "enum" | "const" => unless(list.contains(value)),
+            "pattern" => unless(Regex::new(argument.as_str()?).unwrap().is_match(value.as_str()?)),
+            "items" => value.as_array()?.iter().find_map(|item| check(argument, item, "-")),
             "required" => {
-                let lacks = |key: &&Json| value.get(key.as_str().unwrap()).is_none();
-                let lacking = asked.as_array().unwrap().iter().find(lacks);
-                lacking.filter(|_| value.is_object()).map(|key| format!("{at}: no {key}"))
+                let map = value.as_object()?;
+                unless(list.iter().all(|key| map.contains_key(key.as_str().unwrap())))
             }
-            "enum"
-            | "additionalProperties"
-            | "patternProperties"
-            | "description"
-            | "title"
-            | "definitions"
-            | "$schema" => None,
-            other => panic!("the check does not know the rule {other}"),
-        };
-        if found.is_some() {
-            return found;
+            "minProperties" => unless(value.as_object()?.len() as u64 >= argument.as_u64()?),
+            "maxProperties" => unless(value.as_object()?.len() as u64 <= argument.as_u64()?),
+            "minimum" => unless(value.as_f64()? >= argument.as_f64()?),
+            "maximum" => unless(value.as_f64()? <= argument.as_f64()?),
+            "properties" | "additionalProperties" | "patternProperties" => None,
+            "$schema" | "definitions" | "title" | "description" | "default" | "examples" => None,
+            "format" | "x-docs" => None,
+            other => panic!("the test does not know the keyword {other}"),
         }
+    };
+    in_entry.or_else(|| keywords.iter().find_map(by_keyword))
+}
+
+fn has_type(value: &Json, name: &str) -> bool {
+    match name {
+        "object" => value.is_object(),
+        "array" => value.is_array(),
+        "string" => value.is_string(),
+        "number" => value.is_number(),
+        "integer" => value.is_u64() || value.is_i64(),
+        "boolean" => value.is_boolean(),
+        "null" => value.is_null(),
+        other => panic!("unknown type {other}"),
     }
-    None
 }
 
 fn json(text: &str) -> Json {
@@ -108,24 +88,24 @@ fn every_shipped_suite_and_every_example_of_the_docs_is_valid() {
     for page in ["docs/suite-reference.md", "docs/targets.md"] {
         let page = fs::read_to_string(root().join(page)).unwrap();
         let examples = page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
-        texts.extend(examples.filter(|it| it.starts_with("suite:")).map(str::to_string));
+        texts.extend(examples.filter(|example| example.starts_with("suite:")).map(str::to_string));
     }
     assert!(texts.len() > 30, "only {} suites", texts.len());
     for text in texts {
-        let problem = problem(&schema, &schema, &json(&text), "");
-        assert_eq!(problem, None, "{:.200}", text);
+        let found = violation(&schema, &schema, &json(&text), "");
+        assert_eq!(found, None, "{:.200}", text);
     }
 }
 
 #[test]
-fn a_misspelled_key_is_refused_wherever_it_stands() {
+fn a_misspelled_key_is_refused_anywhere() {
     let schema = schema();
     let text = include_str!("../src/suite/tests/everything.yaml");
     let mut tried = 0;
     for (at, _) in text.match_indices(": ").chain(text.match_indices(":\n")) {
         if text[..at].ends_with(|c: char| c.is_alphanumeric()) {
             let misspelled = format!("{}x{}", &text[..at], &text[at..]);
-            let found = problem(&schema, &schema, &json(&misspelled), "");
+            let found = violation(&schema, &schema, &json(&misspelled), "");
             assert!(found.is_some(), "{}", &misspelled[at.saturating_sub(60)..at + 3]);
             tried += 1;
         }
@@ -147,7 +127,30 @@ fn a_misspelled_word_and_a_wrong_unit_are_refused() {
         ("expect: pass", "expect: fail"),
     ] {
         assert!(text.contains(right), "{right}");
-        let found = problem(&schema, &schema, &json(&text.replacen(right, wrong, 1)), "");
+        let found = violation(&schema, &schema, &json(&text.replacen(right, wrong, 1)), "");
         assert!(found.is_some(), "{wrong}");
     }
+}
+
+#[test]
+fn every_key_has_a_description() {
+    fn undescribed(schema: &Json, path: &str, found: &mut Vec<String>) {
+        // The description of an enum variant is beside its one key.
+        let is_variant = schema["required"].as_array().is_some_and(|keys| keys.len() == 1)
+            && schema["properties"].as_object().is_some_and(|keys| keys.len() == 1)
+            && schema["description"].is_string();
+        for (key, value) in schema["properties"].as_object().into_iter().flatten() {
+            if !is_variant && !value["description"].is_string() {
+                found.push(format!("{path}/{key}"));
+            }
+        }
+        for (key, child) in schema.as_object().into_iter().flatten() {
+            for child in child.as_array().map_or(std::slice::from_ref(child), Vec::as_slice) {
+                undescribed(child, &format!("{path}/{key}"), found);
+            }
+        }
+    }
+    let mut found = Vec::new();
+    undescribed(&schema(), "", &mut found);
+    assert_eq!(found, [""; 0]);
 }

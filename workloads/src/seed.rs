@@ -9,14 +9,16 @@ use std::str::FromStr;
 
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A random number generator.
 pub type Stream = Xoshiro256PlusPlus;
 
 /// The root of all randomness of a run, written in hexadecimal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
+#[schemars(extend("type" = ["string", "number"], "examples" = ["42"]))]
 pub struct Seed(pub u64);
 
 impl Seed {

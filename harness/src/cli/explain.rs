@@ -167,7 +167,9 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
 fn workload(name: &str, summary: &str) -> String {
     let mut text = paragraph(&format!("workload {name}: "), summary) + "\n";
     // Every parameter has a default, so the empty map gives the default workload.
-    if let Ok(spec) = suite::workload(&json!({ name: {} })) {
+    if let Ok(spec) = crate::config::from_json::<splitbrain_workloads::workload::WorkloadSpec>(
+        &json!({ name: {} }),
+    ) {
         let names = |names: Vec<String>| names.join(", ");
         let needs = names(spec.needs().iter().map(ToString::to_string).collect());
         let checkers = spec.checkers().iter().map(|checker| checker.name.to_string()).collect();

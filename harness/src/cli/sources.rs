@@ -93,7 +93,7 @@ fn is_stdin(path: &Path) -> bool {
 }
 
 fn read(path: &Path) -> Result<String, String> {
-    let limit = suite::limits::FILE_MAX as u64;
+    let limit = crate::config::FILE_MAX as u64;
     if is_stdin(path) {
         let mut text = String::new();
         // One extra byte lets the parser see that the limit is exceeded.

@@ -1,122 +1,84 @@
-//! What is wrong with a suite, shown with its place in the text.
+//! [`DocumentError`]: all problems of a file, each shown with its line as a compiler does.
 
 use std::fmt;
 use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Level, Renderer, Snippet};
+use saphyr_parser::Span;
 use splitbrain_reports::{text, units};
 
-use super::form::Mistake;
-use super::tree::Place;
-use crate::suite::advice::Advice;
+use super::{Path, Problem};
 
-/// A name is suggested when it is at least this similar (Jaro-Winkler, from 0 to 1): one or two
-/// letters wrong, or a longer form of the same word.
-const SIMILAR: f64 = 0.8;
-
-/// A label behind the underlined place is no longer than this; what is longer, such as the names of
-/// all switches, is told below the frame.
+/// A longer label does not fit beside the underlined text, and becomes a note below it.
 const LABEL_MAX: usize = 64;
 
-/// What stands before the lines of a note, in columns: the frame's margin and `= help: `.
+/// The width of the margin and of `= help: `.
 const NOTE_INDENT: &str = "             ";
 
-/// One thing that is wrong with a suite.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Diagnostic {
-    /// What is wrong.
-    pub message: String,
-    /// Where, in bytes of the text; within one line.
-    pub span: Range<usize>,
-    /// Line and column of its beginning, both from one; columns count characters.
-    pub at: (usize, usize),
-    /// What was expected there; empty when the message says it.
-    pub label: String,
-    /// What to do about it.
-    pub help: Option<String>,
-    /// Where the same stood before, in bytes of the text.
-    pub before: Option<Range<usize>>,
+/// A problem and its position. The position is resolved at once, because removing an item from a
+/// list changes the paths of those after it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Located {
+    pub problem: Problem,
+    pub span: Span,
+    /// The first occurrence of a duplicate key.
+    pub first: Option<Span>,
 }
 
-impl Diagnostic {
-    /// A mistake in a text.
-    pub(crate) fn new(text: &str, mistake: Mistake) -> Diagnostic {
-        let (span, at) = place(text, mistake.at);
-        let before = mistake.before.map(|before| place(text, before).0);
-        let Advice { message, label, help, .. } = mistake.advice;
-        Diagnostic { message, span, at, label, help: (!help.is_empty()).then_some(help), before }
+impl Located {
+    /// Creates a problem that has no path, such as a syntax error.
+    pub(super) fn new(span: Span, message: impl Into<String>, help: impl Into<String>) -> Located {
+        let problem = Problem { help: Some(help.into()), ..Problem::new(Path::root(), message) };
+        Located { problem, span, first: None }
     }
 }
 
-/// Everything that is wrong with a suite. The plain text of it (`Display`) shows each problem with
-/// file, line, column and the line itself.
+/// All problems that were found in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DocumentError {
-    /// The name of the file.
-    pub file: String,
+    pub(super) file: String,
+    pub(super) text: String,
     /// In the order of the text; never empty.
-    pub problems: Vec<Diagnostic>,
-    /// Whether something could not be read, so that nobody looked for problems in it.
-    is_cut_short: bool,
-    text: String,
+    pub(super) problems: Vec<Located>,
+    /// Whether a part of the file was unreadable, and so may hide further problems.
+    pub(super) is_incomplete: bool,
 }
 
 impl DocumentError {
-    /// Everything that is wrong with a suite.
-    pub(crate) fn new(file: &str, text: &str, mut problems: Vec<Diagnostic>) -> DocumentError {
-        problems.sort_by_key(|problem| problem.span.start);
-        let (file, text) = (file.to_string(), text.to_string());
-        DocumentError { file, problems, is_cut_short: false, text }
+    /// Returns the problems in the order of the text.
+    pub fn problems(&self) -> impl Iterator<Item = &Problem> {
+        self.problems.iter().map(|located| &located.problem)
     }
 
-    /// The same when something could not be read.
-    pub(crate) fn cut_short(self, is_cut_short: bool) -> DocumentError {
-        DocumentError { is_cut_short, ..self }
-    }
-
-    /// The text for people, with colors for a terminal.
+    /// Renders every problem with its file, line and column, and the line itself.
     pub fn render(&self, color: bool) -> String {
         let renderer = if color { Renderer::styled() } else { Renderer::plain() };
         let mut out = String::new();
-        for problem in &self.problems {
-            let mut annotation = AnnotationKind::Primary.span(problem.span.clone());
+        for Located { problem, span, first } in &self.problems {
             let is_long = problem.label.chars().count() > LABEL_MAX;
-            if !problem.label.is_empty() && !is_long {
-                annotation = annotation.label(problem.label.as_str());
-            }
-            let before = problem.before.clone();
-            let before =
-                before.map(|it| AnnotationKind::Context.span(it).label("given here first"));
+            let label = Some(problem.label.as_str()).filter(|label| !label.is_empty() && !is_long);
+            let first = first.map(|first| {
+                AnnotationKind::Context.span(bytes(&self.text, first)).label("given here first")
+            });
             let snippet = Snippet::source(self.text.as_str())
                 .path(self.file.as_str())
-                .annotation(annotation)
-                .annotations(before);
-            let mut group = Level::ERROR.primary_title(problem.message.as_str()).element(snippet);
-            let expected = wrapped(&problem.label);
-            if is_long {
-                group = group.element(Level::NOTE.message(expected.as_str()));
-            }
-            let help = problem.help.as_deref().map(wrapped);
-            if let Some(help) = &help {
-                group = group.element(Level::HELP.message(help.as_str()));
-            }
-            out.push_str(&renderer.render(&[group]));
-            out.push_str("\n\n");
+                .annotation(AnnotationKind::Primary.span(bytes(&self.text, *span)).label(label))
+                .annotations(first);
+            let group = Level::ERROR
+                .primary_title(problem.message.as_str())
+                .element(snippet)
+                .elements(is_long.then(|| Level::NOTE.message(wrapped(&problem.label))))
+                .elements(problem.help.as_deref().map(|help| Level::HELP.message(wrapped(help))));
+            out += &renderer.render(&[group]);
+            out += "\n\n";
         }
         let count = units::counted(self.problems.len() as u64, "problem");
-        let found = match self.is_cut_short {
-            true => format!("{count}, and perhaps more in what could not be read"),
-            false => count,
+        let more = match self.is_incomplete {
+            true => ", and perhaps more in what could not be read",
+            false => "",
         };
-        out.push_str(&format!("{}: {found}; nothing was run\n", self.file));
-        out
+        format!("{out}{}: {count}{more}; nothing was run\n", self.file)
     }
-}
-
-/// A long text over several lines, for a note below the frame.
-fn wrapped(text: &str) -> String {
-    let lines = text::wrapped(NOTE_INDENT, text);
-    lines.iter().map(|line| line.trim_start()).collect::<Vec<_>>().join("\n")
 }
 
 impl fmt::Display for DocumentError {
@@ -127,76 +89,33 @@ impl fmt::Display for DocumentError {
 
 impl std::error::Error for DocumentError {}
 
-/// The nearest of some names, when one is near enough to have been meant.
-pub(crate) fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    // Letters in common are not enough: `dynamodb` is no `store`.
-    let is_like = |name: &&str| {
-        let most = got.chars().count().max(name.chars().count());
-        name.starts_with(got) || got.starts_with(name) || strsim::levenshtein(got, name) * 2 < most
-    };
-    names
-        .into_iter()
-        .filter(|name| *name != got && !got.is_empty() && is_like(name))
-        .map(|name| (strsim::jaro_winkler(got, name), name))
-        .filter(|(similarity, _)| *similarity >= SIMILAR)
-        .max_by(|(a, _), (b, _)| a.total_cmp(b))
-        .map(|(_, name)| name)
+fn wrapped(note: &str) -> String {
+    let lines = text::wrapped(NOTE_INDENT, note);
+    lines.iter().map(|line| line.trim_start()).collect::<Vec<_>>().join("\n")
 }
 
-/// [`nearest`] as a help text, or another one where none is near.
-pub(crate) fn similar<'a>(
-    got: &str,
-    names: impl IntoIterator<Item = &'a str>,
-    otherwise: &str,
-) -> Option<String> {
-    let name = nearest(got, names).map(|name| format!("did you mean `{name}`?"));
-    name.or_else(|| Some(otherwise.to_string()))
-}
-
-/// Bytes to underline, and line and column, of a line and a column. A place behind the end, where the
-/// parser misses something, counts as the end.
-fn place(text: &str, (line, column): Place) -> (Range<usize>, Place) {
+/// Returns the bytes to underline: the part of `span` in its first line. A span past the end of the
+/// text refers to the end of the last line.
+fn bytes(text: &str, span: Span) -> Range<usize> {
     let mut lines = text.split_inclusive('\n');
-    let mut start: usize = lines.by_ref().take(line - 1).map(str::len).sum();
-    let mut rest = lines.next().unwrap_or("");
-    // The parser counts characters, the frame counts bytes.
-    let mut offset = rest.char_indices().nth(column - 1).map_or(rest.len(), |(offset, _)| offset);
-    if rest.is_empty() {
-        start = text.trim_end().rfind('\n').map_or(0, |end| end + 1);
-        rest = text[start..].trim_end();
-        offset = rest.len();
+    let before: usize =
+        lines.by_ref().take(span.start.line().saturating_sub(1)).map(str::len).sum();
+    let Some(line) = lines.next().map(str::trim_end) else {
+        return text.trim_end().len()..text.trim_end().len();
+    };
+    // The parser counts characters.
+    let offset = |column| line.char_indices().nth(column).map_or(line.len(), |(offset, _)| offset);
+    let start = offset(span.start.col());
+    let end =
+        if span.end.line() == span.start.line() { offset(span.end.col()) } else { line.len() };
+    let mut token = line[start..end.max(start)].trim_end();
+    // The span of a quoted scalar includes a comment after it.
+    if let Some(quote @ ('"' | '\'')) = token.chars().next()
+        && let Some(length) = token.find(&format!("{quote} "))
+        && length > 0
+        && token[length + 1..].trim_start().starts_with('#')
+    {
+        token = &token[..=length];
     }
-    let at = (text[..start].matches('\n').count() + 1, rest[..offset].chars().count() + 1);
-    let start = start + offset;
-    (start..start + token(rest[offset..].trim_end()), at)
-}
-
-/// The length of the scalar, the key or the bracketed group that a line's rest begins with.
-fn token(rest: &str) -> usize {
-    let first = rest.chars().next();
-    match first {
-        Some(quote @ ('"' | '\'')) => match rest[1..].find(quote) {
-            Some(end) => end + 2,
-            None => rest.len(),
-        },
-        Some('{' | '[') => {
-            let mut depth = 0_usize;
-            for (at, c) in rest.char_indices() {
-                match c {
-                    '{' | '[' => depth += 1,
-                    '}' | ']' => depth -= 1,
-                    _ => {}
-                }
-                if depth == 0 {
-                    return at + 1;
-                }
-            }
-            rest.trim_end().len()
-        }
-        _ => {
-            let ends = [",", "}", "]", ": ", " #"];
-            let end = ends.iter().filter_map(|end| rest.find(end)).min().unwrap_or(rest.len());
-            rest[..end].trim_end().trim_end_matches(':').len()
-        }
-    }
+    before + start..before + start + token.len()
 }

@@ -1,23 +1,37 @@
-//! YAML with positions, its errors, and units.
+//! Reads YAML files into typed values, and reports all their errors with position and remedy.
+//!
+//! ```text
+//! text --yaml--> tree --de--> value
+//!         |       ^     |
+//!      syntax     |   error --advice, schema--> Problem --> DocumentError
+//!                 +--- repair or removal (document) ---+
+//! ```
 
-pub(crate) mod document;
+mod advice;
+mod de;
+mod document;
 pub(crate) mod embedded;
 mod error;
-pub(crate) mod form;
 mod problem;
-pub(crate) mod scalar;
-pub(crate) mod syntax;
-pub(crate) mod tagged;
-pub(crate) mod tree;
+mod schema;
+mod suggest;
+mod syntax;
+mod tree;
 pub mod units;
 pub mod usage;
-pub(crate) mod yaml;
+mod yaml;
 
+pub(crate) use advice::{Advice, Failure, Format};
+pub use de::from_json;
+pub(crate) use de::{ErrorKind, Expected};
 pub use document::{Document, parse};
 pub use error::DocumentError;
-pub(crate) use error::{nearest, similar};
-pub use form::from_json;
 pub use problem::{Check, Path, Problem, Problems, Step};
+pub use schema::Schema;
+pub(crate) use schema::{Either, as_text};
+pub(crate) use suggest::{nearest, one_of, similar};
+pub(crate) use tree::{Node, Repair};
+pub use yaml::{FILE_MAX, write};
 
 /// Returns whether serde may omit a field (`skip_serializing_if`).
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {

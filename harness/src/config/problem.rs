@@ -91,6 +91,14 @@ impl Path {
         self.join(&[Step::Name(key.to_string())])
     }
 
+    /// Returns the keys on the way, without the indexes.
+    pub fn keys(&self) -> impl DoubleEndedIterator<Item = &str> {
+        self.0.iter().filter_map(|step| match step {
+            Step::Key(key) | Step::Name(key) => Some(key.as_str()),
+            Step::Index(_) => None,
+        })
+    }
+
     /// Appends a relative path.
     pub fn join(&self, steps: &[Step]) -> Path {
         Path([&self.0, steps].concat())

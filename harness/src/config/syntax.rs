@@ -1,248 +1,257 @@
-//! Why a text is no YAML, in the words of whoever wrote it. The parser stops at the first mistake and
-//! names what it was scanning, often a line too late. What was forgotten is found in the text.
+//! Explains YAML syntax errors. The parser reports where it gave up, which is often a line after the
+//! mistake, and in the terms of its grammar. So the text around that place is searched for the
+//! mistakes that people commonly make.
 
+use saphyr_parser::{Marker, ScanError, Span};
 use splitbrain_reports::units;
 
-use super::form::Mistake;
-use super::tree::Place;
-use crate::suite::advice::Advice;
+use super::error::Located;
 
-/// What the parser found, in its own words, and where.
-struct Found<'t> {
+/// A line, from one, and a column in characters, from zero.
+type Position = (usize, usize);
+
+/// The text, and the position at which the parser failed.
+struct Context<'t> {
     lines: Vec<&'t str>,
-    message: &'t str,
-    at: Place,
-    /// Where what it was reading begins.
-    context: Place,
+    at: Position,
 }
 
-/// Explains an error of the parser.
-pub(crate) fn explain(text: &str, message: &str, at: Option<Place>) -> Mistake {
-    let lines: Vec<&str> = text.lines().collect();
-    if message.contains("more than one document") {
-        return second_document(&lines);
-    }
-    let at = at.unwrap_or((1, 1));
-    let context = message.split_once(", while ").and_then(|(_, context)| place_in(context));
-    let found = Found { lines, message, at, context: context.unwrap_or(at) };
+/// Returns the likely cause of a parser error, or else the parser's own message.
+pub(super) fn explain(text: &str, error: &ScanError) -> Box<Located> {
+    let at = (error.marker().line(), error.marker().col());
+    let context = Context { lines: text.lines().collect(), at };
     let causes = [
-        comment,
-        tab,
-        unquoted,
-        open_quote,
-        no_colon_before_brace,
-        braces,
-        open_brace,
-        colon,
-        indentation,
+        Context::foreign_comment,
+        Context::tab,
+        Context::missing_quotes,
+        Context::unclosed_quote,
+        Context::no_colon_before_bracket,
+        Context::brackets,
+        Context::colon,
+        Context::indentation,
     ];
-    causes.iter().find_map(|cause| cause(&found)).unwrap_or_else(|| {
-        let reason = message.split(" at line ").next().unwrap_or(message);
+    Box::new(causes.iter().find_map(|cause| cause(&context)).unwrap_or_else(|| {
         let help = "compare colons, quotes, braces and indentation with an example in \
                     docs/suite-reference.md";
-        mistake(at, format!("this is no YAML: {reason}"), help)
+        context.error(at, format!("this is not valid YAML: {}", error.info()), help)
+    }))
+}
+
+/// Returns the error for a second document, which begins with `---` if it is explicit.
+pub(super) fn second_document(span: Span, is_explicit: bool) -> Box<Located> {
+    Box::new(match is_explicit {
+        true => Located::new(
+            span,
+            "a second YAML document begins here",
+            "give each suite a file of its own, without `---`",
+        ),
+        false => Located::new(
+            span,
+            "this is not valid YAML: the text continues after the end of the document",
+            "write `key: value` in each line; `splitbrain init` writes a first suite",
+        ),
     })
 }
 
-fn mistake(at: Place, message: impl Into<String>, help: impl Into<String>) -> Mistake {
-    let (message, help) = (message.into(), help.into());
-    Mistake { at, before: None, advice: Advice { message, help, ..Advice::default() } }
-}
+impl<'t> Context<'t> {
+    /// Creates an error that underlines the text from `at` to the next punctuation.
+    fn error(&self, at: Position, message: impl Into<String>, help: impl Into<String>) -> Located {
+        let rest = self.after(at);
+        let ends = [",", " }", "}", "]", ": ", " #"].into_iter().filter_map(|end| rest.find(end));
+        let token = rest[..ends.min().unwrap_or(rest.len())].trim_end_matches(':');
+        let marker = |column| Marker::new(0, at.0, column);
+        let end = at.1 + token.chars().count().max(1);
+        Located::new(Span::new(marker(at.1), marker(end)), message, help)
+    }
 
-fn place_in(text: &str) -> Option<Place> {
-    let (line, column) = text.rsplit_once(" at line ")?.1.split_once(" column ")?;
-    Some((line.parse().ok()?, column.parse().ok()?))
-}
-
-fn second_document(lines: &[&str]) -> Mistake {
-    let is_content = |line: &&str| !line.trim().is_empty() && !line.starts_with(['#', '-', '%']);
-    let begun = lines.iter().position(is_content).unwrap_or(0);
-    let second = lines.iter().skip(begun).position(|line| line.starts_with("---"));
-    let Some(second) = second else {
-        let help = "write `key: value` in each line; `splitbrain init` writes a first suite";
-        return mistake((begun + 1, 1), "this is no YAML: the text goes on behind its end", help);
-    };
-    mistake(
-        (begun + second + 1, 1),
-        "a second YAML document begins here",
-        "give each suite a file of its own, without `---`",
-    )
-}
-
-impl<'t> Found<'t> {
     fn line(&self, number: usize) -> &'t str {
         self.lines.get(number.wrapping_sub(1)).copied().unwrap_or("")
     }
 
-    /// The rest of a line from a place on.
-    fn from(&self, (line, column): Place) -> &'t str {
+    /// Returns the rest of the line from a position on.
+    fn after(&self, (line, column): Position) -> &'t str {
         let line = self.line(line);
-        line.char_indices().nth(column.saturating_sub(1)).map_or("", |(at, _)| &line[at..])
+        line.char_indices().nth(column).map_or("", |(offset, _)| &line[offset..])
     }
 
-    /// The number of the last line above one that is neither blank nor a comment.
-    fn above(&self, line: usize) -> Option<usize> {
-        let is_content = |text: &str| !text.trim().is_empty() && !text.trim().starts_with('#');
-        (1..line).rev().find(|number| is_content(self.line(*number)))
+    /// Returns the line of the error up to the error.
+    fn before(&self) -> &'t str {
+        let line = self.line(self.at.0);
+        &line[..line.len() - self.after(self.at).len()]
     }
-}
 
-/// A comment of another language.
-fn comment(found: &Found) -> Option<Mistake> {
-    let is_comment =
-        ["//", "/*", "--", ";"].iter().any(|sign| found.from(found.at).starts_with(sign));
-    is_comment.then(|| mistake(found.at, "this is no comment", "begin comments with ` # `"))
-}
-
-fn tab(found: &Found) -> Option<Mistake> {
-    let indented = |line: &&str| line.len() - line.trim_start().len();
-    let has_tab = |line: &&str| line[..indented(line)].contains('\t');
-    let line = found.lines.iter().take(found.at.0).position(has_tab)?;
-    let column = found.lines[line].find('\t')? + 1;
-    let help = "indent it with spaces; YAML allows no tabs there";
-    Some(mistake((line + 1, column), "this line is indented with a tab", help))
-}
-
-/// A value that begins with a character that means something to YAML.
-fn unquoted(found: &Found) -> Option<Mistake> {
-    let is_special =
-        |place: &Place| found.from(*place).starts_with(['>', '|', '%', '@', '`', '*', '&']);
-    let at = [found.context, found.at].into_iter().find(is_special)?;
-    let rest = found.from(at);
-    let value = rest.split([',', '}', ']']).next().unwrap_or(rest).trim_end();
-    let sign = &value[..1];
-    let meaning = match sign {
-        ">" | "|" => "the beginning of a text over several lines",
-        "*" | "&" => "a reference to another value",
-        _ => "a character of its own",
-    };
-    let help = format!("put the value in quotes: `\"{value}\"`");
-    Some(mistake(at, format!("without quotes, YAML takes `{sign}` for {meaning}"), help))
-}
-
-fn open_quote(found: &Found) -> Option<Mistake> {
-    let quote = found.from(found.context).chars().next().filter(|c| ['"', '\''].contains(c))?;
-    let help = format!("write `{quote}` behind the last character of the text");
-    found.message.contains("quoted scalar").then(|| {
-        let message = match found.message.contains("escape") {
-            true => "a backslash in this text begins nothing that YAML knows",
-            false => "this quote is not closed",
-        };
-        mistake(found.context, message, help)
-    })
-}
-
-/// Such as `kill { node: leader }`.
-fn no_colon_before_brace(found: &Found) -> Option<Mistake> {
-    [found.context.0, found.at.0].into_iter().find_map(|number| {
-        let line = found.line(number);
-        let brace = line.find(['{', '['])?;
-        let before = line[..brace].trim_end();
-        let start = before.rfind(' ').map_or(0, |space| space + 1);
-        let word = &before[start..];
-        let is_name = word.chars().all(|c| c.is_alphanumeric() || ['-', '_'].contains(&c));
-        (is_name && word.contains(char::is_alphabetic)).then(|| {
-            let at = (number, line[..start].chars().count() + 1);
-            let help = format!("write `{word}: {}`", &line[brace..=brace]);
-            mistake(at, format!("there is no colon behind `{word}`"), help)
-        })
-    })
-}
-
-/// A brace too many, or no comma between two keys in braces.
-fn braces(found: &Found) -> Option<Mistake> {
-    let (opening, next) = (found.from(found.context), found.from(found.at));
-    if !opening.starts_with(['{', '[']) {
-        let extra = next.chars().next().filter(|c| ['}', ']'].contains(c))?;
-        return Some(mistake(found.at, format!("this `{extra}` closes nothing"), "remove it"));
+    /// Returns the number of the last line above the error that is neither blank nor a comment.
+    fn line_above(&self) -> Option<usize> {
+        let is_content = |line: &str| !line.is_empty() && !line.starts_with('#');
+        (1..self.at.0).rev().find(|number| is_content(self.line(*number).trim()))
     }
-    let before: String = found.line(found.at.0).chars().take(found.at.1 - 1).collect();
-    if let (true, Some(colon)) = (next.starts_with(['{', '[']), before.rfind(": ")) {
-        let at = (found.at.0, before[..colon].chars().count() + 3);
-        return Some(mistake(at, "this value has a brace in it", "put the whole value in quotes"));
-    }
-    let word = last(&before);
-    (found.context.0 == found.at.0 && next.starts_with(':')).then(|| {
-        let at = (found.at.0, found.at.1 - word.chars().count());
-        let help = format!("write a comma in front of it: `, {word}:`");
-        mistake(at, format!("there is no comma before `{word}`"), help)
-    })
-}
 
-/// What is opened and never closed: what was being read, or what is open at the end of the text.
-fn open_brace(found: &Found) -> Option<Mistake> {
-    let mut open = Vec::new();
-    for (line, text) in found.lines.iter().enumerate() {
-        for (column, c) in text.split(" #").next().unwrap_or(text).chars().enumerate() {
-            match c {
-                '{' | '[' => open.push((line + 1, column + 1)),
-                '}' | ']' => drop(open.pop()),
-                _ => {}
+    /// Returns the innermost bracket that is still open at `end`.
+    fn open_bracket(&self, end: Position) -> Option<Position> {
+        let mut open = Vec::new();
+        for (number, line) in (1..).zip(&self.lines) {
+            let code = line.split(" #").next().filter(|code| !code.starts_with('#')).unwrap_or("");
+            for (column, c) in code.chars().enumerate() {
+                match c {
+                    _ if (number, column) >= end => break,
+                    '{' | '[' => open.push((number, column)),
+                    '}' | ']' => drop(open.pop()),
+                    _ => {}
+                }
             }
         }
+        open.pop()
     }
-    let is_open = |at: &Place| found.from(*at).starts_with(['{', '[']);
-    let at = Some(found.context)
-        .filter(is_open)
-        .or_else(|| open.pop().filter(|_| found.from(found.at).is_empty()))?;
-    let (opening, closing) = if found.from(at).starts_with('{') { ('{', '}') } else { ('[', ']') };
-    let help = format!("write `{closing}` behind the last of what belongs into it");
-    Some(mistake(at, format!("this `{opening}` is not closed"), help))
-}
 
-/// A line without a colon, or without the space behind it.
-fn colon(found: &Found) -> Option<Mistake> {
-    let is_late = found.message.starts_with("mapping values are not allowed");
-    let before: String = found.line(found.at.0).chars().take(found.at.1 - 1).collect();
-    if let Some((key, value)) = before.split_once(": ").filter(|_| is_late) {
-        let at = (found.at.0, key.chars().count() + 3);
-        let help = format!("put the value in quotes, or begin a new line before `{}`", last(value));
-        return Some(mistake(at, "this value has a colon in it", help));
+    fn foreign_comment(&self) -> Option<Located> {
+        let is_comment = |sign: &&str| self.after(self.at).starts_with(sign);
+        ["//", "/*", "--", ";"]
+            .iter()
+            .any(is_comment)
+            .then(|| self.error(self.at, "this is not a YAML comment", "begin comments with ` # `"))
     }
-    let suspects = match is_late || found.message.contains("expected ':'") {
-        true => [found.above(found.at.0), Some(found.context.0)],
-        false => return None,
-    };
-    suspects.into_iter().flatten().find_map(|number| {
-        let line = found.line(number);
-        let text = line.trim_start_matches([' ', '-']);
-        let at = (number, line.len() - text.len() + 1);
-        let text = text.trim_end();
-        if text.contains(": ") || text.ends_with(':') {
-            return None;
-        }
-        let (key, value) = text.split_once([':', ' ']).unwrap_or((text, ""));
-        let help = format!("write `{}`", format!("{key}: {}", value.trim()).trim_end());
-        let what = if text.contains(':') { "space behind the colon" } else { "colon" };
-        Some(mistake(at, format!("there is no {what} in this line"), help))
-    })
-}
 
-fn last(text: &str) -> &str {
-    text.rsplit(' ').next().unwrap_or(text)
-}
+    fn tab(&self) -> Option<Located> {
+        let has_tab = |line: &&str| line[..indentation(line)].contains('\t');
+        let index = self.lines.iter().take(self.at.0 + 1).position(has_tab)?;
+        let at = (index + 1, self.lines[index].find('\t')?);
+        let help = "indent it with spaces; YAML allows no tabs there";
+        Some(self.error(at, "this line is indented with a tab", help))
+    }
 
-/// A line that begins neither where the one above does nor where a map or a list can begin. An item of
-/// a list is compared with the item above.
-fn indentation(found: &Found) -> Option<Mistake> {
-    let line = found.line(found.at.0);
-    let is_item = |line: &str| line.trim_start().starts_with("- ");
-    let spaces = |line: &str| line.len() - line.trim_start().len();
-    let (what, expected) = if is_item(line) {
-        let items = (1..found.at.0).rev().map(|number| found.line(number));
-        ("item", spaces(items.into_iter().find(|line| is_item(line))?))
-    } else {
-        let above = found.line(found.above(found.at.0)?);
-        ("line", above.len() - above.trim_start_matches([' ', '-']).len())
-    };
-    let got = spaces(line);
-    (got != expected && !line.trim().is_empty()).then(|| {
-        let by = units::counted(got as u64, "space");
-        let message = format!("this {what} is indented by {by}, the one above by {expected}");
-        let help = match expected {
-            0 => format!("begin it without a space if it belongs beside the {what} above"),
-            _ => format!("indent it by {expected} if it belongs beside the {what} above"),
+    /// Finds a value that begins with one of YAML's indicators.
+    fn missing_quotes(&self) -> Option<Located> {
+        let value = self.after(self.at).split([',', '}', ']']).next()?.trim_end();
+        let sign = value.chars().next()?;
+        let meaning = match sign {
+            '>' | '|' => "the start of a multi-line string",
+            '*' | '&' => "a reference to another value",
+            '%' | '@' | '`' => "a reserved character",
+            _ => return None,
         };
-        mistake((found.at.0, got + 1), message, help)
-    })
+        let message = format!("without quotes, YAML reads `{sign}` as {meaning}");
+        Some(self.error(self.at, message, format!("put the value in quotes: `\"{value}\"`")))
+    }
+
+    fn unclosed_quote(&self) -> Option<Located> {
+        let rest = self.after(self.at);
+        let quote = rest.chars().next().filter(|c| ['"', '\''].contains(c))?;
+        if !rest[1..].contains(quote) {
+            let help = format!("write `{quote}` at the end of the string, or indent its next line");
+            return Some(self.error(self.at, "this quote is not closed", help));
+        }
+        let help = "write `\\\\` for a backslash, or use single quotes";
+        let has_escape = quote == '"' && rest.contains('\\');
+        has_escape.then(|| self.error(self.at, "this string has an unknown escape sequence", help))
+    }
+
+    /// Finds a key without its colon, as in `kill { node: leader }`.
+    fn no_colon_before_bracket(&self) -> Option<Located> {
+        let line = self.line(self.at.0);
+        let bracket = line.find(['{', '['])?;
+        let key = line[..bracket].trim_start_matches([' ', '-']);
+        let column = bracket - key.len();
+        let key = key.trim_end();
+        let is_name = key.chars().all(|c| c.is_alphanumeric() || ['-', '_'].contains(&c));
+        (is_name && !key.is_empty()).then(|| {
+            let help = format!("write `{key}: {}`", &line[bracket..=bracket]);
+            self.error((self.at.0, column), format!("there is no colon after `{key}`"), help)
+        })
+    }
+
+    /// Finds unbalanced brackets, and mistakes between brackets.
+    fn brackets(&self) -> Option<Located> {
+        let (before, next) = (self.before(), self.after(self.at).chars().next());
+        let Some(open) = self.open_bracket(self.at) else {
+            let extra = next.filter(|c| ['}', ']'].contains(c))?;
+            return Some(self.error(
+                self.at,
+                format!("this `{extra}` closes nothing"),
+                "remove it",
+            ));
+        };
+        if let Some(open) = self.open_bracket((usize::MAX, 0)).filter(|open| *open <= self.at) {
+            let pair = if self.after(open).starts_with('{') { ['{', '}'] } else { ['[', ']'] };
+            let help = format!("write `{}` after its last entry", pair[1]);
+            return Some(self.error(open, format!("this `{}` is not closed", pair[0]), help));
+        }
+        if before.trim().is_empty() && before.len() <= indentation(self.line(open.0)) + 2 {
+            let help = format!("indent it further than the key in line {}", open.0);
+            return Some(self.error(self.at, "this line is not indented far enough", help));
+        }
+        match next? {
+            '{' | '[' => {
+                let at = (self.at.0, before[..before.rfind(": ")?].chars().count() + 2);
+                Some(self.error(
+                    at,
+                    "this value has a brace in it",
+                    "put the whole value in quotes",
+                ))
+            }
+            ':' => {
+                let key = last_word(before);
+                let at = (self.at.0, self.at.1 - key.chars().count().min(self.at.1));
+                let help = format!("write a comma in front of it: `, {key}:`");
+                Some(self.error(at, format!("there is no comma before `{key}`"), help))
+            }
+            _ => None,
+        }
+    }
+
+    /// Finds a colon too many, a missing one, or a missing space after one.
+    fn colon(&self) -> Option<Located> {
+        let is_at_colon = self.after(self.at).starts_with(':');
+        if let Some((key, value)) = self.before().split_once(": ").filter(|_| is_at_colon) {
+            let word = last_word(value);
+            let help = format!("put the value in quotes, or begin a new line before `{word}`");
+            let at = (self.at.0, key.chars().count() + 2);
+            return Some(self.error(at, "this value has a colon in it", help));
+        }
+        [self.line_above(), Some(self.at.0)].into_iter().flatten().find_map(|number| {
+            let line = self.line(number).trim_end();
+            let text = line.trim_start_matches([' ', '-']);
+            let is_item = line.trim_start().starts_with('-') && !is_at_colon;
+            let is_key = text.starts_with(char::is_alphabetic) && !is_item;
+            if !is_key || text.contains(": ") || text.ends_with(':') {
+                return None;
+            }
+            let (key, value) = text.split_once([':', ' ']).unwrap_or((text, ""));
+            let help = format!("write `{}`", format!("{key}: {}", value.trim()).trim_end());
+            let missing = if text.contains(':') { "space after the colon" } else { "colon" };
+            let at = (number, line.len() - text.len());
+            Some(self.error(at, format!("there is no {missing} in this line"), help))
+        })
+    }
+
+    /// Finds a line that is not aligned with the line above, or an item not with the item above.
+    fn indentation(&self) -> Option<Located> {
+        let line = self.line(self.at.0);
+        let is_item = |line: &&str| line.trim_start().starts_with("- ");
+        let (noun, expected) = if is_item(&line) {
+            let mut above = (1..self.at.0).rev().map(|number| self.line(number));
+            ("item", indentation(above.find(is_item)?))
+        } else {
+            let above = self.line(self.line_above()?);
+            ("line", above.len() - above.trim_start_matches([' ', '-']).len())
+        };
+        let got = indentation(line);
+        (got != expected && !line.trim().is_empty()).then(|| {
+            let spaces = units::counted(got as u64, "space");
+            let message =
+                format!("this {noun} is indented by {spaces}, the one above by {expected}");
+            let help = match expected {
+                0 => format!("remove the indentation to align it with the {noun} above"),
+                _ => format!("indent it by {expected} to align it with the {noun} above"),
+            };
+            self.error((self.at.0, got), message, help)
+        })
+    }
+}
+
+fn indentation(line: &str) -> usize {
+    line.len() - line.trim_start().len()
+}
+
+fn last_word(text: &str) -> &str {
+    text.rsplit(' ').next().unwrap_or(text)
 }

@@ -5,11 +5,11 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use serde::de::{Error, Visitor};
+use schemars::JsonSchema;
+use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::config::scalar::as_text;
-use crate::suite::limits;
+use super::as_text;
 
 /// A span of time in whole milliseconds, written `500ms`, `3s`, `1.5s` or `1m`.
 ///
@@ -18,6 +18,8 @@ use crate::suite::limits;
 pub struct Time(u32);
 
 impl Time {
+    /// The `format` of a time in a JSON Schema.
+    pub(super) const FORMAT: &str = "time-span";
     /// No time.
     pub const ZERO: Time = Time(0);
     /// The longest time that can be written, far beyond every limit of a suite, so that sums of a
@@ -35,7 +37,7 @@ impl Time {
     }
 
     /// The time that a text means with a unit that is written otherwise here, such as `2min`.
-    pub fn meant(text: &str) -> Option<String> {
+    pub(super) fn with_standard_unit(text: &str) -> Option<String> {
         let (number, unit) = split_unit(text)?;
         let unit = match unit.to_lowercase().trim_end_matches('s') {
             "m" | "msec" | "milli" | "millisecond" => "ms",
@@ -108,7 +110,12 @@ impl FromStr for Time {
     }
 }
 
-as_text!(Time);
+as_text!(Time, {
+    "type": "string",
+    "format": Time::FORMAT,
+    "pattern": "^[0-9]+([.][0-9]+)? *(ms|s|m|h)$",
+    "examples": ["1s"],
+});
 
 /// A share in hundredths of a percent, from 0 to 100 %, written `80%` or `99.95%`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -161,15 +168,15 @@ impl FromStr for Percent {
     }
 }
 
-as_text!(Percent);
-
 /// How many operations the clients are asked for, all together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, JsonSchema)]
+#[schemars(rename_all = "lowercase")]
 pub enum Rate {
-    /// So many each second, whether or not the target keeps up (an open loop). Written as a number.
-    PerSecond(u32),
-    /// As many as the clients can, each waiting for its answer (a closed loop). Written `max`.
+    /// As many as the clients can: each waits for its answer (a closed loop).
     Max,
+    /// This many per second, whether or not the target keeps up (an open loop).
+    #[schemars(untagged)]
+    PerSecond(u32),
 }
 
 impl Rate {
@@ -202,34 +209,15 @@ impl Serialize for Rate {
 
 impl<'de> Deserialize<'de> for Rate {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(RateVisitor)
-    }
-}
-
-struct RateVisitor;
-
-impl Visitor<'_> for RateVisitor {
-    type Value = Rate;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("operations per second, such as `500`, or `max`")
-    }
-
-    fn visit_u64<E: Error>(self, rate: u64) -> Result<Rate, E> {
-        u32::try_from(rate).map(Rate::PerSecond).map_err(|_| {
-            E::custom(format!(
-                "{rate} operations per second is out of range, expected 1 to {}",
-                limits::RATE_MAX
-            ))
-        })
-    }
-
-    fn visit_str<E: Error>(self, text: &str) -> Result<Rate, E> {
-        match text {
-            "max" => Ok(Rate::Max),
-            _ => Err(E::custom(format!(
-                "expected operations per second, such as `500`, or `max`, got `{text}`"
-            ))),
+        match serde_json::Value::deserialize(deserializer)? {
+            word if word == "max" => Ok(Rate::Max),
+            number => match number.as_u64().map(u32::try_from) {
+                Some(Ok(rate)) => Ok(Rate::PerSecond(rate)),
+                Some(Err(_)) => Err(Error::custom("expected a smaller number")),
+                None => {
+                    Err(Error::custom("expected operations per second, such as `500`, or `max`"))
+                }
+            },
         }
     }
 }

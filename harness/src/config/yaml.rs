@@ -1,64 +1,238 @@
-//! Suites as YAML: reading with exact places, and writing. The only file that names `serde_yaml`
+//! Parses YAML into a tree with saphyr-parser, and writes it with serde_yaml
 //! (docs/decisions/0001-serde-yaml.md).
 
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use std::collections::HashMap;
 
-use super::form::Mistake;
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span, Tag};
+use serde::Serialize;
+
+use super::error::Located;
 use super::syntax;
-use super::tree::{Builder, Node, Value};
-use crate::suite::advice::Advice;
-use crate::suite::{A_SUITE, Suite, limits};
+use super::tree::{Entry, Node, Scalar, Value};
 
-/// The tree of a text, and every key that a map has twice. The first of them counts.
+/// The size limit of a file, in bytes. People write these files by hand.
+pub const FILE_MAX: usize = 1 << 20;
+
+/// The nesting limit, which keeps the recursion over a tree within the stack.
+const DEPTH_MAX: usize = 128;
+
+/// The limit on the values and bytes of a tree. Aliases can expand a short file exponentially.
+const EXPANSION_MAX: usize = 2 * FILE_MAX;
+
+type Parsed<T> = Result<T, Box<Located>>;
+
+/// Parses one YAML document. Also returns an error for each duplicate key; the first value wins.
 ///
-/// # Errors
-///
-/// What makes the text no YAML. The parser does not read on behind it.
-pub(crate) fn read(text: &str) -> Result<(Node, Vec<Mistake>), Box<Mistake>> {
-    let of_file = |message: &str, label: &str, help: &str| {
-        let (message, label, help) = (message.to_string(), label.to_string(), help.to_string());
-        let advice = Advice { message, label, help, meant: None };
-        Box::new(Mistake { at: (1, 1), before: None, advice })
-    };
-    if text.len() > limits::FILE_MAX {
-        let message = format!("a suite has at most {} bytes, got {}", limits::FILE_MAX, text.len());
-        return Err(of_file(&message, "", "split it into several suites"));
+/// Fails at the first syntax error, because the parser cannot continue after one.
+pub(super) fn parse(text: &str) -> Parsed<(Node, Vec<Located>)> {
+    let start = Span::empty(Marker::new(0, 1, 0));
+    if text.len() > FILE_MAX {
+        let message = format!("a file has at most {FILE_MAX} bytes, got {}", text.len());
+        return fail(start, message, "split it into several files");
     }
-    if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
-        let help = "`splitbrain init` writes a first suite";
-        return Err(of_file("the file is empty", &format!("expected {A_SUITE}"), help));
+    let mut builder = Builder::default();
+    let mut documents = 0;
+    for event in Parser::new_from_str(text) {
+        let (event, span) = event.map_err(|error| syntax::explain(text, &error))?;
+        match event {
+            Event::DocumentStart(is_explicit) => {
+                documents += 1;
+                if documents > 1 {
+                    return Err(syntax::second_document(span, is_explicit));
+                }
+            }
+            Event::StreamStart | Event::StreamEnd | Event::DocumentEnd | Event::Nothing => {}
+            event => builder.record(text, event, span)?,
+        }
     }
-    let reader = || serde_yaml::Deserializer::from_str(text);
-    let built = Builder::build(text, reader()).and_then(|(tree, repeated)| {
-        // The builder does not look behind a document that is one scalar.
-        let is_scalar = matches!(tree.value, Value::Scalar(..));
-        let rest = if is_scalar { IgnoredAny::deserialize(reader()).map(drop) } else { Ok(()) };
-        rest.map(|()| (tree, repeated))
-    });
-    let (tree, repeated) = built.map_err(|error| {
-        let at = error.location().map(|at| (at.line(), at.column()));
-        Box::new(syntax::explain(text, &error.to_string(), at))
-    })?;
-    let twice = repeated.into_iter().map(|(key, at, before)| {
-        let message = format!("the key `{key}` is given twice in one map");
-        let (label, help) = ("given again here".to_string(), "remove one of them".to_string());
-        Mistake { at, before: Some(before), advice: Advice { message, label, help, meant: None } }
-    });
-    Ok((tree, twice.collect()))
+    if builder.events.is_empty() {
+        return fail(start, "the file is empty", "`splitbrain init` writes a first suite");
+    }
+    Ok((builder.node(&mut 0, 0)?, builder.duplicates))
 }
 
-/// Writes a suite as YAML that reads back to an equal suite, after header lines as comments.
-pub fn write(suite: &Suite, header: &[String]) -> String {
+/// Writes a value as YAML, below `header` as comment lines.
+pub fn write(value: &impl Serialize, header: &[String]) -> String {
     let mut out = Vec::new();
     for line in header.iter().flat_map(|text| text.lines()) {
         out.extend_from_slice(format!("# {line}").trim_end().as_bytes());
         out.push(b'\n');
     }
     let mut serializer = serde_yaml::Serializer::new(&mut out);
-    // Without this, enums would be written with `!tags`.
-    let written = serde_yaml::with::singleton_map_recursive::serialize(suite, &mut serializer);
+    // Without this adapter, enums would be written as `!tags`.
+    let written = serde_yaml::with::singleton_map_recursive::serialize(value, &mut serializer);
     drop(serializer);
-    written.expect("a suite is maps, lists and scalars, and memory takes every byte");
-    String::from_utf8(out).expect("YAML is written from text")
+    written.expect("the value consists of maps, lists and scalars");
+    String::from_utf8(out).expect("YAML is UTF-8")
+}
+
+fn fail<T>(span: Span, message: impl Into<String>, help: &str) -> Parsed<T> {
+    Err(Box::new(Located::new(span, message, help)))
+}
+
+/// Builds a tree from the parser's events. An alias replays the events of its anchor.
+#[derive(Default)]
+struct Builder<'t> {
+    events: Vec<(Event<'t>, Span)>,
+    /// The index of the first event of each anchored value, by the parser's anchor id.
+    anchors: HashMap<usize, usize>,
+    /// The values and bytes built so far.
+    size: usize,
+    duplicates: Vec<Located>,
+}
+
+impl<'t> Builder<'t> {
+    fn record(&mut self, text: &str, event: Event<'t>, span: Span) -> Parsed<()> {
+        if let Event::Scalar(_, _, anchor, tag)
+        | Event::SequenceStart(anchor, tag)
+        | Event::MappingStart(anchor, tag) = &event
+        {
+            self.anchors.insert(*anchor, self.events.len());
+            if let Some(tag) = tag.as_deref().filter(|tag| !tag.is_yaml_core_schema()) {
+                let message = format!("without quotes, YAML reads `{tag}` as a tag");
+                return fail(span, message, "put the value in quotes");
+            }
+        }
+        // The parser accepts these between braces, but the standard and other tools do not.
+        if let Event::Scalar(value, ScalarStyle::Plain, ..) = &event
+            && value.starts_with(['>', '|'])
+        {
+            let error = saphyr_parser::ScanError::new_str(span.start, "a value needs quotes");
+            return Err(syntax::explain(text, &error));
+        }
+        self.events.push((event, span));
+        Ok(())
+    }
+
+    /// Builds the value whose first event has the index `next`, and moves `next` past it.
+    fn node(&mut self, next: &mut usize, depth: usize) -> Parsed<Node> {
+        let (event, span) = self.events[*next].clone();
+        *next += 1;
+        self.size += if let Event::Scalar(text, ..) = &event { 1 + text.len() } else { 1 };
+        if self.size > EXPANSION_MAX {
+            return fail(span, "the aliases in this file repeat too many values", "use fewer");
+        }
+        if depth > DEPTH_MAX {
+            let message = format!("values are nested more than {DEPTH_MAX} levels deep");
+            return fail(span, message, "nest fewer lists, maps and aliases");
+        }
+        let value = match event {
+            Event::Alias(anchor) => {
+                return self.node(&mut self.anchors[&anchor].clone(), depth + 1);
+            }
+            Event::Scalar(text, style, _, tag) => {
+                return Ok(Node::new(scalar(&text, style, tag.as_deref()), span));
+            }
+            Event::SequenceStart(..) => {
+                let mut items = Vec::new();
+                while self.events[*next].0 != Event::SequenceEnd {
+                    items.push(self.node(next, depth + 1)?);
+                }
+                Value::List(items)
+            }
+            _ => Value::Map(self.entries(next, depth + 1)?),
+        };
+        let end = self.events[*next].1.start;
+        *next += 1;
+        let span = match &value {
+            // A map without braces is underlined at its first key.
+            Value::Map(entries) if span.is_empty() && !entries.is_empty() => entries[0].key_span,
+            _ => Span::new(span.start, Marker::new(end.index() + 1, end.line(), end.col() + 1)),
+        };
+        Ok(Node::new(value, span))
+    }
+
+    fn entries(&mut self, next: &mut usize, depth: usize) -> Parsed<Vec<Entry>> {
+        let mut entries = Vec::new();
+        let mut first_spans = HashMap::new();
+        while self.events[*next].0 != Event::MappingEnd {
+            let Node { value: key, span: key_span, .. } = self.node(next, depth)?;
+            let Value::Scalar(_, key) = key else {
+                let help = "put a value that begins with `{` or `[` in quotes";
+                return fail(key_span, "a map or a list cannot be a key", help);
+            };
+            let mut value = self.node(next, depth)?;
+            if value.span.is_empty() || value.text() == Some("") {
+                value.span = Span::empty(key_span.end);
+            }
+            let Some(first) = first_spans.get(&key) else {
+                first_spans.insert(key.clone(), key_span);
+                entries.push(Entry { key, key_span, value });
+                continue;
+            };
+            let message = format!("the key `{key}` is given twice in one map");
+            let mut duplicate = Located::new(key_span, message, "remove one of them");
+            duplicate.problem.label("given again here");
+            self.duplicates.push(Located { first: Some(*first), ..duplicate });
+        }
+        Ok(entries)
+    }
+}
+
+/// Types a scalar. Quotes and the tag `!!str` make it a string, and `!!int` and the like undo quotes.
+fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
+    let is_typed = |tag: &Tag| ["null", "bool", "int", "float"].contains(&tag.suffix.as_str());
+    match tag.map_or(style == ScalarStyle::Plain, is_typed) {
+        true => plain(text),
+        false => Value::Scalar(Scalar::String, text.to_string()),
+    }
+}
+
+/// Types an unquoted scalar. Numbers follow the rules of serde_yaml, which writes our YAML.
+pub(super) fn plain(text: &str) -> Value {
+    let number = |number: serde_yaml::Number| match (number.as_u64(), number.as_i64()) {
+        (Some(unsigned), _) => Some(Scalar::Unsigned(unsigned)),
+        (None, Some(signed)) => Some(Scalar::Signed(signed)),
+        (None, None) => number.as_f64().map(Scalar::Float),
+    };
+    let scalar = match text {
+        "" | "~" | "null" | "Null" | "NULL" => Scalar::Null,
+        "true" | "True" | "TRUE" => Scalar::Bool(true),
+        "false" | "False" | "FALSE" => Scalar::Bool(false),
+        _ => text.parse().ok().and_then(number).unwrap_or(Scalar::String),
+    };
+    Value::Scalar(scalar, text.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value as Json;
+
+    use crate::config::parse;
+
+    #[test]
+    fn values_have_the_types_that_serde_yaml_gives_them() {
+        let text = r#"
+            numbers: [0x10, 0o17, 0b11, -0x10, +5, 007, 1_000, 1.10, 1e3, .5, "1", !!int "2", !!str 3]
+            words: [true, False, yes, off, ~, Null, "null", "", 2027-03-01, 1:30]
+            anchor: &a { b: [1] }
+            alias: *a
+            merged: { <<: *a }
+            absent:
+            folded: >-
+              one
+              two
+        "#;
+        let expected: Json = serde_yaml::from_str(text).unwrap();
+        assert_eq!(parse::<Json>("a.yaml", text).unwrap().0, expected);
+    }
+
+    #[test]
+    fn hostile_input_is_refused() {
+        let level =
+            |n: usize| format!("a{}: &a{} [{}]\n", n + 1, n + 1, format!("*a{n},").repeat(9));
+        let laughs = format!("a0: &a0 x\n{}", (0..12).map(level).collect::<String>());
+        let long = format!("a: &a {}\nb: [{}]", "x".repeat(100_000), "*a,".repeat(100_000));
+        for (text, expected) in [
+            (laughs, "repeat too many values"),
+            (long, "repeat too many values"),
+            ("&a [*a]".to_string(), "levels deep"),
+            ("- ".repeat(10_000), "levels deep"),
+            ("#".repeat(super::FILE_MAX + 1), "at most 1048576 bytes"),
+            ("a: !x b".to_string(), "`!x` as a tag"),
+        ] {
+            let error = super::parse(&text).expect_err(expected);
+            assert!(error.problem.message.contains(expected), "{error:?}");
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 use splitbrain_workloads::seed::Stream;
 
@@ -16,6 +17,8 @@ pub struct Kind {
     pub summary: &'static str,
     /// Returns the [`Fault::examples`] of this kind.
     pub examples: fn() -> Vec<AnyFault>,
+    /// Returns the JSON Schema of its parameters.
+    pub schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
 /// Generates [`AnyFault`] and [`KINDS`] from one entry per fault: `path::Type.node = "name":
@@ -45,6 +48,7 @@ macro_rules! registry {
             name: $name,
             summary: $summary,
             examples: || $group::$file::$fault::examples().into_iter().map(AnyFault::$fault).collect(),
+            schema: $group::$file::$fault::json_schema,
         },)+];
 
         impl AnyFault {

@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::de::MapAccess;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::{Seed, Stream};
 
 use super::AnyFault;
-use crate::config::scalar::{self, read_some};
 use crate::config::units::Time;
 
 /// The keys that say when a fault starts and ends. They share one map with the fault's own keys.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
 pub struct Schedule {
     /// The start time, counted from the start of the load. With `every` it is the first start; with
     /// `when` it is the earliest.
@@ -61,7 +61,7 @@ pub struct Schedule {
 }
 
 /// The part of the cluster that must stay free of faults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Keep {
     /// More than half of the nodes, counting all active faults.
@@ -69,7 +69,7 @@ pub enum Keep {
 }
 
 /// The role that a fault follows from node to node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Follow {
     /// When another node becomes the leader, the old victim is healed and the new leader is hit.
@@ -83,59 +83,14 @@ impl Schedule {
         self.follow.is_some()
             || conditions.any(|condition| condition.leader_is.is_some() || condition.other_leader)
     }
-
-    /// The YAML keys of a schedule.
-    pub const KEYS: [&'static str; 13] = [
-        "at",
-        "every",
-        "jitter",
-        "for",
-        "when",
-        "until",
-        "at_most",
-        "before",
-        "weight",
-        "keep",
-        "follow",
-        "otherwise",
-        "drawn",
-    ];
-
-    /// Reads the value of one of [`Schedule::KEYS`].
-    pub(crate) fn read<'de, A: MapAccess<'de>>(
-        &mut self,
-        key: &'static str,
-        map: &mut A,
-    ) -> Result<(), A::Error> {
-        match key {
-            "at" => self.at = Some(map.next_value()?),
-            "every" => self.every = Some(map.next_value()?),
-            "jitter" => self.jitter = Some(map.next_value()?),
-            "for" => self.lasts = Some(map.next_value()?),
-            "when" => self.when = Some(map.next_value()?),
-            "until" => self.until = Some(map.next_value()?),
-            "before" => self.before = Some(map.next_value()?),
-            "weight" => self.weight = Some(map.next_value()?),
-            "keep" => self.keep = Some(map.next_value()?),
-            "follow" => self.follow = Some(map.next_value()?),
-            "otherwise" => self.otherwise = Some(map.next_value::<NodeName>()?.0),
-            "drawn" => self.drawn = map.next_value()?,
-            _ => self.at_most = Some(map.next_value()?),
-        }
-        Ok(())
-    }
 }
 
-/// Deserializes a node name.
-#[derive(Deserialize)]
-struct NodeName(#[serde(deserialize_with = "scalar::read")] NodeId);
-
 /// A condition on the state of the run. All given keys must hold at the same time.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Condition {
     /// This node is the leader.
-    #[serde(default, deserialize_with = "read_some", skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_is: Option<NodeId>,
     /// At least this many writes were acknowledged: with `when` since the load started, with
     /// `until` since the fault became active.

@@ -8,7 +8,7 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use super::{ClusterView, Problem, Skip};
-use crate::config::scalar::as_text;
+use crate::config::as_text;
 
 /// The selectors other than names, for error messages.
 const KEYWORDS: &str = "`leader`, `follower`, `random`, `minority`, `majority`, `all`";
@@ -188,4 +188,9 @@ impl FromStr for Selector {
     }
 }
 
-as_text!(Selector);
+as_text!(Selector, {
+    "anyOf": [
+        { "enum": ["leader", "follower", "random", "minority", "majority", "all"] },
+        { "type": "string", "pattern": "^(n[1-9][0-9]*|region .+)$" },
+    ],
+});

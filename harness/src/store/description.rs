@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
@@ -19,8 +20,8 @@ use super::keys::{self, Scope};
 use super::merge::merge;
 use super::request::{self, Check, Request};
 use super::{Sidecar, template};
-use crate::config::from_json;
 use crate::config::units::Time;
+use crate::config::{Either, from_json};
 use crate::store::files::{FilePattern, FileRole};
 
 /// The script that assigns [`Description::vars`].
@@ -28,8 +29,9 @@ pub(super) const VARS_FILE: &str = "vars.sh";
 
 /// The description of a store under test. Its strings are templates; docs/targets.md lists the
 /// names in braces.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+#[schemars(extend("x-docs" = "docs/targets.md"))]
 pub struct Description {
     /// The name in reports.
     pub name: Option<String>,
@@ -40,6 +42,7 @@ pub struct Description {
     /// The default number of nodes.
     pub nodes: Option<u16>,
     /// The settings that suites can change, with their defaults.
+    #[schemars(with = "BTreeMap<String, Either<Option<String>, Setting>>")]
     pub set: BTreeMap<String, Setting>,
     /// JSON merge patches (RFC 7396) to this description, by setting and value.
     pub when: BTreeMap<String, BTreeMap<String, Json>>,
@@ -66,6 +69,7 @@ pub struct Description {
     pub before: Vec<String>,
     /// Requests and commands that run once, after the first start of all nodes.
     #[serde(deserialize_with = "request::steps")]
+    #[schemars(with = "Vec<Either<String, Request>>")]
     pub after: Vec<Request>,
     /// Whether a node's first start waits until the previous node is ready.
     pub one_by_one: bool,
@@ -191,7 +195,7 @@ pub struct Description {
 }
 
 /// The way in which traffic between nodes is routed through proxies.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Links {
     /// Each node is configured with the addresses of proxies.
@@ -202,7 +206,8 @@ pub enum Links {
 }
 
 /// A parameter of a description. In YAML it is a map, or only the default value.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(default, deny_unknown_fields)]
 pub struct Setting {
     /// The default value; empty for none.
     pub default: String,
@@ -216,7 +221,7 @@ pub struct Setting {
 }
 
 /// A quantity that depends on the cluster size.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Quantity {
     /// All nodes.
@@ -247,7 +252,7 @@ impl<'de> Deserialize<'de> for Setting {
 }
 
 /// A process that all nodes share.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Service {
     /// The command line.

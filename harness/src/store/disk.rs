@@ -12,6 +12,7 @@ use std::sync::OnceLock;
 
 use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::geteuid;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::results::nofollow::{Access, Dir};
@@ -105,7 +106,7 @@ pub struct PowerCut {
 }
 
 /// The writes that fail on a full disk.
-#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Refuses {
     /// Writes that need new space, as on file systems that overwrite in place, such as ext4 and
@@ -117,7 +118,7 @@ pub enum Refuses {
 }
 
 /// The kind of call that fails with an I/O error.
-#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fails {
     /// Writes fail.

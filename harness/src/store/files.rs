@@ -4,10 +4,13 @@
 use std::path::Path;
 
 use glob::Pattern;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The purpose of a file in a data directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum FileRole {
     /// The write-ahead or replication log.
@@ -36,7 +39,7 @@ impl FileRole {
 }
 
 /// A glob pattern relative to a data directory, such as `wal/*`. A `*` also matches `/`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub struct FilePattern(Pattern);
 
@@ -64,7 +67,7 @@ impl From<FilePattern> for String {
 }
 
 /// A selection of files in a data directory.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub enum Files {
     /// The files with this role.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use reqwest::{Client, Method, RequestBuilder};
+use schemars::JsonSchema;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -31,7 +32,7 @@ pub(super) const KINDS: [&str; 8] =
     ["GET", "POST", "PUT", "PATCH", "DELETE", "command", "driver", "log"];
 
 /// A request to a node. Its strings are templates.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Request {
     /// The path of a GET request. A full URL addresses another server.
@@ -125,7 +126,7 @@ pub(super) fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Re
 /// Conditions on an answer, which must all hold. `status` is a status or a list of them, `text`
 /// must appear in the body, and a JSON pointer (RFC 6901) must lead to the given value, to any
 /// value (`*`), or to none (an empty string).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Check(pub BTreeMap<String, Json>);
 

@@ -12,12 +12,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_workloads::operation::Capability;
 
-use crate::config::tagged;
+use crate::config::Either;
 use crate::store::description::{Description, Setting, to_json};
 
 /// A target as a suite specifies it: a description, a cluster size and settings.
@@ -243,9 +244,8 @@ impl<'de> Visitor<'de> for TargetVisitor {
             let description = MapAccessDeserializer::new(Rejoined { key: Some(key), map });
             return Description::deserialize(description).map(TargetSpec::described);
         }
-        let target = map.next_value_seed(Settings(key))?;
-        tagged::end(&mut map)?;
-        Ok(target)
+        let (CommonSettings { nodes, set }, settings) = map.next_value()?;
+        Ok(TargetSpec { nodes, settings, set, ..TargetSpec::of_kind(key) })
     }
 }
 
@@ -273,35 +273,21 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Rejoined<A> {
     }
 }
 
-/// Reads the settings of a target of a kind.
-struct Settings(String);
-
-impl<'de> DeserializeSeed<'de> for Settings {
-    type Value = TargetSpec;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<TargetSpec, D::Error> {
-        deserializer.deserialize_map(self)
-    }
+/// The keys that every named target accepts besides its own settings.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct CommonSettings {
+    nodes: u16,
+    set: BTreeMap<String, String>,
 }
 
-impl<'de> Visitor<'de> for Settings {
-    type Value = TargetSpec;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("settings such as `{ nodes: 3 }`")
+/// A name or a description. The schema of a suite adds the settings of the named targets.
+impl JsonSchema for TargetSpec {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Target".into()
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<TargetSpec, A::Error> {
-        let mut target = TargetSpec { nodes: 0, ..TargetSpec::of_kind(self.0) };
-        while let Some(key) = map.next_key::<String>()? {
-            match key.as_str() {
-                "nodes" => target.nodes = map.next_value()?,
-                "set" => target.set = map.next_value()?,
-                _ => {
-                    target.settings.insert(key, map.next_value()?);
-                }
-            }
-        }
-        Ok(target)
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        Either::<String, Description>::json_schema(generator)
     }
 }

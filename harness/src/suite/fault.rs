@@ -1,18 +1,16 @@
 //! One entry of `faults`: a fault of the registry and its schedule, written as one map:
 //! `kill: { node: leader, every: 5s, for: 1s }`.
-//!
-//! The keys of the schedule are picked out while the map streams by, and the fault reads the rest.
-//! (`#[serde(flatten)]` would do the same through a buffer, and errors would lose their place.)
 
+use std::borrow::Cow;
 use std::fmt;
+use std::sync::LazyLock;
 
-use serde::de::value::{Error as ValueError, StrDeserializer};
-use serde::de::{DeserializeSeed, Error, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, forward_to_deserialize_any};
-use serde_json::{Value as Json, json};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value as Json, json};
 
 use crate::config::from_json;
-use crate::config::tagged::{self, text};
 use crate::faults::schedule::Schedule;
 use crate::faults::{AnyFault, KINDS};
 
@@ -69,127 +67,75 @@ impl<'de> Visitor<'de> for FaultVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<FaultSpec, A::Error> {
-        let Some(kind) = map.next_key_seed(text("the name of a fault", kind_named))? else {
-            return Err(A::Error::custom("expected a fault such as `kill`, got an empty map"));
-        };
-        let fault = map.next_value_seed(Parameters { kind })?;
-        tagged::end(&mut map)?;
-        Ok(fault)
+        static NAMES: LazyLock<Vec<&str>> =
+            LazyLock::new(|| KINDS.iter().map(|kind| kind.name).collect());
+        match map.next_key::<String>()? {
+            Some(kind) if NAMES.contains(&kind.as_str()) => map.next_value_seed(BodyOf(&kind)),
+            Some(kind) => Err(A::Error::unknown_variant(&kind, &NAMES)),
+            None => Err(A::Error::custom("the map is empty, expected a fault such as `kill`")),
+        }
     }
 }
 
-fn kind_named(name: &str) -> Result<&'static str, String> {
-    KINDS.iter().map(|kind| kind.name).find(|kind| *kind == name).ok_or_else(|| {
-        let names: Vec<String> = KINDS.iter().map(|kind| format!("`{}`", kind.name)).collect();
-        format!("unknown fault `{name}`, expected one of {}", names.join(", "))
-    })
-}
+/// Reads the map of a fault of this kind as a pair: the schedule, and the fault's own parameters.
+struct BodyOf<'a>(&'a str);
 
-/// Reads what belongs to a fault of a kind: its parameters and its schedule.
-struct Parameters {
-    kind: &'static str,
-}
-
-impl<'de> DeserializeSeed<'de> for Parameters {
+impl<'de> DeserializeSeed<'de> for BodyOf<'_> {
     type Value = FaultSpec;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<FaultSpec, D::Error> {
-        let mut schedule = Schedule::default();
-        let picking = PickSchedule { inner: deserializer, fields: &[], schedule: &mut schedule };
-        match AnyFault::read(self.kind, picking) {
-            Some(fault) => Ok(FaultSpec { fault: fault?, schedule }),
-            None => Err(D::Error::custom(format!("unknown fault `{}`", self.kind))),
-        }
+        deserializer.deserialize_tuple(2, self)
     }
 }
 
-/// Hands a map on without the keys of the schedule: around the deserializer of the map, then around
-/// the visitor of the fault, then around the map itself.
-struct PickSchedule<'s, I> {
-    inner: I,
-    /// The keys of the fault.
-    fields: &'static [&'static str],
-    schedule: &'s mut Schedule,
-}
-
-impl<'de, D: Deserializer<'de>> Deserializer<'de> for PickSchedule<'_, D> {
-    type Error = D::Error;
-
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        fields: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, D::Error> {
-        let schedule = self.schedule;
-        self.inner.deserialize_map(PickSchedule { inner: visitor, fields, schedule })
-    }
-
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.deserialize_struct("", &[], visitor)
-    }
-
-    forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option
-        unit unit_struct newtype_struct seq tuple tuple_struct map enum identifier ignored_any
-    }
-}
-
-impl<'de, V: Visitor<'de>> Visitor<'de> for PickSchedule<'_, V> {
-    type Value = V::Value;
+impl<'de> Visitor<'de> for BodyOf<'_> {
+    type Value = FaultSpec;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the parameters of a fault, such as `{ node: leader, at: 2s, for: 1s }`")
+        f.write_str("the schedule and the parameters of a fault")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<V::Value, A::Error> {
-        let PickSchedule { inner, fields, schedule } = self;
-        inner.visit_map(PickSchedule { inner: map, fields, schedule })
+    fn visit_seq<A: SeqAccess<'de>>(self, mut pair: A) -> Result<FaultSpec, A::Error> {
+        match (pair.next_element()?, pair.next_element_seed(ParametersOf(self.0))?) {
+            (Some(schedule), Some(fault)) => Ok(FaultSpec { fault, schedule }),
+            _ => Err(A::Error::invalid_length(0, &self)),
+        }
     }
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for PickSchedule<'_, A> {
-    type Error = A::Error;
+/// Reads the parameters of a fault of this kind.
+struct ParametersOf<'a>(&'a str);
 
-    fn next_key_seed<K: DeserializeSeed<'de>>(
-        &mut self,
-        mut seed: K,
-    ) -> Result<Option<K::Value>, A::Error> {
-        loop {
-            let either = text("a key", |key| Key::read(key, seed, self.fields));
-            match self.inner.next_key_seed(either)? {
-                None => return Ok(None),
-                Some(Key::Own(value)) => return Ok(Some(value)),
-                Some(Key::Schedule(key, unused)) => {
-                    self.schedule.read(key, &mut self.inner)?;
-                    seed = unused;
-                }
+impl<'de> DeserializeSeed<'de> for ParametersOf<'_> {
+    type Value = AnyFault;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<AnyFault, D::Error> {
+        AnyFault::read(self.0, deserializer).expect("the kind is in the registry")
+    }
+}
+
+impl JsonSchema for FaultSpec {
+    fn schema_name() -> Cow<'static, str> {
+        "Fault".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let schedule = Schedule::json_schema(generator).to_value();
+        let mut faults = Map::new();
+        for kind in KINDS {
+            let mut schema = (kind.schema)(generator).to_value();
+            for (key, value) in schedule["properties"].as_object().into_iter().flatten() {
+                schema["properties"][key] = value.clone();
             }
+            schema["description"] = json!(kind.summary);
+            faults.insert(kind.name.to_string(), schema);
         }
-    }
-
-    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
-        self.inner.next_value_seed(seed)
-    }
-}
-
-/// A key of the fault, read by the fault's own seed, or one of the schedule, with the seed unused.
-enum Key<T, K> {
-    Own(T),
-    Schedule(&'static str, K),
-}
-
-impl<'de, K: DeserializeSeed<'de>> Key<K::Value, K> {
-    fn read(key: &str, own: K, fields: &[&str]) -> Result<Self, String> {
-        if let Some(key) = Schedule::KEYS.into_iter().find(|known| *known == key) {
-            return Ok(Key::Schedule(key, own));
-        }
-        if !fields.contains(&key) {
-            let known = fields.iter().chain(&Schedule::KEYS).map(|known| format!("`{known}`"));
-            let known = known.collect::<Vec<_>>().join(", ");
-            return Err(format!("unknown key `{key}`, expected one of {known}"));
-        }
-        let read = own.deserialize(StrDeserializer::<ValueError>::new(key));
-        read.map(Key::Own).map_err(|error| error.to_string())
+        json_schema!({
+            "type": "object",
+            "properties": faults,
+            "additionalProperties": false,
+            "minProperties": 1,
+            "maxProperties": 1,
+        })
     }
 }

@@ -1,15 +1,18 @@
 //! Gates: rules on measures of a run, such as `recovery: "<= 3s"`. They are parsed and checked
 //! here; `gate` holds the observed values against them.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::LazyLock;
 
-use serde::de::{MapAccess, Visitor};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Value as Json, json};
 use splitbrain_reports::record::{Bound, Comparison, Gate, Metric};
 use splitbrain_workloads::history::Micros;
 
-use crate::config::tagged::text;
 use crate::config::units::{Percent, Time};
 
 /// The gates of a run, at most one for each metric.
@@ -115,12 +118,31 @@ impl<'de> Visitor<'de> for GatesVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Gates, A::Error> {
+        static NAMES: LazyLock<[&str; Metric::ALL.len()]> =
+            LazyLock::new(|| Metric::ALL.map(Metric::name));
         let mut gates = BTreeMap::new();
-        while let Some(metric) = map.next_key::<Metric>()? {
-            let expected = format!("a rule such as `{}`", metric.example());
-            let rule = map.next_value_seed(text(&expected, |text| parse_rule(metric, text)))?;
-            gates.insert(metric, rule);
+        while let Some(name) = map.next_key::<String>()? {
+            let metric = name.parse().map_err(|_| A::Error::unknown_variant(&name, &*NAMES))?;
+            let rule = parse_rule(metric, &map.next_value::<String>()?);
+            gates.insert(metric, rule.map_err(A::Error::custom)?);
         }
         Ok(Gates(gates))
+    }
+}
+
+impl JsonSchema for Gates {
+    fn schema_name() -> Cow<'static, str> {
+        "Gates".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        let gate = |metric: Metric| {
+            let (meaning, example) = (metric.meaning(), metric.example());
+            let rule =
+                json!({ "pattern": "^ *[<>=]", "description": meaning, "examples": [example] });
+            (metric.name(), rule)
+        };
+        let gates = Json::from_iter(Metric::ALL.map(gate));
+        json_schema!({ "type": "object", "properties": gates, "additionalProperties": false })
     }
 }

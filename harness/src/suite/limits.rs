@@ -45,8 +45,6 @@ pub const WEIGHT_MAX: u32 = 1000;
 pub const RUNS_MAX: usize = 200;
 /// Names become folders; with the folders around them they must fit into a path.
 pub const NAME_MAX: usize = 64;
-/// A suite is written by people.
-pub const FILE_MAX: usize = 1 << 20;
 /// Each key is its own history; the checkers keep all of them.
 pub const KEYS_MAX: u32 = 10_000;
 /// Reads of all elements are as long as the set, so their number bounds the history.

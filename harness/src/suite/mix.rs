@@ -1,6 +1,7 @@
 //! A mix: faults that chance draws one after the other, with pauses between them and, if asked,
 //! windows in which none is in force. What is drawn is decided by the plan, from the seed.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::fault::FaultSpec;
@@ -10,7 +11,7 @@ use crate::config::units::Time;
 const WEIGHT: u32 = 1;
 
 /// A mix as a suite writes it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Mix {
     /// The mean time from the end of one fault to the beginning of the next.
@@ -25,7 +26,7 @@ pub struct Mix {
 }
 
 /// Windows in which no fault is in force.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Quiet {
     /// Time from the beginning of one to that of the next; the first begins so long after the

@@ -11,7 +11,7 @@
 //! descriptions that a suite names. The form is described key by key in docs/suite-reference.md. A planned run can
 //! be written as a suite of its own, which is how a run is replayed: replay is run.
 
-pub(crate) mod advice;
+mod advice;
 pub mod fault;
 pub mod gates;
 pub mod known;
@@ -27,20 +27,16 @@ pub mod stop;
 pub(crate) mod tests;
 pub(crate) mod validate;
 
-use crate::config::document::{error_of, read};
-use crate::config::tagged;
-use crate::config::{Document, DocumentError, Path, is_default};
+use crate::config::{Document, DocumentError, Either, Format, Node, Path, Step, is_default};
 use crate::store::like;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
 use splitbrain_reports::record::{Expectation, KnownBug, Requirement};
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::workload::WorkloadSpec;
 
-use crate::config::form::Mistake;
-use crate::config::tree::Node;
 use crate::config::units::{Rate, Time};
 use crate::store::spec::{TargetKind, TargetSpec};
 use fault::FaultSpec;
@@ -49,18 +45,18 @@ use mix::Mix;
 use regions::Regions;
 use stop::Stop;
 
-pub use crate::config::yaml::write;
+pub use crate::config::write;
 
 use crate::config::embedded;
-use crate::config::scalar::read_some;
 use crate::store::description::Description;
 
 /// The version of the suite format that this build reads and writes.
 pub const FORMAT_VERSION: u32 = 1;
 
 /// A suite as it is written.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(extend("x-docs" = "docs/suite-reference.md"))]
 pub struct Suite {
     /// [`FORMAT_VERSION`] of the writer; people leave it out.
     #[serde(default = "format_version")]
@@ -68,7 +64,7 @@ pub struct Suite {
     /// Its name.
     pub suite: String,
     /// The seed of the plans when the command line gives none.
-    #[serde(default, deserialize_with = "read_some", skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
     /// The target of every run that names none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,18 +82,12 @@ pub struct Suite {
     pub runs: Vec<Run>,
 }
 
-impl Suite {
-    /// The keys at the top of a suite.
-    pub const KEYS: [&'static str; 8] =
-        ["version", "suite", "seed", "target", "consistency", "regions", "defaults", "runs"];
-}
-
 fn format_version() -> u32 {
     FORMAT_VERSION
 }
 
 /// What every run of a suite takes that does not say otherwise.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Defaults {
     /// How many clients.
@@ -122,7 +112,7 @@ impl Default for Defaults {
 }
 
 /// One run of a suite as it is written.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Run {
     /// Its name, unique in the suite; also its folder.
@@ -131,7 +121,7 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<TargetSpec>,
     /// What the clients do.
-    #[serde(deserialize_with = "tagged::read")]
+    #[schemars(schema_with = "schema::workload")]
     pub workload: WorkloadSpec,
     /// What the target promises: the strongest level of consistency, if nothing else is said.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -152,7 +142,7 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Time>,
     /// The seed of exactly this run, instead of one made from the suite's seed and the name.
-    #[serde(default, deserialize_with = "read_some", skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
     /// What goes wrong.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -182,12 +172,13 @@ pub struct Run {
         deserialize_with = "known::one_or_several",
         skip_serializing_if = "Vec::is_empty"
     )]
+    #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]
     pub known: Vec<KnownBug>,
     /// When it ends.
-    #[serde(default, deserialize_with = "tagged::read", skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub stop: Stop,
     /// What the verdict must be.
-    #[serde(default = "pass", deserialize_with = "tagged::read", skip_serializing_if = "is_pass")]
+    #[serde(default = "pass", skip_serializing_if = "is_pass")]
     pub expect: Expectation,
     /// For a run that must fail: the target that differs in one switch and must pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -225,45 +216,47 @@ fn is_pass(expectation: &Expectation) -> bool {
     *expectation == Expectation::Pass
 }
 
-/// What a suite is, where there is none.
-pub(crate) const A_SUITE: &str = "a suite: `suite`, `target`, `runs`";
-
-/// Reads a suite and makes sure that it makes sense for these kinds of target. `file` names the
-/// text in messages.
+/// Reads a suite and validates it for these kinds of target. `file` names the text in messages, and
+/// the files of target descriptions are relative to it.
 ///
-/// # Errors
-///
-/// [`DocumentError`] with every problem found and its place. Where the text is no YAML, only the first.
+/// The error lists every problem, except that a syntax error hides all after it.
 pub fn parse(file: &str, text: &str, kinds: &[TargetKind]) -> Result<Suite, DocumentError> {
-    // Some editors put a byte order mark in front; YAML allows it.
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let (suite, document, mut mistakes) = read::<Suite>(file, text)?;
-    let tree = &document.root;
-    let is_cut_short = suite.is_none() || tree.is_partial;
-    if let Some(mut suite) = suite {
-        match complete_targets(&mut suite, &document, kinds) {
-            Err(error) if mistakes.is_empty() => return Err(error),
+    let mut document = Document::parse(file, text)?;
+    let format = Format { schema: &|| schema::schema(kinds), refine: advice::refine };
+    let mut suite = document.read::<Suite>(&format);
+    if let Some(suite) = &mut suite {
+        match complete_targets(suite, &document, kinds) {
+            Err(error) if !document.has_problems() => return Err(error),
             Err(_) => {}
             Ok(()) => {
-                let findings = validate::validate(&suite, kinds);
-                let certain = findings.into_iter().filter(|it| tree.is_whole_around(&it.path));
-                mistakes.extend(certain.map(|finding| Mistake::found(finding, tree)));
+                let mut problems = validate::validate(suite, kinds);
+                problems.retain(|problem| is_certain(&document.root, &problem.path));
+                problems.into_iter().for_each(|problem| document.report(problem));
             }
         }
-        if mistakes.is_empty() {
-            return Ok(suite);
-        }
     }
-    Err(error_of(file, text, mistakes).cut_short(is_cut_short))
+    document.finish(suite)
 }
 
-/// Reads a workload from JSON, as suites have it.
+/// Returns whether a validation problem at `path` is independent of the invalid values that the
+/// reader has removed from the suite.
 ///
-/// # Errors
-///
-/// What is wrong with it.
-pub fn workload(json: &Json) -> Result<WorkloadSpec, String> {
-    tagged::read(&Node::from(json)).map_err(|error| error.to_string())
+/// A problem of a fault depends on that fault, the load and the target. A problem of another key of a
+/// run, such as `gates`, also depends on all faults of the run.
+fn is_certain(suite: &Node, path: &[Step]) -> bool {
+    let is_whole = |node: &Node, key: &str| node.get(key).is_none_or(|child| !child.is_partial);
+    let [_, Step::Index(_), rest @ ..] = path else { return !suite.follow(path).is_partial };
+    let run = suite.follow(&path[..2]);
+    let subject = match rest {
+        [Step::Key(faults), Step::Index(_), ..] if faults == "faults" => suite.follow(&path[..4]),
+        [Step::Key(_), ..] if is_whole(run, "faults") => suite.follow(&path[..3]),
+        _ => run,
+    };
+    let affects_nothing = |key: &String| ["clients", "rate", "seed"].contains(&key.as_str());
+    suite.removed_keys.iter().chain(&run.removed_keys).all(affects_nothing)
+        && is_whole(suite, "target")
+        && is_whole(suite, "defaults")
+        && !subject.is_partial
 }
 
 /// Makes whole targets of those that a suite describes in another file, like another one, or only

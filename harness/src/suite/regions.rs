@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::{DistanceRecord, RegionsRecord};
 use splitbrain_reports::record::{Link, Party};
@@ -27,7 +28,7 @@ use crate::testbed::network::LinkProfile;
 const ROUND_TRIP_MAX: Time = Time::from_secs(2);
 
 /// Where nodes and clients are, and how far it is from one region to another.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Regions {
     /// The nodes of each region.

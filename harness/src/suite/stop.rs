@@ -4,12 +4,13 @@
 //! how the store comes back is measured on the whole of a run. Whoever looks for a violation, and not
 //! for its measure, saves the rest of the time. What is said here is carried out by `run::live_check`.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::Expectation;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 /// When a run ends.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Stop {
     /// When its load is over.

@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The coverage of the faults of one kind and form.
@@ -35,7 +36,9 @@ pub struct CoverageCell {
 }
 
 /// The role of a fault's victim at the time of the injection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum VictimRole {
     /// It reported itself as the leader.
@@ -74,7 +77,9 @@ impl fmt::Display for VictimRole {
 }
 
 /// The state of the cluster at the time of a fault's injection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClusterState {
     /// None of the other states.

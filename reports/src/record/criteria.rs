@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use chrono::NaiveDate;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -204,7 +205,7 @@ pub enum Bound {
 
 /// A bug that the target is known to have. Its anomaly does not fail the run, but the run fails if
 /// the anomaly is absent or the date has passed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KnownBug {
     /// The anomaly that the bug causes.
@@ -217,7 +218,8 @@ pub struct KnownBug {
 }
 
 /// A date, written `2027-03-01`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
+#[schemars(with = "String", extend("examples" = ["2027-03-01"]))]
 pub struct Day(pub NaiveDate);
 
 impl fmt::Display for Day {
@@ -239,7 +241,7 @@ serde_as_string!(Day);
 
 /// A minimum number of faults that must take effect in given circumstances, such as
 /// `{ fault: kill, hits: leader, at_least: 2 }`. A run that falls short is undecided.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Requirement {
     /// The kind of fault, such as `kill`.

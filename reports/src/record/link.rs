@@ -6,6 +6,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use schemars::JsonSchema;
 use splitbrain_workloads::operation::NodeId;
 
 /// An endpoint of a link.
@@ -27,7 +28,8 @@ impl fmt::Display for Party {
 }
 
 /// One direction of the traffic between two endpoints, written `n1->n2` or `client->n3`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
+#[schemars(with = "String", extend("pattern" = "->", "examples" = ["n1->n2"]))]
 pub struct Link {
     /// The sender.
     pub from: Party,

@@ -2,8 +2,7 @@
 //!
 //! The harness writes the events. The judge turns them into results, which the reports and CI read.
 
-/// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`. Unlike serde's
-/// `try_from`, this reports an error at the position of the string itself.
+/// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`.
 macro_rules! serde_as_string {
     ($type:ty) => {
         impl serde::Serialize for $type {
@@ -14,21 +13,8 @@ macro_rules! serde_as_string {
 
         impl<'de> serde::Deserialize<'de> for $type {
             fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                struct Parser;
-
-                impl serde::de::Visitor<'_> for Parser {
-                    type Value = $type;
-
-                    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                        f.write_str("a word or a quantity")
-                    }
-
-                    fn visit_str<E: serde::de::Error>(self, string: &str) -> Result<$type, E> {
-                        string.parse().map_err(E::custom)
-                    }
-                }
-
-                deserializer.deserialize_str(Parser)
+                let string = <String as serde::Deserialize>::deserialize(deserializer)?;
+                string.parse().map_err(serde::de::Error::custom)
             }
         }
     };

@@ -33,6 +33,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::history::Micros;
@@ -277,8 +278,9 @@ levels! {
 }
 
 /// A consistency level, with its bound if it has one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
+#[schemars(extend("examples" = Level::all().map(|(name, _)| name).collect::<Vec<_>>()))]
 pub struct Level {
     pub(crate) spec: &'static LevelSpec,
     pub(crate) bound: Option<Bound>,

@@ -13,6 +13,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use lock::Token;
@@ -58,8 +59,11 @@ impl fmt::Display for Value {
 }
 
 /// A node of the target, numbered from 1 and written `n1`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(try_from = "String", into = "String")]
+#[schemars(extend("pattern" = "^n[1-9][0-9]*$", "examples" = ["n1"]))]
 pub struct NodeId(pub u16);
 
 impl NodeId {
@@ -374,7 +378,7 @@ impl fmt::Display for Op {
 named_enum! {
     /// The kinds of [`Op`], in the order in which reports list them. A read-only transaction is a kind
     /// of its own.
-    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
     #[serde(rename_all = "kebab-case")]
     #[expect(missing_docs, reason = "named after the variants of `Op`")]
     pub enum OpKind {
@@ -579,7 +583,7 @@ impl fmt::Display for Reason {
 
 named_enum! {
     /// An optional feature of a target that a workload may need.
-    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
     #[serde(rename_all = "kebab-case")]
     pub enum Capability {
         /// [`Op::CompareAndSet`], returning the observed value.

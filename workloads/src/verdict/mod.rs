@@ -7,6 +7,7 @@ mod explain;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::history::OperationId;
@@ -51,7 +52,7 @@ impl fmt::Display for Verdict {
 macro_rules! anomalies {
     ($($kind:ident $name:literal $meaning:literal;)*) => {
         /// A kind of violation. Suites and reports refer to it by name.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
         pub enum AnomalyKind {
             $(#[doc = $meaning] #[serde(rename = $name)] $kind,)*
         }

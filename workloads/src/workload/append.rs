@@ -3,6 +3,7 @@
 //! history's size is linear.
 
 use rand::RngExt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -12,7 +13,7 @@ use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outco
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `append` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct AppendSpec {
     /// The number of lists, named from `l0`. Clients stop when all are full.

@@ -5,6 +5,7 @@
 //! changed, it only reads them. Balances may become negative.
 
 use rand::RngExt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -15,7 +16,7 @@ use crate::operation::{
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `bank` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct BankSpec {
     /// The number of accounts, named from `a0`.

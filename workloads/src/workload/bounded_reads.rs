@@ -1,6 +1,7 @@
 //! The `bounded-reads` workload: writes of registers, and reads with a staleness bound at any node.
 
 use rand::RngExt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::register::key;
@@ -10,7 +11,7 @@ use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Value};
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `bounded-reads` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct BoundedReadsSpec {
     /// The number of registers, named from `r0`.

@@ -2,6 +2,7 @@
 //! the new sum, which reveals the order of the increments.
 
 use rand::RngExt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -10,7 +11,7 @@ use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind};
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `counter` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct CounterSpec {
     /// The number of counters, named from `n0`.

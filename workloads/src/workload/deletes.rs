@@ -5,6 +5,7 @@
 //! deleted one.
 
 use rand::RngExt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::register::key;
@@ -15,7 +16,7 @@ use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Value};
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `deletes` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct DeletesSpec {
     /// The number of keys, named from `r0`.

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -17,7 +18,7 @@ use crate::operation::{
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `idempotent-retry` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct IdempotentRetrySpec {
     /// The number of lists, named from `l0`. Clients stop when all are full.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -16,7 +17,7 @@ use crate::operation::{
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `lock` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct LockSpec {
     /// The number of locks, named from `l0`. Each protects one resource, named from `g0`.

@@ -19,6 +19,7 @@ mod unique_ids;
 use std::ops::Deref;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::checker::{Checker, registry};
@@ -34,7 +35,7 @@ macro_rules! workloads {
         $(pub use $module::$spec;)*
 
         /// A workload and its parameters, as written in a suite: `set`, or `register: { keys: 8 }`.
-        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(rename_all = "kebab-case")]
         pub enum WorkloadSpec {
             $(#[doc = $summary] $kind($spec),)*

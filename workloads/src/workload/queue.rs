@@ -3,6 +3,7 @@
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -11,7 +12,7 @@ use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outco
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `queue` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct QueueSpec {
     /// The number of queues, named from `q0`.

@@ -3,6 +3,7 @@
 //! value of its key.
 
 use rand::RngExt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -12,7 +13,7 @@ use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outco
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `register` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct RegisterSpec {
     /// The number of registers, named from `r0`.

@@ -4,6 +4,7 @@
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -11,7 +12,7 @@ use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Value
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `sessions` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SessionsSpec {
     /// The number of sessions that may write. Further clients only read.
@@ -23,7 +24,7 @@ pub struct SessionsSpec {
 }
 
 /// The consistency of a session's reads. Bounded staleness has its own workload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reads {
     /// The strongest read that the target offers.

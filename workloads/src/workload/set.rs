@@ -2,6 +2,7 @@
 //! `e` is the key `s/<e>` with the value `e`, so any store with writes and an atomic list can run
 //! it.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -14,7 +15,7 @@ use crate::seed::Seed;
 const PREFIX: &str = "s/";
 
 /// Parameters of the `set` workload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SetSpec {
     /// The maximum number of whole-set reads during the load. A fixed number keeps the history's

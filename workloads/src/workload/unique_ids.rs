@@ -1,6 +1,7 @@
 //! The `unique-ids` workload: clients take IDs from one counter. No ID may be issued twice; their
 //! order does not matter.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
@@ -11,7 +12,7 @@ use crate::seed::Seed;
 const KEY: &str = "ids";
 
 /// The `unique-ids` workload has no parameters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct UniqueIdsSpec {}
 

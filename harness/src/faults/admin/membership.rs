@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::TargetFailure;
 use splitbrain_workloads::operation::NodeId;
@@ -27,7 +28,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 const BACK_BOUND: Duration = Duration::from_secs(12);
 
 /// Adds, removes or replaces a member of the cluster while clients use it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Membership {
     /// The kind of change.
@@ -38,7 +39,7 @@ pub struct Membership {
 }
 
 /// A kind of membership change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Change {
     /// Adds a spare node.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::Role;
 use splitbrain_workloads::operation::NodeId;
@@ -19,7 +20,7 @@ use crate::testbed::status::ClusterStatus;
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Asks a node to become the leader, as an operator would.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Promote {
     /// The node to promote.

@@ -4,10 +4,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
-use crate::config::scalar::as_text;
+use crate::config::as_text;
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
     Selector, Skip,
@@ -16,7 +17,7 @@ use crate::store::clock::ClockReading;
 use crate::testbed::NodeChange;
 
 /// Makes the clocks of nodes run too slow or too fast.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClockDrift {
     /// The nodes whose clocks drift.
@@ -58,7 +59,7 @@ impl FromStr for ClockRate {
     }
 }
 
-as_text!(ClockRate);
+as_text!(ClockRate, { "type": "string", "pattern": "%$", "examples": ["50%"] });
 
 impl Fault for ClockDrift {
     fn examples() -> Vec<Self> {

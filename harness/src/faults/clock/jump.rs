@@ -1,6 +1,7 @@
 //! The `clock-jump` fault: a node's clock jumps forward or back.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -17,7 +18,7 @@ use crate::testbed::NodeChange;
 const STEP_MIN: Time = Time::from_millis(200);
 
 /// Sets a clock of nodes forward or back.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClockJump {
     /// The nodes whose clock jumps.
@@ -33,7 +34,7 @@ pub struct ClockJump {
 }
 
 /// The direction of a clock jump.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum JumpDirection {
     /// Into the future.
@@ -44,7 +45,7 @@ pub enum JumpDirection {
 }
 
 /// One of the two clocks of a node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ClockKind {
     /// The time of day.

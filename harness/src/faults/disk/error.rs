@@ -1,6 +1,7 @@
 //! The `disk-error` fault: writes or syncs of a node fail.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
@@ -14,7 +15,7 @@ use crate::store::disk::{DiskOrders, DiskReport, Fails};
 use crate::testbed::NodeChange;
 
 /// Makes the writes or syncs of nodes fail with EIO.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskError {
     /// The nodes whose disk fails.

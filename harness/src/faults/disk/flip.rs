@@ -1,6 +1,7 @@
 //! The `disk-flip` fault: a node restarts with one flipped bit in its data.
 
 use rand::RngExt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
@@ -11,7 +12,7 @@ use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector,
 use crate::store::files::Files;
 
 /// Kills a node, flips one bit of its data, and restarts it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskFlip {
     /// The node whose data is damaged.

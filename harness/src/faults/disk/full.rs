@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
@@ -16,7 +17,7 @@ use crate::store::disk::{DiskOrders, Refuses};
 use crate::testbed::NodeChange;
 
 /// Leaves no free space on the disks of nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskFull {
     /// The nodes whose disk is full.

@@ -1,5 +1,6 @@
 //! The `disk-loss` fault: a power failure, which loses all unsynced data.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
@@ -8,7 +9,7 @@ use crate::faults::support::power_cut::{self, Cutting};
 use crate::faults::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Selector, Skip};
 
 /// Cuts the power of nodes, so that they lose all unsynced data.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskLoss {
     /// The nodes that lose power.

@@ -1,6 +1,7 @@
 //! The `disk-rollback` fault: a node's data, or some of its files, is replaced with an old copy, as
 //! when a backup or disk image is restored.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
@@ -13,7 +14,7 @@ use crate::store::files::Files;
 const AGE_MAX: Time = Time::from_secs(30);
 
 /// Kills a node, restores an old copy of its data, and restarts it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskRollback {
     /// The node whose data is rolled back.

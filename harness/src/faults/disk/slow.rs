@@ -1,6 +1,7 @@
 //! The `disk-slow` fault: every sync of a node takes longer.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
@@ -16,7 +17,7 @@ use crate::store::disk::DiskOrders;
 const DELAY_MAX: Time = Time::from_secs(10);
 
 /// Delays every sync of nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskSlow {
     /// The nodes whose disk is slow.

@@ -2,6 +2,7 @@
 //! the unsynced sectors on disk.
 
 use rand::RngExt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
@@ -10,7 +11,7 @@ use crate::faults::support::power_cut::{self, Cutting};
 use crate::faults::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Selector, Skip};
 
 /// Cuts the power of nodes in the middle of writes, so that only some unsynced sectors survive.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskTorn {
     /// The nodes that lose power.

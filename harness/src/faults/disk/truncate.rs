@@ -1,6 +1,7 @@
 //! The `disk-truncate` fault: a node restarts with one of its files truncated.
 
 use rand::RngExt;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
@@ -9,7 +10,7 @@ use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector,
 use crate::store::files::Files;
 
 /// Kills a node, truncates one of its files, and restarts it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskTruncate {
     /// The node whose data is damaged.

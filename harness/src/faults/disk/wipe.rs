@@ -1,6 +1,7 @@
 //! The `wipe` fault: a node loses its disk, and rejoins with an empty one.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -13,7 +14,7 @@ use crate::faults::{
 use crate::testbed::{DataChange, DataDir, Listing, NodeChange};
 
 /// Kills a node, deletes its data, and restarts it with an empty disk.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Wipe {
     /// The node that loses its disk.

@@ -4,17 +4,18 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::OnLinks;
 use splitbrain_workloads::seed::Stream;
 
-use crate::config::scalar::as_text;
+use crate::config::as_text;
 use crate::faults::support::links::{Direction, NodeLinks, Scope};
 use crate::faults::{ClusterView, Evidence, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 use crate::testbed::network::{DelayStats, LinkProfile};
 
 /// Limits the bytes per second on the links of nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bandwidth {
     /// The nodes whose links are limited.
@@ -70,7 +71,7 @@ impl FromStr for BytesPerSecond {
     }
 }
 
-as_text!(BytesPerSecond);
+as_text!(BytesPerSecond, { "type": "string", "pattern": "B$", "examples": ["64kB"] });
 
 impl Bandwidth {
     fn links(&self) -> NodeLinks {

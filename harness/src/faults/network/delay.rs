@@ -1,5 +1,6 @@
 //! The `delay` fault: all bytes on the links of a node arrive late.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::OnLinks;
 use splitbrain_workloads::seed::Stream;
@@ -13,7 +14,7 @@ use crate::testbed::network::{DelayStats, LinkProfile};
 const DELAY_MAX: Time = Time::from_secs(60);
 
 /// Delays the bytes on the links of nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Delay {
     /// The nodes whose links are delayed.

@@ -6,6 +6,7 @@
 //! connection and one direction stalls.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::OnLinks;
 use splitbrain_reports::units;
@@ -20,7 +21,7 @@ use crate::faults::{
 use crate::testbed::network::HalfOpen as Silence;
 
 /// Resets the connections of nodes at their own end only; the other ends do not notice.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HalfOpen {
     /// The nodes that lose their connections.

@@ -1,6 +1,7 @@
 //! The `reset` fault: established connections are reset, as if a middlebox had dropped them.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::OnLinks;
 use splitbrain_reports::units;
@@ -19,7 +20,7 @@ use crate::testbed::LinkChange;
 const AGAIN_MIN: Time = Time::from_millis(10);
 
 /// Resets the established connections of nodes, once or repeatedly.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reset {
     /// The nodes whose connections are reset.

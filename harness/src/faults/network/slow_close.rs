@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::OnLinks;
 use splitbrain_workloads::seed::Stream;
@@ -16,7 +17,7 @@ use crate::testbed::network::{DelayStats, LinkProfile};
 const CLOSE_MAX: Time = Time::from_secs(60);
 
 /// Delays the close of connections, but not their bytes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SlowClose {
     /// The nodes whose connections close slowly.

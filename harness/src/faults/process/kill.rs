@@ -1,6 +1,7 @@
 //! The `kill` fault: SIGKILL, then a restart on the same data.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -13,7 +14,7 @@ use crate::faults::{
 use crate::testbed::NodeChange;
 
 /// Kills nodes with SIGKILL, and restarts them on the same data.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Kill {
     /// The nodes to kill.

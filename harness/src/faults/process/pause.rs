@@ -1,6 +1,7 @@
 //! The `pause` fault: SIGSTOP, then SIGCONT.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -12,7 +13,7 @@ use crate::faults::{
 use crate::testbed::NodeChange;
 
 /// Freezes nodes with SIGSTOP, and resumes them with SIGCONT.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Pause {
     /// The nodes to pause.

@@ -1,6 +1,7 @@
 //! The `rolling-restart` fault: every node is stopped and started once, one after the other.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -15,7 +16,7 @@ use crate::faults::{
 use crate::testbed::{ExitStatus, NodeChange};
 
 /// Restarts every node with SIGTERM, one after the other, the leader last.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RollingRestart {
     /// How long each node stays down.

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
@@ -21,7 +22,7 @@ const PHASE_MIN: Time = Time::from_millis(5);
 const PHASE_MAX: Time = Time::from_secs(10);
 
 /// Slows nodes down by stopping and resuming them many times a second.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Slow {
     /// The nodes to slow down.

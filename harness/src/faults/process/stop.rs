@@ -1,6 +1,7 @@
 //! The `stop` fault: SIGTERM, then a restart on the same data.
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -13,7 +14,7 @@ use crate::faults::{
 use crate::testbed::{ExitStatus, NodeChange};
 
 /// Stops nodes with SIGTERM, and restarts them on the same data.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Stop {
     /// The nodes to stop.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
@@ -12,7 +13,7 @@ use crate::faults::{Check, ClusterView, Selector, Skip};
 use splitbrain_reports::record::Party;
 
 /// A direction of traffic, as seen from the victims.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
     /// The traffic that the victims send.
@@ -31,7 +32,7 @@ impl fmt::Display for Direction {
 }
 
 /// The kinds of link that a fault affects.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Scope {
     /// Links between nodes. Clients still reach the victims.
     #[default]

@@ -4,6 +4,7 @@
 //! a store is right to discard. So the byte comes from the first half of the non-zero bytes, in the file that
 //! has most of them.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use tokio::task::spawn_blocking;
@@ -17,7 +18,7 @@ use crate::testbed::{DataDir, FileName};
 const DIGITS: usize = 3;
 
 /// The kind of byte that may be damaged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Bytes {
     /// Any non-zero byte.

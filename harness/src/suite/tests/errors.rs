@@ -19,9 +19,7 @@ fn faults(fault: &str) -> String {
 #[track_caller]
 fn check(name: &str, text: &str) {
     let error = parse("suite.yaml", text, &kinds()).expect_err("a bad suite was taken");
-    let (line, column) = error.problems[0].at;
-    assert!(error.to_string().contains(&format!("suite.yaml:{line}:{column}")), "{error}");
-    assert!(error.problems.iter().all(|problem| problem.help.is_some()), "no remedy: {error}");
+    assert!(error.problems().all(|problem| problem.help.is_some()), "no remedy: {error}");
     insta::assert_snapshot!(name, error.to_string());
 }
 

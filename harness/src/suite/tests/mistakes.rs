@@ -166,7 +166,7 @@ fn natural_mistakes_get_a_place_a_reason_and_a_remedy() {
         assert!(SOUND.contains(from), "{title}");
         let error = parse("suite.yaml", &SOUND.replacen(from, to, 1), &kinds());
         let error = error.expect_err(title);
-        for problem in &error.problems {
+        for problem in error.problems() {
             assert!(problem.help.is_some(), "{title}: {problem:?}");
         }
         page.push_str(&format!("## {title}\n\n{error}\n"));

@@ -7,6 +7,7 @@ mod plans;
 use std::collections::BTreeMap;
 
 use super::{Suite, parse};
+use crate::config::Path;
 use crate::store::spec::{TargetKind, TargetSpec};
 
 /// Two kinds of target as the harness might have them.
@@ -95,9 +96,11 @@ fn the_reference_names_every_key_default_and_limit() {
         include_str!("../../../../docs/faults.md")
     );
     use super::limits;
-    use crate::faults::schedule::Schedule;
-    let mut words: Vec<String> = Suite::KEYS.iter().map(|key| format!("`{key}`")).collect();
-    words.extend(Schedule::KEYS.iter().map(|key| format!("`{key}`")));
+    let schema = super::schema::schema(&kinds());
+    let run = Path::of(&["runs"]).index(0);
+    let maps = [Path::root(), run.key("faults").index(0).key("kill"), run];
+    let keys = maps.iter().flat_map(|map| schema.at(map).keys());
+    let mut words: Vec<String> = keys.map(|key| format!("`{key}`")).collect();
     words
         .extend(splitbrain_reports::record::Metric::ALL.iter().map(|metric| format!("`{metric}`")));
     let anomalies = splitbrain_workloads::verdict::AnomalyKind::ALL;
@@ -125,7 +128,7 @@ fn the_reference_names_every_key_default_and_limit() {
         ("faults of a run", format!("at most {}", limits::FAULTS_MAX)),
         ("runs", format!("at most {}", limits::RUNS_MAX)),
         ("names", format!("1 to {} characters", limits::NAME_MAX)),
-        ("a file", format!("at most {} bytes", limits::FILE_MAX)),
+        ("a file", format!("at most {} bytes", crate::config::FILE_MAX)),
         ("`keys`", format!("1 to {}", limits::KEYS_MAX)),
         ("`lists`", format!("0 to {}", limits::LISTS_MAX)),
         ("`elements`", format!("1 to {}", limits::ELEMENTS_MAX)),

@@ -219,7 +219,7 @@ fn the_version_of_the_format_is_written_and_another_is_refused() {
     let newer = text.replacen("version: 1", "version: 2", 1);
     let error = parse("suite.yaml", &newer, &kinds()).unwrap_err();
     assert_eq!(
-        error.problems[0].message,
+        error.problems().next().unwrap().message,
         "the suite has version 2, which this splitbrain does not know"
     );
 }

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant as StdInstant};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::{Link, Party};
 use tokio::sync::watch;
@@ -17,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::link_profile::{Due, LinkProfile, Shaper};
 
 /// The treatment of a new connection over a cut link.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum DialPolicy {
     /// Accept it, and keep it silent until the heal.

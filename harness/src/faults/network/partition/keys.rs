@@ -1,5 +1,6 @@
 //! The YAML keys of a partition. Exactly one of them selects its form.
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
@@ -9,20 +10,32 @@ use crate::faults::Selector;
 use crate::testbed::network::DialPolicy;
 
 /// Cuts links between nodes, or between nodes and clients.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub(super) struct Keys {
+    /// Cuts each selected node off from every other node.
     isolate: Option<Selector>,
+    /// Cuts the smaller half of the nodes, or the listed nodes, off from the rest.
     halves: Option<Members>,
+    /// Groups of nodes that do not reach each other. A list must name every node.
     groups: Option<Members<Vec<NodeId>>>,
+    /// Cuts exactly these links, each in one direction.
     links: Option<Members<Link>>,
+    /// Splits off the largest minority, with the leader on this side.
     leader_side: Option<Side>,
+    /// Lets each node hear a different majority. A list gives the order of the ring.
     majorities_ring: Option<Members>,
+    /// Splits the other nodes into two sides, which both still reach this node.
     bridge: Option<Selector>,
+    /// Cuts only what a node sends, or only what it receives.
     one_way: Option<OneWay>,
+    /// Cuts only this direction, as seen from the victims.
     direction: Option<Direction>,
+    /// The links to cut: between nodes, to clients, or both.
     scope: Scope,
+    /// The fate of a new connection over a cut link.
     dials: DialPolicy,
+    /// Cuts and heals the links in turns.
     flap: Option<Flap>,
 }
 
@@ -44,11 +57,16 @@ impl TryFrom<Keys> for Partition {
         let mut given = forms.into_iter().flatten();
         match (given.next(), given.next()) {
             (Some(form), None) => Ok(Partition { form, direction, scope, dials, flap }),
-            (first, _) => Err(format!(
-                "expected exactly one of `isolate`, `halves`, `groups`, `links`, `leader-side`, \
-                 `majorities-ring`, `bridge`, `one-way`, got {}",
-                if first.is_none() { "none" } else { "several" }
-            )),
+            (first, _) => {
+                let (count, help) = match first {
+                    Some(_) => ("several forms", "keep one; the others need a fault of their own"),
+                    None => ("no form", "say what is cut off, such as `isolate: leader`"),
+                };
+                Err(format!(
+                    "`partition` has {count}, expected exactly one of `isolate`, `halves`, `groups`, \
+                     `links`, `leader-side`, `majorities-ring`, `bridge`, `one-way`; help: {help}"
+                ))
+            }
         }
     }
 }

@@ -3,19 +3,22 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use serde::de::{Error, SeqAccess, Visitor};
+use schemars::JsonSchema;
+use serde::de::{DeserializeOwned, Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 
 /// A list of nodes, groups or links, or `random` or `redrawn` for a random one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
+#[schemars(rename_all = "lowercase", inline)]
 pub enum Members<T = NodeId> {
     /// Random, chosen when the plan is made.
     Random,
     /// Random, chosen again for each cut of a flapping partition.
     Redrawn,
     /// An explicit list.
+    #[schemars(untagged)]
     Listed(Vec<T>),
 }
 
@@ -37,14 +40,11 @@ impl<T: Clone> Members<T> {
 }
 
 /// An element of [`Members`].
-pub trait Member: Sized + Serialize {
+pub trait Member: Serialize + DeserializeOwned {
     /// The accepted values, for error messages.
     const EXPECTED: &'static str;
     /// The separator between two elements in a description.
     const SEPARATOR: &'static str;
-
-    /// Deserializes one element, so that an error points at that element.
-    fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error>;
 
     /// Describes the element for reports.
     fn describe(&self) -> String;
@@ -53,10 +53,6 @@ pub trait Member: Sized + Serialize {
 impl Member for NodeId {
     const EXPECTED: &'static str = "`random`, `redrawn` or a list of nodes such as `[n1, n2]`";
     const SEPARATOR: &'static str = "+";
-
-    fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
-        crate::config::scalar::read(deserializer)
-    }
 
     fn describe(&self) -> String {
         self.to_string()
@@ -68,11 +64,6 @@ impl Member for Vec<NodeId> {
         "`random`, `redrawn` or a list of groups such as `[[n1, n2], [n3]]`";
     const SEPARATOR: &'static str = " | ";
 
-    fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NodeId>, D::Error> {
-        let group = Vec::<Element<NodeId>>::deserialize(deserializer)?;
-        Ok(group.into_iter().map(|Element(node)| node).collect())
-    }
-
     fn describe(&self) -> String {
         let names: Vec<String> = self.iter().map(NodeId::to_string).collect();
         names.join(NodeId::SEPARATOR)
@@ -83,10 +74,6 @@ impl Member for Link {
     const EXPECTED: &'static str =
         "`random`, `redrawn` or a list of links such as `[n1->n2, client->n3]`";
     const SEPARATOR: &'static str = " ";
-
-    fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Link, D::Error> {
-        crate::config::scalar::read(deserializer)
-    }
 
     fn describe(&self) -> String {
         self.to_string()
@@ -140,18 +127,9 @@ impl<'de, T: Member> Visitor<'de> for MembersVisitor<T> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Members<T>, A::Error> {
         let mut members = Vec::new();
-        while let Some(Element(member)) = seq.next_element()? {
+        while let Some(member) = seq.next_element()? {
             members.push(member);
         }
         Ok(Members::Listed(members))
-    }
-}
-
-/// Deserializes one element with [`Member::read`].
-struct Element<T>(T);
-
-impl<'de, T: Member> Deserialize<'de> for Element<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        T::read(deserializer).map(Element)
     }
 }

@@ -11,6 +11,7 @@ mod members;
 mod random;
 
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::{Link, OnLinks, Party};
 use splitbrain_workloads::operation::NodeId;
@@ -34,8 +35,9 @@ use crate::testbed::network::DialPolicy;
 use self::members::Members;
 
 /// Cuts links between nodes, or between nodes and clients.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "Keys")]
+#[schemars(with = "Keys")]
 pub struct Partition {
     /// The nodes that are separated.
     #[serde(flatten)]
@@ -76,7 +78,7 @@ pub enum PartitionForm {
 }
 
 /// A side of an uneven split.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Side {
     /// The side with fewer than half of the nodes.
@@ -86,7 +88,7 @@ pub enum Side {
 }
 
 /// A cut of one direction.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OneWay {
     /// The nodes whose links are cut.
@@ -96,7 +98,7 @@ pub struct OneWay {
 }
 
 /// The phases of a partition that is cut and healed repeatedly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Flap {
     /// The length of each cut, at least 10ms.

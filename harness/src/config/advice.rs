@@ -1,0 +1,256 @@
+//! Turns an error of the deserializer into a message with a remedy. The advice depends on the kind
+//! of the error and on the schema of the bad value; a file format can refine it.
+
+use super::de::{ErrorKind, Expected};
+use super::schema::Schema;
+use super::tree::{Node, Repair, Scalar, Value};
+use super::units::Time;
+use super::{Path, Problem, Step, nearest, one_of};
+
+/// Terms of other tools and manuals, and our term for the same thing.
+#[rustfmt::skip]
+const SYNONYMS: [(&[&str], &str); 23] = [
+    (&["master", "primary"], "leader"),
+    (&["slave", "replica", "secondary", "standby"], "follower"),
+    (&["any"], "random"),
+    (&["crash"], "kill"),
+    (&["restart"], "rolling-restart"),
+    (&["reboot", "terminate"], "stop"),
+    (&["freeze", "hang", "suspend"], "pause"),
+    (&["network", "network-partition", "netsplit", "split"], "partition"),
+    (&["latency"], "delay"),
+    (&["latency"], "p99"),
+    (&["duration", "lasts"], "for"),
+    (&["start", "after"], "at"),
+    (&["interval"], "every"),
+    (&["threads", "concurrency"], "clients"),
+    (&["target", "nodes"], "node"),
+    (&["id"], "name"),
+    (&["kv"], "register"),
+    (&["rto", "downtime"], "unavailability"),
+    (&["success", "uptime"], "availability"),
+    (&["rpo"], "recovery-point"),
+    (&["qps"], "rate"),
+    (&["beside"], "sidecars"),
+    (&["shared"], "services"),
+];
+
+/// The knowledge about a kind of file that its error messages need.
+pub(crate) struct Format<'a> {
+    /// Generates its schema. Only called after an error.
+    pub schema: &'a dyn Fn() -> Schema,
+    /// Improves the general advice on an error.
+    pub refine: fn(&Failure<'_>, &mut Advice),
+}
+
+/// An error of the deserializer, with its context.
+pub(crate) struct Failure<'a> {
+    pub kind: &'a ErrorKind,
+    pub path: &'a Path,
+    pub root: &'a Node,
+    pub schema: &'a Schema,
+}
+
+/// The problem to report for a [`Failure`], and the repair with which reading can continue.
+pub(crate) struct Advice {
+    pub problem: Problem,
+    pub repair: Option<Repair>,
+}
+
+impl Failure<'_> {
+    /// Returns the last key of the path, which is empty at the root.
+    pub(crate) fn key(&self) -> &str {
+        self.path.keys().next_back().unwrap_or_default()
+    }
+
+    /// Returns the bad value.
+    pub(crate) fn node(&self) -> &Node {
+        self.root.follow(self.path)
+    }
+
+    fn is_item(&self) -> bool {
+        matches!(self.path.last(), Some(Step::Index(_)))
+    }
+
+    fn subject(&self) -> String {
+        match self.path.last() {
+            None => "the file".to_string(),
+            Some(Step::Index(_)) => format!("this entry of `{}`", self.key()),
+            Some(_) => format!("`{}`", self.key()),
+        }
+    }
+
+    /// Returns the headline for a value of the wrong type or form.
+    fn wrong_value(&self) -> String {
+        let subject = self.subject();
+        match &self.node().value {
+            Value::Scalar(_, text) if text.is_empty() => format!("{subject} has no value"),
+            Value::Scalar(_, text) => format!("{subject} cannot be `{text}`"),
+            Value::List(_) => format!("{subject} is a list"),
+            Value::Map(_) => format!("{subject} is a map"),
+        }
+    }
+
+    /// Formats a value as the user would write it at the place of the error.
+    fn written(&self, value: &str) -> String {
+        let is_plain = value.starts_with(char::is_alphanumeric);
+        let value = if is_plain { value.to_string() } else { format!("\"{value}\"") };
+        match self.path.last() {
+            Some(Step::Key(key)) => format!("`{key}: {value}`"),
+            _ => format!("`{value}`"),
+        }
+    }
+
+    /// Returns a help text that refers to the innermost `x-docs` page of the schema.
+    fn see_docs(&self, key: &str) -> String {
+        let page = |length| self.schema.at(&self.path[..length]).strings("x-docs").pop();
+        let inner = (0..self.path.len().max(1)).rev().find_map(page);
+        format!("{} explains `{key}`", inner.unwrap_or("the documentation"))
+    }
+}
+
+impl Advice {
+    pub(super) fn on(failure: &Failure<'_>) -> Advice {
+        let problem = Problem::new(failure.path.clone(), failure.kind.to_string());
+        let mut advice = Advice { problem, repair: None };
+        match failure.kind {
+            ErrorKind::UnknownKey(key, known) => advice.unknown("key", key, known),
+            ErrorKind::UnknownVariant(name, known) => advice.unknown("value", name, known),
+            ErrorKind::MissingKey(key) => {
+                advice.problem.message = format!("{} has no `{key}`", failure.subject());
+                advice.help(
+                    match failure.schema.at(&failure.path.key(key)).strings("examples")[..] {
+                        [example, ..] => format!("add for example `{key}: {example}`"),
+                        [] => failure.see_docs(key),
+                    },
+                );
+            }
+            ErrorKind::SecondKey(key) => {
+                advice.problem.label("expected only one");
+                advice.help(format!("indent `{key}` further if it belongs to the key above"));
+            }
+            ErrorKind::MissingValue(name) => {
+                advice.problem.label(format!("expected a map such as `{{ {name}: ... }}`"));
+                advice.help(failure.see_docs(failure.key()));
+            }
+            ErrorKind::WrongType(expected) => advice.wrong_type(failure, expected),
+            ErrorKind::Invalid(message) => advice.invalid(failure, message),
+        }
+        advice
+    }
+
+    /// Sets the help, and drops the repair that the previous help has suggested.
+    pub(crate) fn help(&mut self, help: impl Into<String>) {
+        self.problem.help(help);
+        self.repair = None;
+    }
+
+    fn suggest(&mut self, help: String, repair: Repair) {
+        self.problem.help(help);
+        self.repair = Some(repair);
+    }
+
+    fn unknown(&mut self, noun: &str, name: &str, known: &[&str]) {
+        self.problem.message = format!("unknown {noun} `{name}`");
+        self.problem.label(one_of(known));
+        let is_key = matches!(self.problem.path.last(), Some(Step::Name(_)));
+        if let Some((key, value)) = name.split_once(':').filter(|_| is_key) {
+            let help = format!("write a space after the colon: `{key}: {value}`");
+            self.suggest(help, Repair::Split(key.to_string(), value.to_string()));
+        } else if let Some(meant) = meant(name, known) {
+            self.suggest(format!("did you mean `{meant}`?"), Repair::Replace(meant.to_string()));
+        } else {
+            self.help("write one of the expected names");
+        }
+    }
+
+    fn wrong_type(&mut self, failure: &Failure<'_>, expected: &Expected) {
+        self.problem.message = failure.wrong_value();
+        let node = failure.node();
+        self.problem.label(match (expected, &node.value) {
+            (Expected::Integer, Value::Scalar(Scalar::Signed(..0), _)) => {
+                "expected a whole number, zero or greater".to_string()
+            }
+            (Expected::Integer, Value::Scalar(Scalar::Unsigned(1..), _)) => {
+                "expected a smaller number".to_string()
+            }
+            _ => format!("expected {expected}"),
+        });
+        match (expected, node.text()) {
+            (Expected::List, Some("none" | "no" | "null" | "false")) => {
+                self.help(format!("leave `{}` out", failure.key()));
+            }
+            (Expected::List, Some(item)) if failure.is_item() => {
+                self.help(format!("put it into brackets: `[{item}]`"));
+            }
+            (Expected::List, text) => {
+                self.help("begin each item with `- `");
+                self.repair = text.is_none().then_some(Repair::WrapInList);
+            }
+            (Expected::Bool, _) => self.help("write one of them"),
+            _ => self.suggest_value(failure),
+        }
+    }
+
+    /// Lays out the message of a type's own parser: `[HEADLINE, ]expected X[, got Y][; help: Z]`.
+    fn invalid(&mut self, failure: &Failure<'_>, message: &str) {
+        let (message, help) = message.split_once("; help: ").unwrap_or((message, ""));
+        let (headline, label) =
+            message.split_at(message.find("expected ").unwrap_or(message.len()));
+        if headline.is_empty() {
+            self.problem.message = failure.wrong_value();
+            self.problem.label(label.rsplit_once(", got ").map_or(label, |(expected, _)| expected));
+        } else {
+            self.problem.message = headline.trim_end_matches([',', ' ']).to_string();
+            self.problem.label(label);
+        }
+        if help.is_empty() { self.suggest_value(failure) } else { self.help(help) }
+    }
+
+    /// Suggests a valid value, preferably the one that was meant.
+    fn suggest_value(&mut self, failure: &Failure<'_>) {
+        let forms = failure.schema.at(failure.path);
+        let got = failure.node().text().unwrap_or_default();
+        let words = [forms.strings("enum"), forms.strings("const")].concat();
+        let is_time = forms.strings("format").contains(&Time::FORMAT);
+        let is_number = forms.strings("type").contains(&"integer");
+        let digits = &got[..got.find(|c: char| !c.is_ascii_digit()).unwrap_or(got.len())];
+        let correction = match &got[digits.len()..] {
+            _ if is_time => Time::with_standard_unit(got),
+            "k" | "K" if is_number && !digits.is_empty() => Some(format!("{digits}000")),
+            unit if is_number && !digits.is_empty() && !unit.is_empty() => Some(digits.to_string()),
+            _ => meant(got, &words).map(str::to_string),
+        };
+        if got.contains(['“', '”', '„', '‘', '’']) {
+            self.help("write straight quotes, `\"` or `'`: YAML reads all others as letters");
+        } else if let Some(value) = correction {
+            self.suggest(format!("write {}", failure.written(&value)), Repair::Replace(value));
+        } else if is_time && got.parse::<u32>().is_ok() {
+            let help = format!("add the unit: `{got}s` are seconds, `{got}ms` milliseconds");
+            self.suggest(help, Repair::Replace(format!("{got}s")));
+        } else if is_time {
+            self.help("write a number and its unit, without a sign, such as `3s`");
+        } else if let Some(example) = forms.strings("examples").first() {
+            self.help(format!("write for example {}", failure.written(example)));
+        } else if is_number {
+            self.help(format!("write the number in digits, such as {}", failure.written("10")));
+        } else if !words.is_empty() {
+            self.help("write one of them");
+        } else if matches!(failure.kind, ErrorKind::WrongType(Expected::Scalar)) {
+            self.help("put the text in quotes");
+        } else {
+            self.help(failure.see_docs(failure.key()));
+        }
+    }
+}
+
+/// Returns the name of which `word` is another spelling, a synonym or a misspelling.
+fn meant<'n>(word: &str, names: &[&'n str]) -> Option<&'n str> {
+    let normal = word.to_lowercase().replace(['_', ' '], "-");
+    let is_synonym = |name: &&str| {
+        SYNONYMS.iter().any(|(theirs, ours)| ours == name && theirs.contains(&normal.as_str()))
+    };
+    let names = || names.iter().copied();
+    let same = names().find(|name| name.to_lowercase().replace('_', "-") == normal);
+    same.or_else(|| names().find(is_synonym)).or_else(|| nearest(word, names()))
+}
