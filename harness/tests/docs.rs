@@ -1,5 +1,4 @@
-//! The documents as their readers use them: every command in them is one that the program takes, and the
-//! tutorial is carried out step by step.
+//! Tests of the documentation: the program accepts every command in it, and the tutorial works.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +16,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-/// A line of a shell with a number for each of its variables, and for those of a workflow file.
+/// Replaces each shell or workflow variable in a line with `1`.
 fn filled(line: &str) -> String {
     let mut filled = line.to_string();
     for (open, close) in [("${{", "}}"), ("$((", "))")] {
@@ -31,8 +30,8 @@ fn filled(line: &str) -> String {
     parts.fold(first, |line, part| line + "1" + part.trim_start_matches(is_name))
 }
 
-/// The words of a command, without what explains it behind two blanks or a `#`, and without what belongs
-/// to another program.
+/// Splits a command into its arguments. Drops a comment after two spaces or `#`, pipes and
+/// redirections.
 fn words(line: &str) -> Vec<String> {
     let line = line.split("  ").next().unwrap_or_default().split(" #").next().unwrap_or_default();
     let words = shlex::split(&filled(line)).unwrap_or_else(|| panic!("a quote is open: {line}"));
@@ -40,8 +39,8 @@ fn words(line: &str) -> Vec<String> {
     words.into_iter().take_while(|word| !ends.contains(&word.as_str())).collect()
 }
 
-/// The commands of a page, and whether each stands in a block of code. A command within a sentence may leave
-/// out what the sentence does not need.
+/// Returns the commands of a page, each with whether it is in a code block. A command within a
+/// sentence may omit required arguments.
 fn commands(page: &str) -> Vec<(Vec<String>, bool)> {
     let page = page.replace("\\\n", "").replace("cargo run -- ", "splitbrain ");
     let mut commands = Vec::new();
@@ -55,7 +54,7 @@ fn commands(page: &str) -> Vec<(Vec<String>, bool)> {
                 ' ' | '\n' | '/' if is_block => rest,
                 _ => continue,
             };
-            // A report names the version.
+            // A report begins with `splitbrain` and the version.
             if !line.starts_with(|c: char| c.is_ascii_digit()) {
                 commands.push((words(line), is_block));
             }
@@ -68,7 +67,10 @@ fn pages() -> Vec<PathBuf> {
     let pages = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
     let pages = pages.chain(crate::suites::store_pages());
     let is_page = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "md");
-    pages.filter(is_page).chain(["README.md", "CHANGELOG.md"].map(|it| root().join(it))).collect()
+    pages
+        .filter(is_page)
+        .chain(["README.md", "CHANGELOG.md"].map(|file| root().join(file)))
+        .collect()
 }
 
 #[test]
@@ -95,7 +97,7 @@ fn every_command_in_the_documents_is_one_that_the_program_takes() {
     assert!(parsed > 100, "only {parsed} commands were found");
 }
 
-/// Not every machine has the stores that these commands need, so they are planned and not run.
+/// These commands are only planned, because not every machine has the stores.
 #[test]
 fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
     let (kinds, mut planned) = (crate::suites::kinds(), 0);
@@ -105,8 +107,8 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
         let Ok(matches) = splitbrain::cli::command().try_get_matches_from(line) else { continue };
         let Some(("run", arguments)) = matches.subcommand() else { continue };
         let name =
-            arguments.get_one::<PathBuf>("suite").map_or("release", |it| it.to_str().unwrap());
-        // A file of the reader, or a word that stands for any suite.
+            arguments.get_one::<PathBuf>("suite").map_or("release", |path| path.to_str().unwrap());
+        // Skip the reader's own files, and placeholders.
         if name.ends_with(".yaml") || name.contains(char::is_uppercase) {
             continue;
         }
@@ -137,7 +139,7 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     std::io::stdout().write_all(screen.as_bytes()).unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     // Gates that came close are listed too. How many there are depends on the machine.
-    let sections = screen.split_inclusive("\n\n").filter(|it| !it.starts_with("CLOSE"));
+    let sections = screen.split_inclusive("\n\n").filter(|section| !section.starts_with("CLOSE"));
     let lines = sections.flat_map(str::lines).count();
     assert!(lines <= 40, "the screen has {lines} lines");
 
@@ -152,11 +154,12 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     }
 }
 
-/// Whether a text has these lines in this order. `...` stands for anything, alone in a line for lines.
+/// Checks that a text has the expected lines in this order. `...` matches any text within a line,
+/// or any lines if it is alone.
 pub(crate) fn shows(text: &str, expected: &str) -> Result<(), String> {
     let mut lines = text.lines();
     for expected in expected.lines().filter(|line| *line != "...") {
-        let is_it = |line: &str| {
+        let is_match = |line: &str| {
             let mut rest = Some(line);
             let mut parts = expected.split("...").peekable();
             let mut is_first = true;
@@ -171,15 +174,16 @@ pub(crate) fn shows(text: &str, expected: &str) -> Result<(), String> {
             }
             rest.is_some()
         };
-        if !lines.any(is_it) {
+        if !lines.any(is_match) {
             return Err(format!("expected the line `{expected}`, got\n{text}"));
         }
     }
     Ok(())
 }
 
-/// Carries out a page; how many outputs were compared. A block of YAML or EDN is the file that its first line
-/// names, a block of `sh` is carried out, and the block of text behind it is what that prints.
+/// Executes a page and returns the number of outputs compared. A YAML or EDN block is the file that
+/// its first line names, an `sh` block is run, and the `text` block after it is its expected
+/// output.
 fn carried_out(page: &str) -> usize {
     let folder = tempfile::tempdir().unwrap();
     let programs = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
@@ -222,8 +226,8 @@ fn the_first_example_of_a_history_is_judged_as_its_page_says() {
     assert_eq!(carried_out(example), 2);
 }
 
-/// What a report prints beside names and numbers: headings, the columns of its tables, what stands before its
-/// lines, and why operations did not end well.
+/// Returns the vocabulary of a report: headings, column names, row labels, and the reasons of
+/// failed operations.
 fn printed(report: &str) -> BTreeSet<String> {
     const TABLES: [&str; 7] =
         ["RUNS", "GATES", "EVIDENCE", "OPERATIONS", "FAULTS", "COVERAGE", "LAG"];
@@ -231,14 +235,16 @@ fn printed(report: &str) -> BTreeSet<String> {
     let (mut words, mut section, mut row) = (BTreeSet::new(), "", 0);
     for line in report.lines() {
         let mut cells = line.split("  ").map(str::trim).filter(|cell| !cell.is_empty());
-        let is_heading = |it: &&str| it.len() > 2 && it.chars().all(|c| c.is_ascii_uppercase());
+        let is_heading =
+            |cell: &&str| cell.len() > 2 && cell.chars().all(|c| c.is_ascii_uppercase());
         if line.is_empty() {
             section = "";
         } else if let Some(heading) = line.split("  ").next().filter(is_heading) {
             words.insert(heading.to_string());
             (section, row) = (heading, 0);
         } else if let Some(reasons) = line.strip_prefix("  not ok: ") {
-            let reason = |it: &str| it.split(char::is_numeric).next().unwrap().trim().to_string();
+            let reason =
+                |entry: &str| entry.split(char::is_numeric).next().unwrap().trim().to_string();
             words.extend(reasons.split(", ").map(reason));
         } else if row == 1 && TABLES.contains(&section) {
             words.extend(cells.map(str::to_string));
@@ -257,7 +263,8 @@ fn every_word_of_the_reports_is_explained() {
     let texts = samples.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
     let mut words: BTreeSet<String> = texts.flat_map(|text| printed(&text)).collect();
     assert!(words.len() > 60, "{words:?}");
-    // The samples have neither all kinds of operation nor all reasons why a client gives one up.
+    // The samples lack some kinds of operation and some failure reasons, so take those from the
+    // source.
     let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
     let operations = source("workloads/src/operation.rs");
     let kinds = operations.lines().filter(|line| line.trim_start().starts_with("OpKind::"));

@@ -16,7 +16,9 @@ fn schema() -> Json {
 
 /// Returns the path and the reason of the first violation of `schema` by `value`.
 fn violation(root: &Json, schema: &Json, value: &Json, path: &str) -> Option<String> {
-    let check = |schema, value, key: &str| violation(root, schema, value, &format!("{path}/{key}"));
+    let check = |schema: &Json, value: &Json, key: &str| {
+        violation(root, schema, value, &format!("{path}/{key}"))
+    };
     let unless = |holds: bool| (!holds).then(|| format!("{path}: {value} is not {schema:.300}"));
     let Some(keywords) = schema.as_object() else { return unless(schema == true) };
     let mut entries = value.as_object().into_iter().flatten();
@@ -26,7 +28,7 @@ fn violation(root: &Json, schema: &Json, value: &Json, path: &str) -> Option<Str
         let own = schema["properties"].get(key).or(by_pattern);
         check(own.or(schema.get("additionalProperties"))?, value, key)
     });
-    let by_keyword = |(keyword, argument): (&String, &Json)| {
+    let by_keyword = |(keyword, argument): (&String, &Json)| -> Option<String> {
         let list = argument.as_array().map_or(std::slice::from_ref(argument), Vec::as_slice);
         match keyword.as_str() {
             "$ref" => check(root.pointer(&argument.as_str().unwrap()[1..]).unwrap(), value, ""),

@@ -1,4 +1,4 @@
-//! Every suite that ships with the project makes sense.
+//! Tests of the suites and store descriptions that ship with the project.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,11 +12,11 @@ use splitbrain::store::spec::TargetKind;
 use splitbrain::suite::plan;
 use splitbrain_workloads::seed::Seed;
 
-/// What suites may say of each target, as the program under test describes them.
+/// Returns the kinds of target of the program under test.
 pub(crate) fn kinds() -> Vec<TargetKind> {
     let mut kinds = kinds_of(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     for kind in &mut kinds {
-        // It would ask this test program.
+        // The `check` command would run this test binary.
         kind.description = Arc::new(Description { check: None, ..(*kind.description).clone() });
     }
     kinds
@@ -26,7 +26,7 @@ fn suites() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../workloads/suites")
 }
 
-/// The files of a folder and those of the folders in it.
+/// Returns all files below a directory.
 fn files_in(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     entries.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
@@ -50,9 +50,8 @@ pub(crate) fn store_pages() -> impl Iterator<Item = PathBuf> {
     files_in(&suites().join("../stores")).into_iter().filter(|path| path.ends_with("README.md"))
 }
 
-/// A fault that nobody runs is one that nobody knows to work.
 #[test]
-fn every_registered_fault_has_a_suite_of_its_own_that_insists_on_its_effect() {
+fn every_fault_has_a_suite_that_requires_its_effect() {
     let kinds = kinds();
     for fault in splitbrain::faults::KINDS {
         let file = format!("{}.yaml", fault.name);
@@ -78,7 +77,7 @@ fn every_registered_fault_has_a_suite_of_its_own_that_insists_on_its_effect() {
 }
 
 #[test]
-fn every_shipped_suite_makes_sense_and_heals_its_faults_before_the_end() {
+fn every_shipped_suite_is_valid_and_heals_its_faults_before_the_end() {
     let kinds = kinds();
     let mut count = 0;
     for path in suite_files() {
@@ -123,7 +122,7 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
             }
         }
     }
-    // What a profile sets counts when a suite uses the profile.
+    // The values of a profile count if a suite uses that profile.
     let used = profiles.iter().filter(|profile| {
         word(&profile["name"]) == "raft"
             || suites.contains(&format!("profile: {}", word(&profile["name"])))
@@ -150,9 +149,9 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
     assert!(missing.is_empty(), "no run of a shipped suite has {missing:?}");
 }
 
-/// A bug that nobody is shown to catch proves nothing of those who look for bugs.
+/// A seeded bug is only useful if some run or test is shown to catch it.
 #[test]
-fn every_bug_has_the_run_that_the_docs_name_or_schedules_or_tests() {
+fn every_seeded_bug_is_caught_where_the_docs_say() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let page = fs::read_to_string(root.join("docs/seeded-bugs.md")).unwrap();
     let read = |name: &str| fs::read_to_string(suites().join(name)).unwrap();

@@ -301,7 +301,7 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Command::Validate(args) => validate::main(&args),
         Command::Plan(args) => plan::main(&args),
         Command::Schema => {
-            print(&format!("{:#}\n", crate::suite::schema::schema(&crate::store::kinds()?)));
+            print(&format!("{:#}\n", crate::suite::schema::schema(&crate::store::kinds()?).0));
             Ok(ExitCode::Pass)
         }
         Command::Driver(driver::Command::Test(args)) => driver::main(&args),

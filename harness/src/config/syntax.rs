@@ -216,7 +216,10 @@ impl<'t> Context<'t> {
                 return None;
             }
             let (key, value) = text.split_once([':', ' ']).unwrap_or((text, ""));
-            let help = format!("write `{}`", format!("{key}: {}", value.trim()).trim_end());
+            let help = format!(
+                "write `{}`",
+                format!("{key}: {}", value.trim_matches([' ', '='])).trim_end()
+            );
             let missing = if text.contains(':') { "space after the colon" } else { "colon" };
             let at = (number, line.len() - text.len());
             Some(self.error(at, format!("there is no {missing} in this line"), help))

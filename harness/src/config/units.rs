@@ -1,5 +1,4 @@
-//! Quantities of a suite: times, percents and rates, as text with a unit. They are checked when
-//! they are read, so that an error stands at the quantity.
+//! Times, percentages and rates as suites write them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,32 +10,30 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::as_text;
 
-/// A span of time in whole milliseconds, written `500ms`, `3s`, `1.5s` or `1m`.
-///
-/// Milliseconds suffice: a schedule cannot be kept more exactly on a busy machine.
+/// A duration in whole milliseconds, such as `500ms`, `3s`, `1.5s` or `1m`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u32);
 
 impl Time {
     /// The `format` of a time in a JSON Schema.
     pub(super) const FORMAT: &str = "time-span";
-    /// No time.
+    /// The zero duration.
     pub const ZERO: Time = Time(0);
-    /// The longest time that can be written, far beyond every limit of a suite, so that sums of a
-    /// few times cannot overflow.
+    /// The longest time that can be written. It is far above every limit of a suite, and small
+    /// enough that a sum of several times cannot overflow.
     pub const MAX: Time = Time(24 * 60 * 60 * 1000);
 
-    /// So many milliseconds, at most [`Time::MAX`].
+    /// Creates a time; saturates at [`Time::MAX`].
     pub const fn from_millis(millis: u32) -> Time {
         if millis > Time::MAX.0 { Time::MAX } else { Time(millis) }
     }
 
-    /// So many seconds, at most [`Time::MAX`].
+    /// Creates a time; saturates at [`Time::MAX`].
     pub const fn from_secs(secs: u32) -> Time {
         Time::from_millis(secs.saturating_mul(1000))
     }
 
-    /// The time that a text means with a unit that is written otherwise here, such as `2min`.
+    /// Rewrites a time with another spelling of its unit, such as `2min`, as a valid one.
     pub(super) fn with_standard_unit(text: &str) -> Option<String> {
         let (number, unit) = split_unit(text)?;
         let unit = match unit.to_lowercase().trim_end_matches('s') {
@@ -50,27 +47,27 @@ impl Time {
         time.parse::<Time>().is_ok().then_some(time)
     }
 
-    /// In milliseconds.
+    /// Returns the number of milliseconds.
     pub const fn as_millis(self) -> u32 {
         self.0
     }
 
-    /// As the standard library has it.
+    /// Converts to a [`Duration`].
     pub const fn duration(self) -> Duration {
         Duration::from_millis(self.0 as u64)
     }
 
-    /// Whether it is no time at all.
+    /// Returns whether the time is zero.
     pub const fn is_zero(self) -> bool {
         self.0 == 0
     }
 
-    /// The sum, at most [`Time::MAX`].
+    /// Adds two times; saturates at [`Time::MAX`].
     pub const fn plus(self, other: Time) -> Time {
         Time::from_millis(self.0.saturating_add(other.0))
     }
 
-    /// The difference, at least zero.
+    /// Subtracts a time; saturates at zero.
     pub const fn minus(self, other: Time) -> Time {
         Time(self.0.saturating_sub(other.0))
     }
@@ -117,15 +114,15 @@ as_text!(Time, {
     "examples": ["1s"],
 });
 
-/// A share in hundredths of a percent, from 0 to 100 %, written `80%` or `99.95%`.
+/// A percentage with two decimal places, from `0%` to `100%`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Percent(u16);
 
 impl Percent {
-    /// All of it.
+    /// 100 %.
     pub const WHOLE: Percent = Percent(10_000);
 
-    /// So many hundredths of a percent, at most [`Percent::WHOLE`].
+    /// Creates a percentage; saturates at [`Percent::WHOLE`].
     pub const fn from_hundredths(hundredths: u16) -> Percent {
         if hundredths > Percent::WHOLE.0 { Percent::WHOLE } else { Percent(hundredths) }
     }
@@ -135,7 +132,7 @@ impl Percent {
         self.0
     }
 
-    /// As a fraction, from 0 to 1.
+    /// Returns the share as a fraction from 0 to 1.
     pub fn fraction(self) -> f64 {
         f64::from(self.0) / 10_000.0
     }
@@ -168,7 +165,7 @@ impl FromStr for Percent {
     }
 }
 
-/// How many operations the clients are asked for, all together.
+/// The operations per second of all clients together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, JsonSchema)]
 #[schemars(rename_all = "lowercase")]
 pub enum Rate {
@@ -180,7 +177,7 @@ pub enum Rate {
 }
 
 impl Rate {
-    /// Operations per second; `None` is as fast as the clients can.
+    /// Returns the operations per second, or `None` for [`Rate::Max`].
     pub fn per_second(self) -> Option<u32> {
         match self {
             Rate::PerSecond(rate) => Some(rate),
@@ -222,15 +219,16 @@ impl<'de> Deserialize<'de> for Rate {
     }
 }
 
-/// The number in front and the unit behind; `None` without either.
+/// Splits a quantity into its number and its unit. Returns `None` if either is missing.
 fn split_unit(text: &str) -> Option<(&str, &str)> {
     let at = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let (number, unit) = text.split_at(at);
     (!number.is_empty()).then_some((number, unit.trim_start()))
 }
 
-/// A decimal number times a unit, and what is left that is finer than the smallest part that is
-/// kept; `None` when it is no number or far too large.
+/// Multiplies a decimal number by `per_unit`. Returns the integer part of the product and a
+/// remainder that is zero if the product is exact, or `None` if the number is malformed or
+/// overflows.
 fn scaled(number: &str, per_unit: u64) -> Option<(u64, u64)> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if (number.contains('.') && fraction.is_empty()) || fraction.len() > 9 {
@@ -247,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_reads_what_it_writes_in_the_largest_fitting_unit() {
+    fn times_round_trip_through_their_text() {
         for (text, millis, written) in [
             ("500ms", 500, "500ms"),
             ("3s", 3000, "3s"),
@@ -264,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn malformed_times_are_refused() {
         for text in ["", "3", "s", "-3s", "3 days", "1.s", ".s", "1.0005s", "25h", "1e3s", "1.2.3s"]
         {
             assert!(text.parse::<Time>().is_err(), "{text}");

@@ -1,5 +1,5 @@
-//! One entry of `faults`: a fault of the registry and its schedule, written as one map:
-//! `kill: { node: leader, every: 5s, for: 1s }`.
+//! One entry of `faults`: a fault and its schedule in one map, such as `kill: { node: leader,
+//! every: 5s, for: 1s }`.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -14,23 +14,19 @@ use crate::config::from_json;
 use crate::faults::schedule::Schedule;
 use crate::faults::{AnyFault, KINDS};
 
-/// A fault as a suite writes it.
+/// A fault and its schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultSpec {
-    /// What is broken.
+    /// The kind of fault and its parameters.
     pub fault: AnyFault,
-    /// When.
+    /// The times or conditions at which it begins and ends.
     pub schedule: Schedule,
 }
 
 impl FaultSpec {
-    /// A fault of a kind with these parameters.
-    ///
-    /// # Errors
-    ///
-    /// What is wrong with them.
+    /// Reads a fault of this kind from its parameters.
     pub fn with(kind: &str, parameters: &Json) -> Result<AnyFault, String> {
-        from_json(&json!({ kind: parameters })).map(|it: FaultSpec| it.fault)
+        from_json(&json!({ kind: parameters })).map(|spec: FaultSpec| spec.fault)
     }
 }
 
@@ -42,7 +38,7 @@ impl Serialize for FaultSpec {
     }
 }
 
-/// What stands in the map of a fault.
+/// The map of a fault, for serialization.
 #[derive(Serialize)]
 struct Body<'a> {
     #[serde(flatten)]

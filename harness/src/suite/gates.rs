@@ -1,5 +1,5 @@
-//! Gates: rules on measures of a run, such as `recovery: "<= 3s"`. They are parsed and checked
-//! here; `gate` holds the observed values against them.
+//! The key `gates`: thresholds on the measures of a run, such as `recovery: "<= 3s"`. This module
+//! parses and writes them; the judge evaluates them.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,12 +20,12 @@ use crate::config::units::{Percent, Time};
 pub struct Gates(BTreeMap<Metric, Gate>);
 
 impl Gates {
-    /// The gates in the order of [`Metric::ALL`].
+    /// Returns the gates in the order of [`Metric::ALL`].
     pub fn iter(&self) -> impl Iterator<Item = &Gate> {
         self.0.values()
     }
 
-    /// Whether there are none.
+    /// Returns whether the run has no gates.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

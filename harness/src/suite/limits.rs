@@ -1,49 +1,48 @@
-//! Every default and every limit of a suite, with its reason. The reference of suites
-//! (docs/suite-reference.md) repeats them, and a test compares.
+//! The defaults and limits of a suite. A test compares them with docs/suite-reference.md.
 
 use crate::config::units::{Rate, Time};
 
-/// Clients of a run that names none: three or four for each of three nodes.
+/// The default number of clients: three or four for each of three nodes.
 pub const CLIENTS: u16 = 10;
-/// Rate of a run that names none: little for any store, enough to have writes in flight at the
-/// moment of every fault.
+/// The default rate: light for any store, but enough to have writes in flight at every fault.
 pub const RATE: Rate = Rate::PerSecond(500);
-/// Duration of the load of a run that names none.
+/// The default length of the load.
 pub const DURATION: Time = Time::from_secs(20);
-/// Timeout of an operation of a run that names none: longer than an election should take.
+/// The default timeout of an operation, longer than an election should take.
 pub const TIMEOUT: Time = Time::from_secs(1);
 
-/// No faults so early: the clients must have written something that can be lost.
+/// The time before the first repeated or random fault, in which clients write data that can be
+/// lost.
 pub const LEAD_IN: Time = Time::from_secs(1);
-/// Repeated faults are healed so long before the end: what they broke must be seen recovering.
+/// The time after the last repeated or random fault, in which the recovery can be observed.
 pub const TAIL: Time = Time::from_secs(1);
-/// The heal of a drawn fault begins so long before a quiet window: a restart takes most of it.
+/// The time between the heal of a random fault and the next quiet window, enough for a restart.
 pub const QUIET_HEAL: Time = Time::from_secs(1);
-/// How long the weakened target of a canary runs without faults: long enough to show that it does
-/// not fail by itself.
+/// The maximum length of a canary's fault-free run.
 pub const FAULT_FREE: Time = Time::from_secs(3);
 
-/// More nodes than any store of the field elects among; each is a process on this machine.
+/// The maximum number of nodes. Each is a process on this machine.
 pub const NODES_MAX: u16 = 9;
-/// A thousand clients are a thousand connections and more history than a person reads.
+/// The maximum number of clients. Each is a connection.
 pub const CLIENTS_MAX: u16 = 1000;
-/// Beyond it the clients would be measured, not the store.
+/// The maximum rate. Above it, a run would measure the clients instead of the store.
 pub const RATE_MAX: u32 = 100_000;
-/// The history of a run is judged in memory; an hour at the default rate is two million operations.
+/// The maximum length of the load. The history is judged in memory, and an hour at the default rate
+/// has two million operations.
 pub const DURATION_MAX: Time = Time::from_secs(3600);
-/// Less load than this cannot hold the lead-in, a fault and a recovery.
+/// The minimum length of the load.
 pub const DURATION_MIN: Time = Time::from_secs(1);
-/// A client that waits longer does not load the store.
+/// The maximum timeout. A client that waits longer puts no load on the store.
 pub const TIMEOUT_MAX: Time = Time::from_secs(60);
-/// A shorter timeout gives up what a busy machine answers late.
+/// The minimum timeout. A shorter one would expire merely because the machine is busy.
 pub const TIMEOUT_MIN: Time = Time::from_millis(10);
-/// More faults than this, after `every` was expanded, cannot be told apart in a report.
+/// The maximum number of faults in a run, after expanding `every`.
 pub const FAULTS_MAX: usize = 1000;
-/// A fault a thousand times as likely as another is as good as alone.
+/// The maximum weight of a fault in a mix.
 pub const WEIGHT_MAX: u32 = 1000;
-/// A suite is read and judged as a whole.
+/// The maximum number of runs in a suite.
 pub const RUNS_MAX: usize = 200;
-/// Names become folders; with the folders around them they must fit into a path.
+/// The maximum length of a name. Names become directories, whose paths are limited.
 pub const NAME_MAX: usize = 64;
 /// Each key is its own history; the checkers keep all of them.
 pub const KEYS_MAX: u32 = 10_000;
@@ -51,5 +50,5 @@ pub const KEYS_MAX: u32 = 10_000;
 pub const LISTS_MAX: u32 = 1000;
 /// The largest set one list can carry within the timeout of an operation.
 pub const ELEMENTS_MAX: u32 = 1_000_000;
-/// A condition on more acknowledged writes than this is not met within an hour.
+/// The maximum number of acknowledged writes in a condition. No run of an hour has more.
 pub const ACKNOWLEDGED_MAX: u64 = 1_000_000_000;

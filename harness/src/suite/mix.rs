@@ -1,5 +1,5 @@
-//! A mix: faults that chance draws one after the other, with pauses between them and, if asked,
-//! windows in which none is in force. What is drawn is decided by the plan, from the seed.
+//! The key `mix`: a random sequence of faults, with pauses and optional quiet windows. The plan
+//! draws the sequence from the seed.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,37 +7,37 @@ use serde::{Deserialize, Serialize};
 use super::fault::FaultSpec;
 use crate::config::units::Time;
 
-/// The weight of a fault that names none.
+/// The default weight of a fault.
 const WEIGHT: u32 = 1;
 
-/// A mix as a suite writes it.
+/// Faults that are drawn at random, one after the other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Mix {
-    /// The mean time from the end of one fault to the beginning of the next.
+    /// The mean time from the end of one fault to the start of the next.
     pub pause: Time,
-    /// How many faults are drawn at most.
+    /// The maximum number of faults to draw.
     pub at_most: u16,
-    /// When no fault is in force.
+    /// Recurring windows without any fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quiet: Option<Quiet>,
-    /// The faults, with how long they last and how likely they are, and without times.
+    /// The faults to draw from, each with a length and a `weight`, but without a start time.
     pub faults: Vec<FaultSpec>,
 }
 
-/// Windows in which no fault is in force.
+/// Recurring windows without any fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Quiet {
-    /// Time from the beginning of one to that of the next; the first begins so long after the
-    /// start of the load.
+    /// The time from the start of one window to the start of the next. The first one starts this
+    /// long after the start of the load.
     pub every: Time,
-    /// How long each is.
+    /// The length of each window.
     #[serde(rename = "for")]
     pub lasts: Time,
 }
 
-/// How likely a fault of a mix is, beside the others.
+/// Returns the relative probability of a fault in a mix.
 pub fn weight(spec: &FaultSpec) -> u32 {
     spec.schedule.weight.unwrap_or(WEIGHT)
 }

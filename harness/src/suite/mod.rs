@@ -1,15 +1,14 @@
-//! Suites: what people write, made into runs that are known to make sense, and plans that say
-//! exactly what will be done.
+//! Suites: their types, their validation, and their plans.
 //!
 //! ```text
-//! text --yaml--> tree --form--> Suite --validate--> Suite (sound) --plan(seed)--> [PlannedRun]
-//!                                 ^                                                   |
-//!                                 +------------------- plan.yaml ---------------------+
+//! text --config--> Suite --validate--> valid Suite --plan(seed)--> [PlannedRun]
+//!  ^                                                                   |
+//!  +----------------------------- plan.yaml ---------------------------+
 //! ```
 //!
-//! Nothing here runs a command of the suite, opens a socket or reads a clock, and the only files are the
-//! descriptions that a suite names. The form is described key by key in docs/suite-reference.md. A planned run can
-//! be written as a suite of its own, which is how a run is replayed: replay is run.
+//! docs/suite-reference.md describes every key. The doc comments of the fields are the descriptions
+//! in the JSON Schema, so they address users. A planned run can be written as a suite of its own,
+//! which is how a run is repeated.
 
 mod advice;
 pub mod fault;
@@ -53,32 +52,33 @@ use crate::store::description::Description;
 /// The version of the suite format that this build reads and writes.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// A suite as it is written.
+/// A Splitbrain suite: a store to test, and the runs that test it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(extend("x-docs" = "docs/suite-reference.md"))]
 pub struct Suite {
-    /// [`FORMAT_VERSION`] of the writer; people leave it out.
+    /// The version of the suite format. Splitbrain writes it into plans; you can leave it out.
     #[serde(default = "format_version")]
     pub version: u32,
-    /// Its name.
+    /// The name of the suite.
     pub suite: String,
-    /// The seed of the plans when the command line gives none.
+    /// The seed of all random choices, such as `42` or `0x5eed`. `--seed` overrides it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
-    /// The target of every run that names none.
+    /// The store to test in every run that names no target of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<TargetSpec>,
-    /// What the target of every run promises that does not say otherwise.
+    /// The consistency level that the target promises, unless a run says otherwise. By default the
+    /// strongest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
-    /// Where the nodes of every run are that does not say otherwise.
+    /// The regions of every run that has none of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Regions>,
-    /// What every run takes that does not say otherwise.
+    /// The load of every run that does not set its own.
     #[serde(default, skip_serializing_if = "is_default")]
     pub defaults: Defaults,
-    /// The runs, in the order in which they are run.
+    /// The runs, in the order of execution.
     pub runs: Vec<Run>,
 }
 
@@ -86,17 +86,17 @@ fn format_version() -> u32 {
     FORMAT_VERSION
 }
 
-/// What every run of a suite takes that does not say otherwise.
+/// The load of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Defaults {
-    /// How many clients.
+    /// The number of clients.
     pub clients: u16,
-    /// How many operations they are asked for.
+    /// The operations per second of all clients together, or `max`.
     pub rate: Rate,
-    /// How long clients and faults are at work.
+    /// The length of the load. Faults happen during this time.
     pub duration: Time,
-    /// When an operation is given up.
+    /// The time after which a client gives up an operation, whose outcome is then unknown.
     pub timeout: Time,
 }
 
@@ -111,62 +111,62 @@ impl Default for Defaults {
     }
 }
 
-/// One run of a suite as it is written.
+/// One run: a new cluster, a workload, and faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Run {
-    /// Its name, unique in the suite; also its folder.
+    /// The name of the run and of its directory, unique in the suite.
     pub name: String,
-    /// What is broken; the suite's target when absent.
+    /// The store to test. By default that of the suite.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<TargetSpec>,
-    /// What the clients do.
+    /// The operations of the clients, and the checkers that judge them.
     #[schemars(schema_with = "schema::workload")]
     pub workload: WorkloadSpec,
-    /// What the target promises: the strongest level of consistency, if nothing else is said.
+    /// The consistency level that the target promises. By default that of the suite.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
-    /// Where its nodes are, and how far that is.
+    /// Simulated distances between groups of nodes. By default those of the suite.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Regions>,
-    /// How many clients.
+    /// The number of clients. Each talks to one node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<u16>,
-    /// How many operations they are asked for.
+    /// The operations per second of all clients together, or `max`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<Rate>,
-    /// How long clients and faults are at work.
+    /// The length of the load. Faults happen during this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration: Option<Time>,
-    /// When an operation is given up.
+    /// The time after which a client gives up an operation, whose outcome is then unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Time>,
-    /// The seed of exactly this run, instead of one made from the suite's seed and the name.
+    /// The seed of this run. By default derived from the seed of the suite and the name of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
-    /// What goes wrong.
+    /// The faults to inject, each with its schedule.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultSpec>,
-    /// What else goes wrong, by chance.
+    /// Further faults, drawn at random.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mix: Option<Mix>,
-    /// Whether a fault begins only when all of earlier moments have begun or were skipped: what
-    /// the plan of a replay says.
+    /// Whether a fault waits until all earlier ones have begun or were skipped. The plan of a
+    /// repeated run has this key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_order: bool,
-    /// Rules on measures.
+    /// Thresholds on measured values, such as `recovery: "<= 3s"`.
     #[serde(default, skip_serializing_if = "Gates::is_empty")]
     pub gates: Gates,
-    /// How long a majority that is up and connected may leave its clients waiting.
+    /// The longest time that a connected majority may leave writes unanswered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub liveness: Option<Time>,
-    /// When the store is backed up; a restored copy is compared with what clients saw.
+    /// The time at which the store is backed up. A restored copy is compared with the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Time>,
-    /// What the faults must have hit.
+    /// The situations that the faults must hit, or else the run is undecided.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub require: Vec<Requirement>,
-    /// Bugs that the target is known to have.
+    /// Known bugs of the target, whose anomalies do not fail the run.
     #[serde(
         default,
         deserialize_with = "known::one_or_several",
@@ -174,19 +174,19 @@ pub struct Run {
     )]
     #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]
     pub known: Vec<KnownBug>,
-    /// When it ends.
+    /// Whether the run ends as soon as a violation is proven.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stop: Stop,
-    /// What the verdict must be.
+    /// The expected verdict. Anything but `pass` makes the run a canary.
     #[serde(default = "pass", skip_serializing_if = "is_pass")]
     pub expect: Expectation,
-    /// For a run that must fail: the target that differs in one switch and must pass.
+    /// In a canary: the target that differs in one setting and must pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control: Option<TargetSpec>,
 }
 
 impl Run {
-    /// How many clients do how much for how long, defaults filled in.
+    /// Returns the load of this run, with the defaults of the suite filled in.
     fn load(&self, suite: &Suite) -> Defaults {
         let Defaults { clients, rate, duration, timeout } = suite.defaults;
         Defaults {
@@ -197,12 +197,12 @@ impl Run {
         }
     }
 
-    /// Whether nothing goes wrong in it.
+    /// Returns whether the run has neither faults nor a mix.
     pub fn is_fault_free(&self) -> bool {
         self.faults.is_empty() && self.mix.is_none()
     }
 
-    /// Every fault that it may plan: those with times of their own, then those of its mix.
+    /// Returns the scheduled faults, followed by those of the mix.
     pub fn possible_faults(&self) -> impl Iterator<Item = &FaultSpec> {
         self.faults.iter().chain(self.mix.iter().flat_map(|mix| &mix.faults))
     }
@@ -259,8 +259,8 @@ fn is_certain(suite: &Node, path: &[Step]) -> bool {
         && !subject.is_partial
 }
 
-/// Makes whole targets of those that a suite describes in another file, like another one, or only
-/// changes.
+/// Resolves the targets of a suite: reads description files, follows `like`, and applies a run's
+/// changes to the suite's target.
 fn complete_targets(
     suite: &mut Suite,
     document: &Document,
@@ -304,7 +304,7 @@ fn complete_targets(
     Ok(())
 }
 
-/// The suites of stores that are broken on purpose: their file names and texts.
+/// Returns the file names and texts of the suites whose stores are broken on purpose.
 pub fn canaries() -> [(&'static str, &'static str); 2] {
     [
         ("seeded-bugs.yaml", include_str!("../../../workloads/suites/seeded-bugs.yaml")),
@@ -312,18 +312,17 @@ pub fn canaries() -> [(&'static str, &'static str); 2] {
     ]
 }
 
-/// A suite that comes with the program, by the name of its file without `.yaml`: the name of that file,
-/// and its text.
+/// Returns the file name and the text of the shipped suite with this name.
 pub fn named(name: &str) -> Option<(&'static str, &'static str)> {
     shipped().find(|(file, _)| file.strip_suffix(".yaml") == Some(name))
 }
 
-/// The suites that can be run by name: their file names and texts.
+/// Returns the file names and texts of the suites that can be run by name.
 pub fn shipped() -> impl Iterator<Item = (&'static str, &'static str)> {
     std::iter::once(builtin()).chain(embedded::suites())
 }
 
-/// The built-in release gate: its file name and its text.
+/// Returns the file name and the text of the default suite.
 pub fn builtin() -> (&'static str, &'static str) {
     ("release.yaml", include_str!("../../../workloads/suites/release.yaml"))
 }

@@ -1,4 +1,4 @@
-//! Regions: which nodes are far from each other, and how far, for the whole of a run.
+//! The key `regions`: simulated distances between groups of nodes.
 //!
 //! ```yaml
 //! regions:
@@ -6,15 +6,14 @@
 //!   round-trip: { eu-us: 80ms, eu-asia: 160ms, us-asia: 120ms }
 //! ```
 //!
-//! This is no fault: it is there from the start of the nodes to their end, and faults come on top.
+//! Regions are not a fault: they apply for as long as the nodes run, and faults add to them.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use splitbrain_reports::record::{DistanceRecord, RegionsRecord};
-use splitbrain_reports::record::{Link, Party};
+use splitbrain_reports::record::{DistanceRecord, Link, Party, RegionsRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
@@ -24,51 +23,53 @@ use crate::faults::BytesPerSecond;
 use crate::testbed::clock::micros;
 use crate::testbed::network::LinkProfile;
 
-/// The longest way there and back. No two places on Earth are half as far from each other.
+/// The longest round trip, more than twice that between any two places on Earth.
 const ROUND_TRIP_MAX: Time = Time::from_secs(2);
 
-/// Where nodes and clients are, and how far it is from one region to another.
+/// The regions of nodes and clients, and the distances between them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Regions {
     /// The nodes of each region.
     pub nodes: BTreeMap<String, Vec<NodeId>>,
-    /// How long bytes take from one region to another and back, such as `eu-us: 80ms`.
+    /// The round-trip time between each pair of regions, such as `eu-us: 80ms`.
     pub round_trip: BTreeMap<String, Time>,
-    /// How many bytes each link between two regions carries in a second; as many as come where it
-    /// is not said.
+    /// The bytes per second of each link between two regions, such as `eu-us: 10MB`. Unlimited by
+    /// default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub bandwidth: BTreeMap<String, BytesPerSecond>,
-    /// The region of all clients. Without it each client is where its node is.
+    /// The region of all clients. By default each client is in the region of its node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<String>,
 }
 
 impl Regions {
-    /// The regions two by two, each pair once.
+    /// Returns each unordered pair of regions once.
     fn pairs(&self) -> Vec<(&String, &String)> {
-        let behind = |one| self.nodes.keys().filter(move |other| one < *other);
-        self.nodes.keys().flat_map(|one| behind(one).map(move |other| (one, other))).collect()
+        let later = |one| self.nodes.keys().filter(move |other| one < *other);
+        self.nodes.keys().flat_map(|one| later(one).map(move |other| (one, other))).collect()
     }
 
-    /// How far it is from one region to another and back, pair by pair.
+    /// Returns the round-trip time of each pair of regions.
     pub fn round_trips(&self) -> Vec<((&String, &String), Time)> {
         let pairs = self.pairs().into_iter();
         pairs.filter_map(|pair| Some((pair, *between(&self.round_trip, pair)?))).collect()
     }
 
-    /// Every link between two regions, and how slow it is.
+    /// Returns every link between two regions, with its delay and bandwidth.
     pub fn distances(&self) -> Vec<(Link, LinkProfile)> {
         let mut distances = Vec::new();
         for (pair, round_trip) in self.round_trips() {
             let bandwidth = between(&self.bandwidth, pair);
-            let shape = LinkProfile {
+            let profile = LinkProfile {
                 delay: round_trip.duration() / 2,
                 bytes_per_second: bandwidth.map(BytesPerSecond::get),
                 ..LinkProfile::default()
             };
             let there = self.links(pair.0, pair.1);
-            distances.extend(there.iter().flat_map(|it| [(*it, shape), (it.reverse(), shape)]));
+            distances.extend(
+                there.iter().flat_map(|link| [(*link, profile), (link.reverse(), profile)]),
+            );
         }
         distances
     }
@@ -90,7 +91,7 @@ impl Regions {
         }
     }
 
-    /// The links from one region to another.
+    /// Returns the links from one region to another.
     pub fn links(&self, from: &str, to: &str) -> Vec<Link> {
         let (from, to) = (self.parties(from), self.parties(to));
         from.iter().flat_map(|from| to.iter().map(|to| Link { from: *from, to: *to })).collect()
@@ -102,8 +103,8 @@ impl Regions {
         nodes.chain(has_clients.then_some(Party::Clients)).collect()
     }
 
-    /// What makes no sense in a cluster of so many nodes, and `last`, which may be a spare node or a
-    /// process that all nodes share.
+    /// Validates the regions for a cluster of `nodes` nodes. Spares and services, numbered up to
+    /// `last`, may have a region but need none.
     pub fn problems(&self, nodes: u16, last: u16) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut add = |key, message: String, help: &str| {
@@ -131,7 +132,7 @@ impl Regions {
         for (one, other) in self.pairs() {
             if between(&self.round_trip, (one, other)).is_none() {
                 let help = format!("add for example `{one}-{other}: 80ms`");
-                let message = format!("it is not said how far it is from `{one}` to `{other}`");
+                let message = format!("the round trip between `{one}` and `{other}` is missing");
                 add("round-trip", message, &help);
             }
         }
@@ -149,7 +150,7 @@ impl Regions {
                 add("round-trip", message, &format!("write 1ms to {ROUND_TRIP_MAX}"));
             }
         }
-        if let Some(region) = self.clients.as_ref().filter(|it| !self.nodes.contains_key(*it)) {
+        if let Some(region) = self.clients.as_ref().filter(|name| !self.nodes.contains_key(*name)) {
             let help = "name one of `nodes`, or remove it: then each client is where its node is";
             add("clients", format!("there is no region `{region}`"), help);
         }
@@ -158,7 +159,7 @@ impl Regions {
 }
 
 impl fmt::Display for Regions {
-    /// Such as "eu n1+n2, us n3; eu-us 80ms".
+    /// Formats the regions as "eu n1+n2, us n3; eu-us 80ms".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names =
             |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join("+");
@@ -174,7 +175,7 @@ fn is_pair(key: &str, one: &str, other: &str) -> bool {
     key == format!("{one}-{other}") || key == format!("{other}-{one}")
 }
 
-/// What is said of two regions, in whichever order.
+/// Looks up a pair of regions in either order.
 fn between<'m, T>(map: &'m BTreeMap<String, T>, (one, other): (&String, &String)) -> Option<&'m T> {
     map.iter().find(|(key, _)| is_pair(key, one, other)).map(|(_, value)| value)
 }
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn links_between_regions_take_half_of_a_round_trip_and_others_none() {
+    fn a_link_between_regions_takes_half_the_round_trip() {
         let regions = regions(
             "{ nodes: { eu: [n1, n2], us: [n3] }, round-trip: { us-eu: 81ms }, clients: eu }",
         );
@@ -217,8 +218,8 @@ mod tests {
                 "`n2` is in several regions",
                 "`n3` is in no region",
                 "the cluster has no node `n4`",
-                "it is not said how far it is from `asia` to `eu`",
-                "it is not said how far it is from `asia` to `us`",
+                "the round trip between `asia` and `eu` is missing",
+                "the round trip between `asia` and `us` is missing",
                 "`eu` does not name two regions",
                 "a round trip `eu-us` of 5s is out of range",
                 "there is no region `mars`",

@@ -2,6 +2,8 @@
 //! keys are the doc comments of the types. Errors that need the whole suite, such as a node that does
 //! not exist, are left to `splitbrain validate`.
 
+use std::sync::LazyLock;
+
 use schemars::{JsonSchema, SchemaGenerator, json_schema};
 use serde_json::{Value as Json, json};
 use splitbrain_workloads::workload::{WORKLOADS, WorkloadSpec};
@@ -12,7 +14,8 @@ use crate::store::spec::{TargetKind, TargetSpec};
 
 /// Returns the schema of suites that may name these kinds of target.
 pub fn schema(kinds: &[TargetKind]) -> Schema {
-    let Schema(mut schema) = Schema::of::<Suite>();
+    static DERIVED: LazyLock<Schema> = LazyLock::new(Schema::of::<Suite>);
+    let mut schema = DERIVED.0.clone();
     let named = json!({
         "type": "object",
         "properties": Json::from_iter(kinds.iter().map(|kind| (kind.name.clone(), settings(kind)))),

@@ -1,7 +1,7 @@
-//! A suite with settings from the command line: `splitbrain run --set profile=async`.
+//! Applies settings from the command line to a suite: `splitbrain run --set profile=async`.
 //!
-//! The user asks what the store loses with these settings. A canary predicts a failure for other
-//! settings, so it becomes an ordinary run, and only its workload and its faults stay.
+//! A canary predicts a failure for its own settings, not for these. So it becomes an ordinary run
+//! that keeps only its workload and its faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -15,7 +15,7 @@ use super::{Run, Suite, limits};
 use crate::config::{Problem, Step};
 use crate::store::spec::{TargetKind, TargetSpec};
 
-/// A setting of a target and its value, written `NAME=VALUE`. The name `nodes` is the size of the cluster.
+/// One argument of `--set`, written `NAME=VALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Assignment {
     /// The number of nodes.
@@ -41,12 +41,11 @@ impl FromStr for Assignment {
     }
 }
 
-/// The suite with these settings in every run, and with ordinary runs in place of its canaries.
-/// Without assignments the suite stays as it is. [`check`] says whether the result makes sense.
+/// Gives every run these settings, and turns canaries into ordinary runs. Does nothing if there are
+/// no assignments. Call [`check`] on the result.
 ///
-/// # Errors
-///
-/// A name that is given twice, or a number of nodes with which a fault would hit another process.
+/// Fails if a name is given twice, or if a new number of nodes would make a fault hit another
+/// process.
 pub fn apply(
     mut suite: Suite,
     assignments: &[Assignment],
@@ -85,13 +84,9 @@ pub fn apply(
     Ok(suite)
 }
 
-/// Checks a suite that [`apply`] has changed, as if its file had these settings.
-///
-/// # Errors
-///
-/// Why the target or a run cannot have these settings, and what to do.
+/// Validates a suite that [`apply`] has changed, as if its file had these settings.
 pub fn check(suite: &Suite, kinds: &[TargetKind]) -> Result<(), String> {
-    // By message, because every run with a target of its own repeats what is wrong with the suite's.
+    // Deduplicate by message: every run with its own target repeats the errors of the suite's.
     let mut errors = BTreeMap::new();
     for Problem { path, message, label, help } in validate(suite, kinds) {
         let what = if label.is_empty() { message.clone() } else { format!("{message}; {label}") };
@@ -109,16 +104,16 @@ pub fn check(suite: &Suite, kinds: &[TargetKind]) -> Result<(), String> {
     }
 }
 
-/// Whether a fault of a run names an agent or a shared process that has another number beside so many
-/// nodes. 0 nodes are no change.
+/// Returns whether a fault of the run names a sidecar or a service, whose number would change with
+/// the number of nodes. `nodes` is 0 if `--set` does not change it.
 fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
     let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { return false };
     let names_more = |spec: &FaultSpec| !spec.fault.problems(target.nodes).is_empty();
     ![0, target.nodes].contains(&nodes) && run.possible_faults().any(names_more)
 }
 
-/// Takes from each canary its prediction, its control and the settings that weaken it. A canary that is
-/// then the same as an earlier run is left out.
+/// Removes from each canary its expectation, its control and the settings that weaken it. Drops a
+/// canary that then equals an earlier run.
 fn make_canaries_ordinary(suite: &mut Suite) {
     let names: BTreeSet<String> = suite.runs.iter().map(|run| run.name.clone()).collect();
     for mut run in mem::take(&mut suite.runs) {
@@ -131,7 +126,11 @@ fn make_canaries_ordinary(suite: &mut Suite) {
                 let target = TargetSpec { nodes: own.nodes, ..usual.clone() };
                 run.target = (target != *usual).then_some(target);
             }
-            if suite.runs.iter().any(|it| *it == Run { name: it.name.clone(), ..run.clone() }) {
+            if suite
+                .runs
+                .iter()
+                .any(|other| *other == Run { name: other.name.clone(), ..run.clone() })
+            {
                 continue;
             }
             let name = run.name.strip_prefix("canary-");
@@ -168,11 +167,12 @@ runs:
         planned_in(SUITE, assignments)
     }
 
-    /// The name and the target of each planned run.
+    /// Returns the name and the target of each planned run.
     fn planned_in(text: &str, assignments: &[&str]) -> Result<Vec<String>, String> {
         let text = text.replace("workload: set", "workload: { register: { compare-and-sets: 0 } }");
         let suite = parse("s.yaml", &text, &kinds()).unwrap_or_else(|error| panic!("{error}"));
-        let assignments: Vec<_> = assignments.iter().map(|it| it.parse().unwrap()).collect();
+        let assignments: Vec<_> =
+            assignments.iter().map(|argument| argument.parse().unwrap()).collect();
         let suite = apply(suite, &assignments, &kinds())?;
         check(&suite, &kinds())?;
         let runs = plan::expand(&suite, &kinds(), Seed(1), None);
@@ -195,7 +195,7 @@ runs:
     }
 
     #[test]
-    fn settings_are_checked_like_those_in_a_file_and_each_error_is_told_once() {
+    fn settings_are_validated_and_each_error_is_reported_once() {
         let error = planned(&["synk=2"]).unwrap_err();
         assert_eq!(error.matches("has no setting `synk`").count(), 1, "{error}");
         assert!(error.contains("`sync`?"), "{error}");
@@ -205,7 +205,7 @@ runs:
     }
 
     #[test]
-    fn the_number_of_nodes_stays_where_a_fault_names_an_agent() {
+    fn the_number_of_nodes_cannot_change_if_a_fault_names_a_sidecar() {
         let text =
             SUITE.replace("driver: d", "driver: d, sidecars: { agent: a }").replace("n3", "n4");
         let error = planned_in(&text, &["nodes=5"]).unwrap_err();
@@ -214,7 +214,7 @@ runs:
     }
 
     #[test]
-    fn a_value_may_have_equals_signs_and_a_name_must_be_there() {
+    fn an_assignment_needs_a_name_and_may_have_equals_signs_in_its_value() {
         let options = Assignment::Setting("options".into(), "--timeout=5".into());
         assert_eq!("options=--timeout=5".parse(), Ok(options));
         for text in ["wait", "=1", "nodes=0", "nodes=many"] {

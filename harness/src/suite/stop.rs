@@ -1,40 +1,37 @@
-//! When a run ends: when its load is over, or as soon as something is proven.
+//! The key `stop`: whether a run ends with its load, or as soon as a violation is proven.
 //!
-//! At the end by default, also where a violation is no surprise: how much is lost, for how long and
-//! how the store comes back is measured on the whole of a run. Whoever looks for a violation, and not
-//! for its measure, saves the rest of the time. What is said here is carried out by `run::live_check`.
+//! The default is the end of the load, even for a canary, because data loss and recovery can only
+//! be measured on a whole run. `run::live_check` does the stopping.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::Expectation;
 use splitbrain_workloads::verdict::AnomalyKind;
 
-/// When a run ends.
+/// The condition that ends a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Stop {
-    /// When its load is over.
+    /// The run ends with its load.
     #[default]
     AtEnd,
-    /// As soon as it cannot meet its expectation any more, or has met it: with any violation where
-    /// every checker must pass, else with the one that is expected.
+    /// The run ends at the first violation, or at the expected anomaly if it is a canary.
     OnViolation,
-    /// As soon as this anomaly is proven.
+    /// The run ends as soon as this anomaly is proven.
     Proven(AnomalyKind),
 }
 
-/// What must be proven for a run to be stopped.
+/// The anomaly whose proof stops a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// Of this kind; `None` is of any.
+    /// The kind of anomaly, or `None` for any.
     pub kind: Option<AnomalyKind>,
-    /// It must have begun after a fault was in force, as that of a canary must.
+    /// Whether the anomaly must have begun after a fault took effect, as that of a canary must.
     pub after_effect: bool,
 }
 
 impl Stop {
-    /// What a run ends with that is looked for because of this anomaly alone: its proof, where it can
-    /// be had before the end.
+    /// Stops as soon as `kind` is proven, or at the end if only the final reads can prove it.
     pub fn once_proven(kind: AnomalyKind) -> Stop {
         match shows_early(kind) {
             true => Stop::Proven(kind),
@@ -42,7 +39,7 @@ impl Stop {
         }
     }
 
-    /// What a run with this expectation waits for; `None` if it goes on to its end.
+    /// Returns the anomaly that stops a run with this expectation, or `None` if it runs to its end.
     pub fn wanted(self, expect: &Expectation) -> Option<Wanted> {
         let after_effect = matches!(expect, Expectation::Fail(_));
         match self {
@@ -57,8 +54,8 @@ impl Stop {
     }
 }
 
-/// Whether an anomaly can be known by its name before what is left is read. What looks lost until then
-/// may turn out to have been late.
+/// Returns whether an anomaly can be identified before the final reads. Until then, a write that
+/// looks lost may only be late.
 pub fn shows_early(kind: AnomalyKind) -> bool {
     !matches!(kind, AnomalyKind::LostWrite | AnomalyKind::Divergence)
 }
@@ -68,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_waits_for_what_decides_it() {
+    fn the_trigger_depends_on_stop_and_expectation() {
         let stale = AnomalyKind::StaleRead;
         let any = Wanted { kind: None, after_effect: false };
         let of = |kind, after_effect| Some(Wanted { kind: Some(kind), after_effect });
@@ -84,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_waits_for_a_lost_write_goes_to_its_end() {
+    fn a_lost_write_never_stops_a_run_early() {
         let lost = AnomalyKind::LostWrite;
         assert_eq!(Stop::OnViolation.wanted(&Expectation::Fail(lost)), None);
         assert_eq!(Stop::once_proven(lost), Stop::AtEnd);

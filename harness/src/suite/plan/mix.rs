@@ -1,4 +1,4 @@
-//! Draws the faults of a mix: from the seed, one after the other, none over a quiet window.
+//! Draws the faults of a mix from the seed, and keeps them out of its quiet windows.
 
 use rand::RngExt;
 use splitbrain_workloads::seed::Stream;
@@ -9,8 +9,9 @@ use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
 use crate::suite::mix::{Mix, Quiet, weight};
 
-/// The faults of a mix in the order of their times. The pause before each is drawn evenly from
-/// nothing to twice the mean. The first that does not fit before the tail ends the mix.
+/// Returns the faults of a mix in the order of their times. The pause before each is uniform
+/// between zero and twice the mean. The first fault that does not end before the tail of the run
+/// ends the mix.
 pub(super) fn draw(mix: &Mix, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<PlannedFault> {
     let last = duration.minus(limits::TAIL);
     let mut faults = Vec::new();
@@ -44,8 +45,8 @@ fn chosen<'m>(mix: &'m Mix, rng: &mut Stream) -> Option<&'m FaultSpec> {
     })
 }
 
-/// The first moment from `from` on at which a fault of this length touches no quiet window, and
-/// the moment at which its heal must begin because of the next one.
+/// Returns the earliest start, from `from` on, at which a fault of length `span` overlaps no quiet
+/// window, and the time by which its heal must begin because of the next window.
 fn placed(from: Time, span: Time, quiet: Option<Quiet>) -> (Time, Option<Time>) {
     let Some(Quiet { every, lasts }) = quiet else { return (from, None) };
     let begins = |number: u32| Time::from_millis(every.as_millis().saturating_mul(number));
@@ -56,7 +57,7 @@ fn placed(from: Time, span: Time, quiet: Option<Quiet>) -> (Time, Option<Time>) 
     if at.plus(span) <= before {
         return (at, Some(before));
     }
-    // `validate` has made sure that it fits behind the next window.
+    // Validation ensures that the fault fits between two windows.
     let at = begins(number + 1).plus(lasts);
     (at, Some(begins(number + 2).minus(limits::QUIET_HEAL)))
 }

@@ -1,10 +1,10 @@
-//! The plan of a run: everything that chance or a default decides, decided. What stays open is who
-//! plays a role when it is time, and when a condition holds.
+//! Plans the runs of a suite: fills in defaults and makes all random choices. Only roles such as
+//! `leader`, and conditions, are resolved later, during the run.
 //!
-//! A suite's run becomes one planned run, a canary three: itself, its control (the same plan, seed
-//! and workload on the protected target), and, once for each weakened target and workload, a fault-free
-//! run without faults, unless it fails without them. A planned run can be written as a suite ([`PlannedRun::to_suite`]), and the
-//! plan of that suite is the same plan again.
+//! An ordinary run becomes one planned run. A canary becomes up to three: itself, its control (the
+//! same faults, seed and workload on the protected target), and a fault-free run, which canaries
+//! with the same target and workload share. [`PlannedRun::to_suite`] gives a suite that plans to
+//! the same run again.
 
 mod mix;
 mod text;
@@ -31,50 +31,50 @@ use crate::testbed::cluster::ClusterSpec;
 pub use crate::faults::schedule::{End, PlannedFault, Start};
 pub use text::render;
 
-/// A run with nothing left to decide.
+/// A run with all defaults filled in and all random choices made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedRun {
-    /// Its name, unique among the planned runs of a suite; also its folder.
+    /// The name, unique among the planned runs of a suite. Also the name of the run directory.
     pub name: String,
-    /// Whether it stands for itself or supports a canary.
+    /// Whether it is a test, a canary, or a run that supports a canary.
     pub purpose: Purpose,
-    /// What is broken, every setting given.
+    /// The store under test, with every setting given.
     pub target: TargetSpec,
-    /// What the clients do.
+    /// The operations of the clients.
     pub workload: WorkloadSpec,
-    /// What the target promises, if that is not the strongest level of consistency.
+    /// The consistency level that the target promises; `None` is the strongest.
     pub consistency: Option<Level>,
-    /// Where its nodes are, if that matters.
+    /// The simulated distances between nodes.
     pub regions: Option<Regions>,
-    /// How many clients.
+    /// The number of clients.
     pub clients: u16,
-    /// How many operations they are asked for.
+    /// The operations per second of all clients together.
     pub rate: Rate,
-    /// How long clients and faults are at work.
+    /// The length of the load.
     pub duration: Time,
-    /// When an operation is given up.
+    /// The time after which a client gives up an operation.
     pub timeout: Time,
-    /// The root of its randomness; a control has its canary's.
+    /// The seed of all randomness in the run. A control has that of its canary.
     pub seed: Seed,
-    /// The faults by number, which is by the time from which they may begin.
+    /// The faults, numbered in the order of their earliest start.
     pub faults: Vec<PlannedFault>,
-    /// Whether a fault begins only when all of earlier moments have begun or were skipped.
+    /// Whether a fault waits until all earlier ones have begun or were skipped.
     pub in_order: bool,
-    /// Rules on measures.
+    /// The thresholds on measures.
     pub gates: Gates,
-    /// How long a majority that is up and connected may leave its clients waiting, if asked for.
+    /// The longest time that a connected majority may leave writes unanswered.
     pub liveness: Option<Time>,
-    /// When the store is backed up, and a restored copy compared with what clients saw.
+    /// The time of the backup, whose restored copy is compared with the history.
     pub backup: Option<Time>,
-    /// What the faults must have hit.
+    /// The situations that the faults must hit.
     pub require: Vec<Requirement>,
-    /// When it ends.
+    /// The condition that ends the run.
     pub stop: Stop,
-    /// Bugs that the target is known to have.
+    /// The known bugs of the target.
     pub known: Vec<KnownBug>,
-    /// What the verdict must be.
+    /// The expected verdict.
     pub expect: Expectation,
-    /// For a canary: the target of its control.
+    /// The target of the control, if the run is a canary.
     pub control: Option<TargetSpec>,
 }
 
@@ -92,7 +92,7 @@ impl PlannedRun {
     }
 }
 
-/// No run of a suite matches what was asked for.
+/// The error that no run of a suite matches a pattern.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "no run of the suite `{suite}` matches `{pattern}`\n  = note: its runs are {names}\n  = help: {help}"
@@ -104,15 +104,10 @@ pub struct NothingSelected {
     help: String,
 }
 
-/// The runs of a suite in the order in which they are run, planned from a seed. `only` is a pattern
-/// on the names of the suite's runs, with `*` for anything and `?` for any one character; a canary
-/// brings its control and its fault-free run along.
+/// Plans the runs of a suite, in the order of execution. `only` is a glob pattern on their names; a
+/// selected canary brings its control and its fault-free run along.
 ///
-/// The suite must be one that [`parse`](super::parse) returned for the same kinds of target.
-///
-/// # Errors
-///
-/// [`NothingSelected`] when no run matches.
+/// The suite must come from [`parse`](super::parse) with the same kinds of target.
 pub fn expand(
     suite: &Suite,
     kinds: &[TargetKind],
@@ -121,7 +116,7 @@ pub fn expand(
 ) -> Result<Vec<PlannedRun>, NothingSelected> {
     let mut planned: Vec<PlannedRun> = Vec::new();
     for run in suite.runs.iter().filter(|run| only.is_none_or(|only| matches(only, &run.name))) {
-        // `validate` has made sure that a run has a target.
+        // Validation ensures that every run has a target.
         let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { continue };
         let main = plan(suite, run, target.with_defaults(kinds), kinds, seed);
         let Some(target) = main.control.clone() else {
@@ -136,7 +131,7 @@ pub fn expand(
             liveness: None,
             require: Vec::new(),
             known: Vec::new(),
-            // What a twin vouches for it vouches for the whole of the run.
+            // A control proves something only if it passes the whole run.
             stop: Stop::AtEnd,
             expect: Expectation::Pass,
             control: None,
@@ -151,16 +146,16 @@ pub fn expand(
             target: main.target.clone(),
             ..control.clone()
         };
-        let is_known = planned.iter().any(|run| {
+        let is_planned = planned.iter().any(|run| {
             matches!(run.purpose, Purpose::FaultFree { .. })
                 && run.target == fault_free.target
                 && run.workload == fault_free.workload
         });
-        // What fails by itself could fail in its fault-free run too.
+        // A canary that fails without faults could fail its fault-free run too.
         let needs_fault_free = !matches!(main.expect, Expectation::FailWithoutFaults(_));
         planned.push(main);
         planned.push(control);
-        if needs_fault_free && !is_known {
+        if needs_fault_free && !is_planned {
             planned.push(fault_free);
         }
     }
@@ -170,21 +165,21 @@ pub fn expand(
     }
 }
 
-/// The name of the control of a canary.
+/// Returns the name of a canary's control.
 pub fn control_name(canary: &str) -> String {
     format!("{canary}-control")
 }
 
-/// The name of the run of a canary's target without faults.
+/// Returns the name of a canary's fault-free run.
 pub fn calm_name(canary: &str) -> String {
     format!("{canary}-fault-free")
 }
 
 fn nothing(suite: &Suite, pattern: &str) -> NothingSelected {
     let names: Vec<&str> = suite.runs.iter().map(|run| run.name.as_str()).collect();
-    let is_twin =
+    let is_its_canary =
         |name: &&&str| [control_name(name), calm_name(name)].contains(&pattern.to_string());
-    let help = match (names.iter().find(is_twin), nearest(pattern, names.iter().copied())) {
+    let help = match (names.iter().find(is_its_canary), nearest(pattern, names.iter().copied())) {
         (Some(canary), _) => format!("`{pattern}` runs with its canary: choose `{canary}`"),
         (None, Some(name)) => format!("did you mean `{name}`?"),
         (None, None) => "`*` stands for anything, as in `leader-*`".to_string(),
@@ -261,7 +256,7 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
     }
     let drawn = run.mix.iter().flat_map(|drawn| mix::draw(drawn, nodes, duration, rng));
     faults.extend(drawn);
-    // Stable: faults of the same moment keep the order of the suite.
+    // The sort is stable, so faults with the same start keep the order of the suite.
     faults.sort_by_key(|fault| fault.start.earliest());
     for (number, fault) in (1..).zip(&mut faults) {
         fault.id = FaultId(number);
@@ -299,7 +294,7 @@ fn end(schedule: &Schedule) -> End {
     }
 }
 
-/// The longest time that a fault can be in force.
+/// Returns the longest time that a fault can be active.
 pub(super) fn longest(schedule: &Schedule) -> Time {
     match schedule.until {
         Some(_) => schedule.at_most,
@@ -308,12 +303,12 @@ pub(super) fn longest(schedule: &Schedule) -> Time {
     .unwrap_or(Time::ZERO)
 }
 
-/// The last moment at which a repeated fault can begin and be healed well before the end.
+/// Returns the latest start at which a repeated fault is still healed before the tail of the run.
 fn latest_repetition(schedule: &Schedule, duration: Time) -> Time {
     duration.minus(limits::TAIL).minus(longest(schedule))
 }
 
-/// How many faults a schedule comes to: one, unless it has `every`. Jitter does not change it.
+/// Returns the number of faults that a schedule yields: one, unless it has `every`.
 pub(super) fn repetitions(schedule: &Schedule, duration: Time) -> usize {
     let Some(every) = schedule.every.filter(|every| !every.is_zero()) else { return 1 };
     let first = schedule.at.unwrap_or(limits::LEAD_IN);
@@ -325,8 +320,8 @@ pub(super) fn repetitions(schedule: &Schedule, duration: Time) -> usize {
 }
 
 impl PlannedRun {
-    /// The planned run as a suite of its own, which plans to the same run: what `plan.yaml` holds.
-    /// A canary takes its control along; a control or fault-free run becomes a run that must pass.
+    /// Returns a suite that plans to this same run; it is the content of `plan.yaml`. A canary
+    /// keeps its control. A control or a fault-free run becomes an ordinary run.
     pub fn to_suite(&self, suite: &str) -> Suite {
         Suite {
             version: FORMAT_VERSION,
@@ -374,15 +369,15 @@ impl PlannedRun {
 }
 
 impl PlannedFault {
-    /// A fault that has no number yet.
+    /// Creates a fault; the caller numbers it after sorting.
     fn new(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFault {
         let Schedule { before, keep, follow, otherwise, drawn, .. } = *schedule;
         let (id, end) = (FaultId(0), end(schedule));
         PlannedFault { id, fault, start, end, before, keep, follow, otherwise, drawn }
     }
 
-    /// The fault as a suite writes it. A suite has one bound for both conditions; where a plan has
-    /// two, the end's is written.
+    /// Converts the fault back to its form in a suite. A suite has one `at_most` for both
+    /// conditions; if the plan has two, that of the end wins.
     fn to_spec(&self) -> FaultSpec {
         let PlannedFault { before, keep, follow, otherwise, drawn, .. } = *self;
         let mut schedule =

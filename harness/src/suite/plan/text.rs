@@ -1,4 +1,4 @@
-//! A plan as text, for `splitbrain plan`.
+//! Renders a plan for `splitbrain plan`.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use crate::config::units::{Rate, Time};
 use crate::suite::gates::format_rule;
 use crate::suite::stop::Wanted;
 
-/// The planned runs of a suite for people: what will be done and when, without doing it.
+/// Describes the planned runs of a suite and their faults.
 pub fn render(suite: &str, runs: &[PlannedRun]) -> String {
     let load = runs.iter().fold(Time::ZERO, |sum, run| sum.plus(run.duration));
     let plural = if runs.len() == 1 { "" } else { "s" };
@@ -80,7 +80,7 @@ impl fmt::Display for PlannedRun {
         }
         writeln!(f, "  faults")?;
         let starts: Vec<String> = self.faults.iter().map(|fault| fault.start.to_string()).collect();
-        // Times stand in a column; the words of a condition may stick out.
+        // Times are aligned in a column; a condition is too long for that.
         let width = starts.iter().map(String::len).filter(|len| *len <= 12).max().unwrap_or(0);
         for (fault, start) in self.faults.iter().zip(starts) {
             let (id, kind, shape) = (fault.id.0, fault.fault.kind(), fault.describe());

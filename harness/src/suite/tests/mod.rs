@@ -1,4 +1,4 @@
-//! Tests of suites: what is refused and how it is said, what is planned, what is written.
+//! Tests of suites, and the targets that they use.
 
 mod errors;
 mod mistakes;
@@ -10,7 +10,7 @@ use super::{Suite, parse};
 use crate::config::Path;
 use crate::store::spec::{TargetKind, TargetSpec};
 
-/// Two kinds of target as the harness might have them.
+/// Returns two kinds of target: one that supports everything, and one that supports little.
 pub(crate) fn kinds() -> Vec<TargetKind> {
     let described =
         |text: &str| TargetKind::of(crate::store::description::Description::parse(text).unwrap());
@@ -84,7 +84,7 @@ fn absent_settings_equal_their_defaults() {
 }
 
 #[test]
-fn the_built_in_suite_makes_sense() {
+fn the_built_in_suite_is_valid() {
     let (file, text) = super::builtin();
     parse(file, text, &kinds()).unwrap_or_else(|error| panic!("{error}"));
 }
@@ -105,7 +105,7 @@ fn the_reference_names_every_key_default_and_limit() {
         .extend(splitbrain_reports::record::Metric::ALL.iter().map(|metric| format!("`{metric}`")));
     let anomalies = splitbrain_workloads::verdict::AnomalyKind::ALL;
     words.extend(anomalies.iter().map(|kind| format!("`{kind}`")));
-    // Every key that a written run can have, with every part of it given.
+    // That file has every key that a run can have.
     words.extend(keys_of(include_str!("everything.yaml")));
     for (what, value) in [
         ("clients", limits::CLIENTS.to_string()),
@@ -151,7 +151,7 @@ fn the_reference_names_every_key_default_and_limit() {
     assert!(missing.is_empty(), "docs/suite-reference.md lacks {missing:#?}");
 }
 
-/// The keys of a document, each in backticks.
+/// Returns the keys of a YAML text, each in backticks.
 fn keys_of(text: &str) -> Vec<String> {
     let is_key = |word: &&str| word.ends_with(':') && word.len() > 1;
     text.lines()
@@ -163,7 +163,7 @@ fn keys_of(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_examples_of_the_reference_make_sense() {
+fn the_examples_of_the_reference_are_valid() {
     let reference = include_str!("../../../../docs/suite-reference.md");
     let examples: Vec<&str> = reference
         .split("```yaml\n")

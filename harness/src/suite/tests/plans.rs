@@ -1,4 +1,4 @@
-//! Plans: bounds, repetition by seed, and the way from a plan to a suite and back.
+//! Tests of planning, and of writing a plan as a suite.
 
 use splitbrain_reports::record::Purpose;
 use splitbrain_workloads::seed::Seed;
@@ -80,7 +80,7 @@ fn repeated_faults_keep_their_distance_the_lead_in_and_the_tail() {
 }
 
 #[test]
-fn chance_is_decided_and_roles_stay_roles() {
+fn random_choices_are_resolved_and_roles_are_not() {
     for seed in 0..SEEDS {
         let run = &plan(&everything(), seed)[0];
         for fault in &run.faults {
@@ -111,7 +111,7 @@ fn every_node_is_drawn_by_some_seed() {
 }
 
 #[test]
-fn a_canary_is_followed_by_its_control_and_one_calm_run_for_each_weakened_target() {
+fn a_canary_gets_a_control_and_shares_its_fault_free_run() {
     let suite = parsed(builtin().1);
     let names: Vec<String> = plan(&suite, 1).into_iter().map(|run| run.name).collect();
     let at = names.iter().position(|name| name == "canary-two-leaders").unwrap();

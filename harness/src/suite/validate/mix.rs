@@ -1,5 +1,4 @@
-//! Whether a mix makes sense: every fault of it can be drawn, and every one fits into the run and
-//! between the quiet windows.
+//! Validates a mix: each of its faults must fit into the run and between the quiet windows.
 
 use super::schedule;
 use crate::config::units::Time;
@@ -58,7 +57,7 @@ pub(super) fn check(
     check_quiet(problems, &path, mix, run);
 }
 
-/// Whether a fault that lasts so long can be placed at all.
+/// Checks that a fault of length `span` can be placed at all.
 fn fits(problems: &mut Problems, path: &Path, mix: &Mix, span: Time, duration: Time) {
     let room = duration.minus(limits::LEAD_IN).minus(limits::TAIL);
     if span > room {

@@ -1,5 +1,4 @@
-//! Whether a suite makes sense: everything that its form alone does not guarantee. All problems are
-//! made at once; the `tree` of the document gives them their places.
+//! Validates a suite: finds all errors that its types alone do not rule out.
 
 mod mix;
 mod regions;
@@ -24,7 +23,7 @@ use crate::run::backup;
 use crate::store::problems::NameChecker;
 use crate::store::spec::{TargetKind, TargetSpec};
 
-/// Everything that makes no sense in a suite for these kinds of target; empty when all is well.
+/// Returns all problems of a suite whose targets are resolved.
 pub(super) fn validate(suite: &Suite, kinds: &[TargetKind]) -> Vec<Problem> {
     let mut problems = Problems::default();
     let root = Path::root();
@@ -63,7 +62,7 @@ pub(super) fn validate(suite: &Suite, kinds: &[TargetKind]) -> Vec<Problem> {
     problems.0
 }
 
-/// Names become folders, and those of controls and fault-free runs are made from their canary's.
+/// Checks that the name of a run, and those of its control and fault-free run, are not taken.
 fn unique(problems: &mut Problems, path: &Path, run: &Run, names: &mut BTreeSet<String>) {
     let mut taken = vec![run.name.clone()];
     if run.expect != Expectation::Pass {
@@ -223,7 +222,7 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     check_canary(problems, path, run, (spec, level), kinds);
 }
 
-/// An expected failure proves the harness only with a control that differs in one switch.
+/// Checks `expect` and `control`. An expected failure proves something only if the control passes.
 fn check_canary(
     problems: &mut Problems,
     path: &Path,
@@ -311,7 +310,7 @@ fn name(problems: &mut Problems, path: Path, what: &str, name: &str) {
     }
 }
 
-/// Checks what is given of a load.
+/// Checks the ranges of those keys of a load that are given.
 fn check_load(
     problems: &mut Problems,
     path: &Path,

@@ -1,4 +1,4 @@
-//! Whether the regions of a run make sense, and the faults that name one.
+//! Validates the regions of a run, and the faults that select a region.
 
 use super::target::placed;
 use crate::config::{Path, Problems};
@@ -34,7 +34,7 @@ pub(super) fn check(
     for (path, spec) in placed(run_path, run) {
         let Some(Selector::Region(region)) = spec.fault.selector() else { continue };
         if regions.is_none_or(|regions| !regions.nodes.contains_key(&region)) {
-            let known = regions.iter().flat_map(|it| it.nodes.keys());
+            let known = regions.iter().flat_map(|regions| regions.nodes.keys());
             let known: Vec<String> = known.map(|name| format!("`region {name}`")).collect();
             let label = match known.is_empty() {
                 true => "the run has no `regions`".to_string(),

@@ -1,5 +1,5 @@
-//! Whether the requirements of a run can be satisfied by its faults at all: one that cannot would
-//! make every run undecided.
+//! Validates `require`. A requirement that the faults can never meet would leave every run
+//! undecided.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::suite::{Run, limits, plan};
 
 pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run, duration: Time) {
     let planned = |spec: &FaultSpec| plan::repetitions(&spec.schedule, duration) as u64;
-    // Chance may draw any of a mix each time.
+    // Every draw of a mix may be any of its faults.
     let drawn = run.mix.as_ref().map_or(0, |mix| u64::from(mix.at_most));
     let all: u64 = run.faults.iter().map(planned).sum::<u64>() + drawn;
     if !run.require.is_empty() && run.expect != Expectation::Pass {
@@ -61,7 +61,7 @@ pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run, duratio
     }
 }
 
-/// Whether a fault of the kind and form is planned, told if not.
+/// Returns whether the run has a fault of the required kind and form, and reports a problem if not.
 fn is_planned(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
     let kinds: BTreeSet<&str> = run.possible_faults().map(|spec| spec.fault.kind()).collect();
     if !kinds.contains(required.fault.as_str()) {
@@ -98,7 +98,8 @@ fn is_planned(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
     known
 }
 
-/// Whether a planned fault may come to count. A selector by name or by chance may hit any role.
+/// Returns whether a fault may count towards a requirement. A named or random node may have any
+/// role.
 fn may_hit(fault: &AnyFault, required: &Requirement) -> bool {
     let is_meant = fault.kind() == required.fault
         && required.form.as_deref().is_none_or(|form| Some(form) == fault.form());

@@ -1,5 +1,4 @@
-//! Whether the faults of a run make sense: their parameters, and that each has a beginning and an
-//! end within the run.
+//! Validates the faults of a run: their parameters, and that each begins and ends within the run.
 
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
@@ -27,20 +26,20 @@ pub(super) fn check(
     for (index, spec) in run.faults.iter().enumerate() {
         let kind = spec.fault.kind();
         let path = run_path.key("faults").index(index).key(kind);
-        // What runs beside the nodes has a number behind theirs. The links of an agent are its node's.
+        // Sidecars and services are numbered after the nodes. A sidecar has no links of its own.
         let victims = spec.fault.needs().victims;
-        let beside = match spec.fault.selector() {
+        let last_node = match spec.fault.selector() {
             Some(Selector::Node(node))
-                if others
-                    .get(&node)
-                    .is_some_and(|it| it.of.is_none() || victims == Victims::Processes) =>
+                if others.get(&node).is_some_and(|process| {
+                    process.of.is_none() || victims == Victims::Processes
+                }) =>
             {
                 node.0
             }
             _ if victims == Victims::LinkEnds => members + description.services.len() as u16,
             _ => nodes,
         };
-        check_parameters(problems, &path, spec, beside);
+        check_parameters(problems, &path, spec, last_node);
         check_before(problems, &path, spec);
         if spec.schedule.weight.is_some() {
             problems
@@ -71,7 +70,7 @@ pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &Faul
     problems.add_under(path, spec.fault.problems(nodes));
 }
 
-/// Only what is aimed at a leader can go after the next one.
+/// Checks that a fault with `follow` targets the leader.
 fn check_follow(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     if spec.schedule.follow.is_some() && !spec.fault.targets_leader() {
         let kind = spec.fault.kind();
@@ -84,7 +83,7 @@ fn check_follow(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     }
 }
 
-/// Only what is aimed at one role can have a stand-in, and it must be a node.
+/// Checks that a fault with `otherwise` selects a role, and that the fallback node exists.
 fn check_otherwise(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let Some(node) = spec.schedule.otherwise else { return };
     if !matches!(spec.fault.selector(), Some(Selector::Leader | Selector::Follower)) {
@@ -108,11 +107,11 @@ fn check_node(problems: &mut Problems, path: Path, node: NodeId, nodes: u16) {
     }
 }
 
-/// How often a fault is resolved on paper to see whether it could ever leave a majority. What does
-/// not go by chance is told by the first, and two ways of equal odds by so many.
+/// The number of trial resolutions in [`check_keep`]. One decides a fixed selector; 16 miss a 50 %
+/// case once in 65,536.
 const TRIALS: u64 = 16;
 
-/// Whether the fault by itself could ever leave a majority.
+/// Checks that a fault with `keep: majority` can leave a majority when no other fault is active.
 fn check_keep(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let whole = ClusterView::whole(nodes);
     let leaves_one = |trial| {
@@ -210,7 +209,7 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
     }
 }
 
-/// Whether the fault is in force for long enough to show an effect at all.
+/// Checks that the fault lasts long enough to take effect.
 pub(super) fn check_length(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let (longest, shortest) = (plan::longest(&spec.schedule), spec.fault.min_duration(nodes));
     if !longest.is_zero() && longest < shortest {

@@ -1,4 +1,5 @@
-//! Whether a target is one that there is, and a control the twin of its canary.
+//! Validates a target and its settings, its support for the faults of a run, and the control of a
+//! canary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,10 +31,10 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
             problems.add(path.name(&spec.kind), message).help(help);
             return;
         }
-        let finding = problems
+        let problem = problems
             .add(path.name(&spec.kind), format!("unknown target `{}`", spec.kind))
             .label(one_of(kinds.iter().map(|kind| kind.name.as_str())));
-        finding.help = similar(
+        problem.help = similar(
             &spec.kind,
             kinds.iter().map(|kind| kind.name.as_str()),
             match spec.kind.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) {
@@ -45,14 +46,14 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
         );
         return;
     };
-    // A description has its keys here; a target that is only named has settings one level below.
+    // A description has its keys right here; the settings of a named target are one level below.
     let target = path;
     let path = if spec.own.is_some() { path.clone() } else { path.key(&spec.kind) };
     let before = problems.0.len();
     let size = format!("a cluster of {} nodes is out of range", spec.nodes);
     let range = 1..=limits::NODES_MAX;
-    if let Some(finding) = problems.range(path.key("nodes"), size, spec.nodes, range) {
-        finding.help("each node is a process on this machine");
+    if let Some(problem) = problems.range(path.key("nodes"), size, spec.nodes, range) {
+        problem.help("each node is a process on this machine");
     }
     let switches = kind.switches.as_deref().unwrap_or_default();
     if spec.own.is_some() && problems.0.len() == before {
@@ -85,7 +86,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
                 .help =
                 similar(value, values.iter().copied(), "`splitbrain list targets` explains each");
         }
-        // Whoever reads a number as its default expects one.
+        // A setting whose default is a number takes only numbers.
         let is_number = |text: &str| text.parse::<u64>().is_ok();
         if values.is_empty() && is_number(&setting.default) && !is_number(value) {
             problems
@@ -96,7 +97,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
         check_nodes(problems, &path.key(name), (name, value), setting, spec);
     }
     check_switches(problems, &path, spec, kind);
-    // A suite may come from a stranger, so only a `check` that comes with the program runs here.
+    // A suite may be untrusted, so run only a `check` command that ships with the program.
     let is_ours = kinds.iter().any(|ours| ours.description.check == kind.description.check);
     if problems.0.len() == before && is_ours {
         check_sense(problems, &path, &spec.with_defaults(kinds), kind);
@@ -110,7 +111,7 @@ fn meaning(name: &str, setting: &Setting) -> String {
     }
 }
 
-/// Whether the cluster has the nodes that a setting counts or names.
+/// Checks that the cluster has the nodes that a setting counts or names.
 fn check_nodes(
     problems: &mut Problems,
     path: &Path,
@@ -147,7 +148,7 @@ fn check_nodes(
     }
 }
 
-/// Whether the target itself would start so: it knows its values, and which do not go together.
+/// Runs the target's own `check` command, which knows the valid values and their combinations.
 fn check_sense(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &TargetKind) {
     let Err(why) = target::check(spec, &kind.description) else { return };
     let (why, help) = match why.split_once("; help: ") {
@@ -155,8 +156,8 @@ fn check_sense(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &T
         None => (why.as_str(), "`splitbrain list switches` explains each"),
     };
     let at = if spec.set.is_empty() { path.clone() } else { path.key("set") };
-    let finding = problems.add(at, format!("the target `{}` refuses these settings", kind.name));
-    finding.label(why.to_string()).help(help);
+    let problem = problems.add(at, format!("the target `{}` refuses these settings", kind.name));
+    problem.label(why.to_string()).help(help);
 }
 
 fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &TargetKind) {
@@ -171,7 +172,7 @@ fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &T
 
 fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &TargetKind) {
     let Some(switches) = &kind.switches else {
-        // `set` of a run changes settings, too.
+        // The `set` of a run also changes settings.
         for name in spec.set.keys() {
             add_unknown_setting(problems, path.key("set").name(name), name, kind);
         }
@@ -179,28 +180,28 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
     };
     let known: Vec<&str> = switches.iter().map(String::as_str).collect();
     for name in spec.set.keys().filter(|name| !known.contains(&name.as_str())) {
-        let finding = problems.add(
+        let problem = problems.add(
             path.key("set").name(name),
             format!("the target `{}` has no switch `{name}`", kind.name),
         );
         if !known.is_empty() {
-            finding.label(one_of(known.iter().copied()));
+            problem.label(one_of(known.iter().copied()));
         }
         let names = known.iter().copied().chain(kind.settings.keys().map(String::as_str));
-        finding.help = similar(name, names, "`splitbrain list switches` explains each");
+        problem.help = similar(name, names, "`splitbrain list switches` explains each");
     }
 }
 
-/// Every fault that a run may plan, and where it stands.
+/// Returns every fault of a run, including those of its mix, with its path.
 pub(super) fn placed<'r>(path: &Path, run: &'r Run) -> impl Iterator<Item = (Path, &'r FaultSpec)> {
     let (own, drawn) = (path.key("faults"), path.key("mix").key("faults"));
-    let own = run.faults.iter().enumerate().map(move |(index, it)| (own.index(index), it));
+    let own = run.faults.iter().enumerate().map(move |(index, spec)| (own.index(index), spec));
     let of_mix = run.mix.iter().flat_map(|mix| &mix.faults).enumerate();
-    own.chain(of_mix.map(move |(index, it)| (drawn.index(index), it)))
+    own.chain(of_mix.map(move |(index, spec)| (drawn.index(index), spec)))
         .map(|(path, spec)| (path.key(spec.fault.kind()), spec))
 }
 
-/// Whether the target can be put under the faults of a run.
+/// Checks that the target supports the faults of a run.
 pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind: &TargetKind) {
     for (path, spec) in placed(path, run) {
         if let Some(refusal) = spec.fault.refusal(&spec.schedule, &kind.description) {
@@ -211,7 +212,7 @@ pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind
     }
 }
 
-/// Whether the names in the command lines of faults have a meaning.
+/// Checks the template names in the command lines of faults.
 pub(super) fn check_commands(
     problems: &mut Problems,
     path: &Path,
@@ -227,16 +228,25 @@ pub(super) fn check_commands(
     }
 }
 
-/// Whether the target says where the files are that faults damage.
-pub(super) fn check_files(problems: &mut Problems, path: &Path, run: &Run, it: &Description) {
+/// Checks that the description names the files that faults damage by their role.
+pub(super) fn check_files(
+    problems: &mut Problems,
+    path: &Path,
+    run: &Run,
+    description: &Description,
+) {
     for (path, spec) in placed(path, run) {
-        let Some(role) = spec.fault.needs().files.filter(|role| !it.on_disk.contains_key(role))
+        let Some(role) =
+            spec.fault.needs().files.filter(|role| !description.on_disk.contains_key(role))
         else {
             continue;
         };
-        let (name, known) = (role.name(), one_of(it.on_disk.keys().map(|role| role.name())));
-        let message =
-            format!("the target `{}` does not say which files its {name} is in", it.name());
+        let (name, known) =
+            (role.name(), one_of(description.on_disk.keys().map(|role| role.name())));
+        let message = format!(
+            "the target `{}` does not say which files its {name} is in",
+            description.name()
+        );
         problems
             .add(path.key("files"), message)
             .label(known)
@@ -244,15 +254,15 @@ pub(super) fn check_files(problems: &mut Problems, path: &Path, run: &Run, it: &
     }
 }
 
-/// Whether there is a spare for every fault that needs one.
+/// Checks that the target has a spare node if a fault needs one.
 pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec: &TargetSpec) {
-    // A target that cannot start one is refused the fault itself.
+    // If the target cannot start a spare, `check_faults` has refused the fault.
     let can_have = spec.own.as_ref().is_none_or(|own| own.description.spare.is_some());
     if spec.settings.contains_key(SPARES) || !can_have {
         return;
     }
     for (path, FaultSpec { fault, .. }) in
-        placed(path, run).filter(|(_, it)| it.fault.needs().has(Feature::SpareNode))
+        placed(path, run).filter(|(_, spec)| spec.fault.needs().has(Feature::SpareNode))
     {
         problems
             .add(path, format!("`{}: {}` needs a spare node", fault.kind(), fault.describe()))
@@ -264,7 +274,7 @@ pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec
     }
 }
 
-/// A control is its canary with one setting or switch different.
+/// Checks that a control differs from its canary in exactly one setting or switch.
 pub(super) fn check_control(
     problems: &mut Problems,
     path: &Path,
