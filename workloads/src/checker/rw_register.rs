@@ -3,7 +3,7 @@
 //! If written values are unique, [`transactions`] decides it. Otherwise the general search tries
 //! orders of whole transactions, which is slow if many of them overlap.
 
-use super::search::Core;
+use super::search::Counterexample;
 use super::search::adapter::{self, SearchResult};
 use super::support::explanation;
 use super::support::findings::with_anomalies;
@@ -43,15 +43,16 @@ fn search(history: &History) -> Judgement {
         return Judgement::unknown(transactions::NAME, why);
     }
     let transactions = counted(calls.len() as u64, "transaction");
-    let result = adapter::search(&model(), history, calls, |anomaly, Core { refusal, .. }, _| {
-        let culprit = explanation::operation(history.operation(anomaly.culprit));
-        let mut explanation = vec![format!("No order explains these operations: {culprit}.")];
-        let states: Vec<&str> = refusal.last.iter().map(|last| last.state.as_str()).collect();
-        if refusal.states == states.len() && !states.is_empty() {
-            explanation.push(format!("Before it the registers were {}.", states.join(", or ")));
-        }
-        Anomaly { explanation, ..anomaly }
-    });
+    let result =
+        adapter::search(&model(), history, calls, |anomaly, Counterexample { dead_end, .. }, _| {
+            let culprit = explanation::operation(history.operation(anomaly.culprit));
+            let mut explanation = vec![format!("No order explains these operations: {culprit}.")];
+            let states: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
+            if dead_end.states == states.len() && !states.is_empty() {
+                explanation.push(format!("Before it the registers were {}.", states.join(", or ")));
+            }
+            Anomaly { explanation, ..anomaly }
+        });
     let unknown = |summary: &str| Judgement::unknown(transactions::NAME, summary);
     match (result, &history.header.no_pass_reason) {
         (SearchResult::Violation(anomaly), _) => with_anomalies(unknown(""), vec![anomaly]),

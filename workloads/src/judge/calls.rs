@@ -2,8 +2,8 @@
 
 use super::{Assessment, ExplainedCall, Explanation, phantoms};
 use crate::checker::counter::additions::{self, Contradiction};
-use crate::checker::linearizable::Shown;
-use crate::checker::search::{self, Budget, Decision, Refusal};
+use crate::checker::linearizable::ObservationCheck;
+use crate::checker::search::{self, Budget, DeadEnd, Decision};
 use crate::history::level::{Level, READ_UNCOMMITTED};
 use crate::import::events::line;
 use crate::import::{Calls, ModelName};
@@ -27,8 +27,8 @@ pub(super) trait Searchable: Model + Sized {
         search::decide(&history.model, &history.calls, Budget::default())
     }
 
-    fn explain(history: &Calls<Self>, refusal: &Refusal) -> Explanation {
-        explain_by_search(history, refusal)
+    fn explain(history: &Calls<Self>, dead_end: &DeadEnd) -> Explanation {
+        explain_by_search(history, dead_end)
     }
 }
 
@@ -55,12 +55,12 @@ impl Searchable for Counter {
         additions::decide(&history.model, &history.calls, Budget::default())
     }
 
-    fn explain(history: &Calls<Self>, refusal: &Refusal) -> Explanation {
-        match additions::explain(&history.model, &history.calls, refusal) {
+    fn explain(history: &Calls<Self>, dead_end: &DeadEnd) -> Explanation {
+        match additions::explain(&history.model, &history.calls, dead_end) {
             Some(Contradiction { calls, refused, sentences }) => {
                 Explanation { calls: render(history, &calls, refused, u64::MAX), sentences }
             }
-            None => explain_by_search(history, refusal),
+            None => explain_by_search(history, dead_end),
         }
     }
 }
@@ -70,9 +70,9 @@ impl Searchable for Queue {
         phantoms::in_queue(history)
     }
 
-    fn explain(history: &Calls<Self>, refusal: &Refusal) -> Explanation {
-        let mut explanation = explain_by_search(history, refusal);
-        explanation.sentences.extend(lost_element(&history.calls, refusal.refused));
+    fn explain(history: &Calls<Self>, dead_end: &DeadEnd) -> Explanation {
+        let mut explanation = explain_by_search(history, dead_end);
+        explanation.sentences.extend(lost_element(&history.calls, dead_end.refused));
         explanation
     }
 }
@@ -112,10 +112,10 @@ pub(super) fn judge<M: Searchable>(
              whether it keeps {level} is not known for the model {}",
             model.name()
         )),
-        (Decision::Impossible(refusal), None) => Assessment::concluded(
+        (Decision::Impossible(dead_end), None) => Assessment::concluded(
             Verdict::Fail,
             "not linearizable: no order of the operations explains every answer".to_string(),
-            Some(M::explain(history, &refusal)),
+            Some(M::explain(history, &dead_end)),
         ),
         // An empty range means that information was missing, not that the budget ran out.
         (Decision::Undecided(reason), _) if reason.from == reason.to => {
@@ -130,14 +130,14 @@ pub(super) fn judge<M: Searchable>(
 
 /// Returns why a linearization proves nothing: the file is incomplete, or no response observed the state.
 fn no_pass_reason<M: Model>(history: &Calls<M>) -> Option<String> {
-    let mut shown = Shown::default();
+    let mut observed = ObservationCheck::default();
     for call in &history.calls {
         let output = call.output.as_ref();
         let is_read = history.model.is_read_only(&call.input, output);
         let observes = is_read || history.model.required_state(&call.input, output).is_some();
-        shown.take(is_read, call.ended.is_some() && output.is_some(), observes);
+        observed.record(is_read, call.ended.is_some() && output.is_some(), observes);
     }
-    history.no_pass_reason.clone().or_else(|| shown.doubt().map(str::to_string))
+    history.no_pass_reason.clone().or_else(|| observed.vacuous_reason().map(str::to_string))
 }
 
 /// Names the lost element if a dequeue found the queue empty although no call can have removed the element.
@@ -193,29 +193,32 @@ fn render<M: Model>(
 }
 
 /// Shrinks the history to a minimal counterexample, and lists the states that the search reached in it.
-fn explain_by_search<M: Model>(history: &Calls<M>, refusal: &Refusal) -> Explanation {
-    let core = search::core(&history.model, &history.calls, refusal);
-    let refusal = &core.refusal;
-    let refused = &history.calls[refusal.refused];
+fn explain_by_search<M: Model>(history: &Calls<M>, dead_end: &DeadEnd) -> Explanation {
+    let counterexample = search::minimize(&history.model, &history.calls, dead_end);
+    let dead_end = &counterexample.dead_end;
+    let refused = &history.calls[dead_end.refused];
     let mut sentences = vec![format!(
         "No order explains these operations: {} must take effect before line {}, and cannot.",
-        quote(history, refusal.refused),
+        quote(history, dead_end.refused),
         line(refused.ended.unwrap_or(refused.began))
     )];
-    for last in refusal.last.iter().filter(|last| !last.refuses.is_empty()) {
+    for last in dead_end.last.iter().filter(|last| !last.refuses.is_empty()) {
         let calls: Vec<String> = last.refuses.iter().map(|index| quote(history, *index)).collect();
         let are = if calls.len() == 1 { "is" } else { "are" };
         let (state, calls) = (&last.state, calls.join(" and "));
         sentences.push(format!("In the state {state}, {calls} {are} impossible."));
     }
-    if refusal.states > refusal.last.len() {
-        let more = refusal.states - refusal.last.len();
+    if dead_end.states > dead_end.last.len() {
+        let more = dead_end.states - dead_end.last.len();
         sentences.push(format!("{more} more states exclude it as well."));
     }
-    if !core.is_minimal {
+    if !counterexample.is_minimal {
         let note =
             "Perhaps not all of these operations are needed; finding out would take too long.";
         sentences.push(note.to_string());
     }
-    Explanation { calls: render(history, &core.calls, refusal.refused, core.until), sentences }
+    Explanation {
+        calls: render(history, &counterexample.calls, dead_end.refused, counterexample.until),
+        sentences,
+    }
 }

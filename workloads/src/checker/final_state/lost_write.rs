@@ -18,7 +18,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::checker::linearizable::{Touch, close};
+use crate::checker::linearizable::{VersionAccess, proof_closure};
 use crate::checker::support::explanation::{self, Times};
 use crate::checker::support::findings::{Candidate, Findings};
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
@@ -108,7 +108,7 @@ struct Loss {
     /// The operation by whose end the final value or an ancestor had taken effect. `None` if the
     /// chain of the lost write proves the loss, or if the final value descends from the initial
     /// absence.
-    in_place: Option<Touch>,
+    in_place: Option<VersionAccess>,
     /// The version that the final read saw.
     final_version: VersionId,
 }
@@ -353,7 +353,7 @@ struct FinalLineage {
     path: FxHashSet<VersionId>,
     /// The earliest time by which one of these versions had certainly taken effect.
     since: LogicalTime,
-    in_place: Option<Touch>,
+    in_place: Option<VersionAccess>,
 }
 
 impl FinalLineage {
@@ -365,7 +365,8 @@ impl FinalLineage {
             for (end, operation) in [(at.end, at.writer), at.first_read_end] {
                 if end < lineage.since {
                     lineage.since = end;
-                    lineage.in_place = operation.map(|operation| Touch { operation, version });
+                    lineage.in_place =
+                        operation.map(|operation| VersionAccess { operation, version });
                 }
             }
         }
@@ -448,25 +449,25 @@ fn explain_register(
     let loss = candidate.proof;
     let versions = keys[loss.key].as_ref().expect("a loss is of a key whose versions are known");
     let lost = versions.written_by(loss.lost).expect("what is lost was written");
-    let touches: Vec<Touch> = [
-        Some(Touch { operation: loss.lost, version: lost }),
-        Some(Touch { operation: loss.final_read, version: loss.final_version }),
+    let accesses: Vec<VersionAccess> = [
+        Some(VersionAccess { operation: loss.lost, version: lost }),
+        Some(VersionAccess { operation: loss.final_read, version: loss.final_version }),
         loss.in_place,
     ]
     .into_iter()
     .flatten()
     .collect();
-    let (operations, swaps) = close(versions, &touches);
+    let (operations, swaps) = proof_closure(versions, &accesses);
     let key: Key = versions.key.clone();
     let written = explanation::value(versions.versions[lost].value);
     let final_version = explanation::value(versions.versions[loss.final_version].value);
     let because = match loss.in_place {
-        Some(touch) if touch.version == loss.final_version => {
+        Some(access) if access.version == loss.final_version => {
             format!("although {final_version} was there before {written} was sent")
         }
-        Some(touch) => format!(
+        Some(access) => format!(
             "which came by compare-and-sets from {}, which was there before {written} was sent",
-            explanation::value(versions.versions[touch.version].value)
+            explanation::value(versions.versions[access.version].value)
         ),
         None if loss.final_version == ABSENT => "although nothing was deleted".to_string(),
         None => format!("which did not come from {written}"),

@@ -1,8 +1,8 @@
-//! Tells a proof in full: its operations, and the contradiction in one or two plain sentences.
-//! Called by `linearizable` for the few anomalies that are listed.
+//! Explains a violation of a register: its operations, and the contradiction in one or two
+//! sentences.
 
-use super::Found;
-use super::proof::{Proof, Touch, close, sees};
+use super::KeyedViolation;
+use super::proof::{RegisterViolation, VersionAccess, observed_version, proof_closure};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::Candidate;
 use crate::checker::support::versions::{ABSENT, InvalidObservation, Parent, VersionId, Versions};
@@ -10,31 +10,31 @@ use crate::history::OperationId;
 use crate::operation::Op;
 use crate::verdict::{Anomaly, AnomalyKind};
 
-/// The anomaly of a candidate.
-pub(super) fn tell(versions: &Versions<'_>, candidate: &Candidate<Found>) -> Anomaly {
+/// Builds the full anomaly of a candidate.
+pub(super) fn anomaly(versions: &Versions<'_>, candidate: &Candidate<KeyedViolation>) -> Anomaly {
     let Candidate { kind, culprit, .. } = *candidate;
     let (operations, swaps, explanation) = match candidate.proof.proof {
-        Proof::Odd(oddity) => {
-            let (operations, swaps) = odd_operations(versions, oddity);
-            (operations, swaps, vec![odd(versions, oddity)])
+        RegisterViolation::Invalid(invalid) => {
+            let (operations, swaps) = invalid_operations(versions, invalid);
+            (operations, swaps, vec![explain_invalid(versions, invalid)])
         }
-        Proof::TwoFromOne { first, second } => {
-            let (operations, swaps) = close(versions, &[first, second]);
+        RegisterViolation::Fork { first, second } => {
+            let (operations, swaps) = proof_closure(versions, &[first, second]);
             (operations, swaps, two_from_one(versions, first, second))
         }
-        Proof::Cycle { touch, witness } => {
-            let touches: Vec<Touch> = witness.into_iter().chain([touch]).collect();
-            let (operations, swaps) = close(versions, &touches);
-            (operations, swaps, cycle(versions, touch, witness))
+        RegisterViolation::Cycle { access, witness } => {
+            let accesses: Vec<VersionAccess> = witness.into_iter().chain([access]).collect();
+            let (operations, swaps) = proof_closure(versions, &accesses);
+            (operations, swaps, cycle(versions, access, witness))
         }
-        Proof::Within { ended, began } => {
-            let (operations, swaps) = close(versions, &[ended, began]);
+        RegisterViolation::ChainOrder { ended, began } => {
+            let (operations, swaps) = proof_closure(versions, &[ended, began]);
             (operations, swaps, within(versions, kind, ended, began))
         }
-        Proof::Between { old_seen, again, new_began, new_seen } => {
-            let touches: Vec<Touch> =
+        RegisterViolation::ValueCameBack { old_seen, again, new_began, new_seen } => {
+            let accesses: Vec<VersionAccess> =
                 old_seen.into_iter().chain([again, new_began, new_seen]).collect();
-            let (operations, swaps) = close(versions, &touches);
+            let (operations, swaps) = proof_closure(versions, &accesses);
             let sent = versions.written_by(new_began.operation) == Some(new_began.version);
             let explanation = if kind == AnomalyKind::StaleRead && sent {
                 stale(versions, old_seen, again, new_began, new_seen)
@@ -47,11 +47,11 @@ pub(super) fn tell(versions: &Versions<'_>, candidate: &Candidate<Found>) -> Ano
     Anomaly { kind, key: versions.key.clone(), culprit, operations, swaps, explanation }
 }
 
-fn odd_operations(
+fn invalid_operations(
     versions: &Versions<'_>,
-    oddity: InvalidObservation,
+    invalid: InvalidObservation,
 ) -> (Vec<OperationId>, Vec<OperationId>) {
-    let mut operations = match oddity {
+    let mut operations = match invalid {
         InvalidObservation::Unwritten { seen_by, failed } => {
             failed.into_iter().chain([seen_by]).collect()
         }
@@ -59,20 +59,27 @@ fn odd_operations(
         | InvalidObservation::SwappedMismatch { operation } => {
             vec![operation]
         }
-        // With all compare-and-sets in between.
-        InvalidObservation::FromUnwritten { seen_by, .. } => match sees(versions, seen_by) {
-            Some(version) => return close(versions, &[Touch { operation: seen_by, version }]),
-            None => vec![seen_by],
-        },
+        // Include all compare-and-sets in between.
+        InvalidObservation::FromUnwritten { seen_by, .. } => {
+            match observed_version(versions, seen_by) {
+                Some(version) => {
+                    return proof_closure(
+                        versions,
+                        &[VersionAccess { operation: seen_by, version }],
+                    );
+                }
+                None => vec![seen_by],
+            }
+        }
     };
     operations.sort_unstable();
     (operations, Vec::new())
 }
 
-fn odd(versions: &Versions<'_>, oddity: InvalidObservation) -> String {
+fn explain_invalid(versions: &Versions<'_>, invalid: InvalidObservation) -> String {
     let saw = |id| explanation::saw(versions.operation(id));
     let changed = |id| explanation::changed(versions.operation(id));
-    match oddity {
+    match invalid {
         InvalidObservation::Unwritten { seen_by, failed: None } => {
             format!("{}, a value that nobody ever sent.", saw(seen_by))
         }
@@ -97,7 +104,11 @@ fn odd(versions: &Versions<'_>, oddity: InvalidObservation) -> String {
     }
 }
 
-fn two_from_one(versions: &Versions<'_>, first: Touch, second: Touch) -> Vec<String> {
+fn two_from_one(
+    versions: &Versions<'_>,
+    first: VersionAccess,
+    second: VersionAccess,
+) -> Vec<String> {
     let expected = match &versions.operation(second.operation).op {
         Op::CompareAndSet { expect, .. } => explanation::value(*expect),
         _ => String::new(),
@@ -109,20 +120,23 @@ fn two_from_one(versions: &Versions<'_>, first: Touch, second: Touch) -> Vec<Str
     )]
 }
 
-fn cycle(versions: &Versions<'_>, touch: Touch, witness: Option<Touch>) -> Vec<String> {
-    /// Compare-and-sets that are told of a long circle.
-    const TOLD: usize = 3;
-    let mut circle = versions.ancestry(touch.version);
-    // In the order in which they would have followed one another.
-    circle.reverse();
-    let length = circle.len();
-    let swaps = circle.iter().filter_map(|version| versions.versions[*version].writer);
-    let mut told: Vec<String> =
-        swaps.take(TOLD).map(|swap| explanation::changed(versions.operation(swap))).collect();
-    if let more @ 1.. = length.saturating_sub(TOLD) {
-        told.push(format!("and {more} more"));
+fn cycle(
+    versions: &Versions<'_>,
+    access: VersionAccess,
+    witness: Option<VersionAccess>,
+) -> Vec<String> {
+    const SHOWN_MAX: usize = 3;
+    let mut members = versions.ancestry(access.version);
+    // List them in the order in which they would have taken effect.
+    members.reverse();
+    let length = members.len();
+    let swaps = members.iter().filter_map(|version| versions.versions[*version].writer);
+    let mut shown: Vec<String> =
+        swaps.take(SHOWN_MAX).map(|swap| explanation::changed(versions.operation(swap))).collect();
+    if let more @ 1.. = length.saturating_sub(SHOWN_MAX) {
+        shown.push(format!("and {more} more"));
     }
-    let swaps = told.join("; ");
+    let swaps = shown.join("; ");
     let mut sentences = vec![match length {
         1 => format!("{swaps}: it expects a value that only it wrote."),
         2 => {
@@ -143,39 +157,45 @@ fn cycle(versions: &Versions<'_>, touch: Touch, witness: Option<Touch>) -> Vec<S
     sentences
 }
 
-fn within(versions: &Versions<'_>, kind: AnomalyKind, ended: Touch, began: Touch) -> Vec<String> {
-    let ended_story = explanation::operation(versions.operation(ended.operation));
-    let began_story = explanation::operation(versions.operation(began.operation));
+fn within(
+    versions: &Versions<'_>,
+    kind: AnomalyKind,
+    ended: VersionAccess,
+    began: VersionAccess,
+) -> Vec<String> {
+    let ended_clause = explanation::operation(versions.operation(ended.operation));
+    let began_clause = explanation::operation(versions.operation(began.operation));
     let (later, earlier) = (value_of(versions, ended.version), value_of(versions, began.version));
     vec![match kind {
         AnomalyKind::StaleRead => format!(
-            "{ended_story}; {began_story}, although {} and so {earlier} was overwritten.",
+            "{ended_clause}; {began_clause}, although {} and so {earlier} was overwritten.",
             came_from(versions, ended.version, began.version)
         ),
         AnomalyKind::FutureRead => format!(
-            "{ended_story}, although {later} was only sent at {}: {began_story}.",
+            "{ended_clause}, although {later} was only sent at {}: {began_clause}.",
             explanation::at(versions.operation(began.operation).invoked.at)
         ),
         _ => format!(
-            "{ended_story}; only then {}, although {}.",
+            "{ended_clause}; only then {}, although {}.",
             explanation::later(versions.operation(began.operation)),
             came_from(versions, ended.version, began.version)
         ),
     }]
 }
 
-/// "3 came from 1 by compare-and-set", with what came in between.
+/// Formats "3 came from 1 by compare-and-set", with the values in between.
 fn came_from(versions: &Versions<'_>, later: VersionId, earlier: VersionId) -> String {
-    /// Values in between that are told of a long chain.
-    const TOLD: usize = 3;
+    const SHOWN_MAX: usize = 3;
     let chain = versions.ancestry(later).into_iter().skip(1);
-    let mut between: Vec<String> =
-        chain.take_while(|it| *it != earlier).map(|it| value_of(versions, it)).collect();
+    let mut between: Vec<String> = chain
+        .take_while(|version| *version != earlier)
+        .map(|version| value_of(versions, version))
+        .collect();
     between.reverse();
     let (later, earlier) = (value_of(versions, later), value_of(versions, earlier));
     match between.len() {
         0 => format!("{later} came from {earlier} by compare-and-set"),
-        1..=TOLD => {
+        1..=SHOWN_MAX => {
             let first = between.remove(0);
             let rest: Vec<String> =
                 between.iter().chain([&later]).map(|value| format!("then by {value}")).collect();
@@ -188,10 +208,10 @@ fn came_from(versions: &Versions<'_>, later: VersionId, earlier: VersionId) -> S
 
 fn stale(
     versions: &Versions<'_>,
-    old_seen: Option<Touch>,
-    again: Touch,
-    sent: Touch,
-    new_seen: Touch,
+    old_seen: Option<VersionAccess>,
+    again: VersionAccess,
+    sent: VersionAccess,
+    new_seen: VersionAccess,
 ) -> Vec<String> {
     let new = value_of(versions, sent.version);
     let mut first = explanation::changed(versions.operation(sent.operation));
@@ -214,34 +234,39 @@ fn stale(
     sentences
 }
 
-/// Why the old value was certainly overwritten when it was seen again, or swapped for another.
-fn because(versions: &Versions<'_>, old_seen: Option<Touch>, again: Touch, new: &str) -> String {
+/// Explains why the old value had certainly been overwritten when it was accessed again.
+fn because(
+    versions: &Versions<'_>,
+    old_seen: Option<VersionAccess>,
+    again: VersionAccess,
+    new: &str,
+) -> String {
     let is_swap = versions.written_by(again.operation) == Some(again.version);
     let old = match versions.versions[again.version].parent {
         Parent::From(expected) if is_swap => expected,
         _ => again.version,
     };
-    let told = value_of(versions, old);
+    let shown = value_of(versions, old);
     let Some(seen) = old_seen else {
         return match old == ABSENT {
             true => format!("{} has had a value since {new} was written", versions.key),
             false => format!(
-                "only compare-and-sets lead from no value to {told}, so {new} came later and \
+                "only compare-and-sets lead from no value to {shown}, so {new} came later and \
                  overwrote it"
             ),
         };
     };
     let is_before = old != seen.version && versions.ancestry(old).contains(&seen.version);
-    let seen_told = value_of(versions, seen.version);
+    let seen_value = value_of(versions, seen.version);
     match (seen.version == old, is_before) {
-        (true, _) => format!("{told} was there before {new} was sent, so {new} overwrote it"),
+        (true, _) => format!("{shown} was there before {new} was sent, so {new} overwrote it"),
         (false, true) => format!(
-            "{seen_told} was there before {new} was sent, and only compare-and-sets lead from \
-             {seen_told} to {told}, so {new} overwrote it"
+            "{seen_value} was there before {new} was sent, and only compare-and-sets lead from \
+             {seen_value} to {shown}, so {new} overwrote it"
         ),
         (false, false) => format!(
-            "{seen_told} was there before {new} was sent, and only compare-and-sets lead from \
-             {told} to {seen_told}, so {told} was overwritten"
+            "{seen_value} was there before {new} was sent, and only compare-and-sets lead from \
+             {shown} to {seen_value}, so {shown} was overwritten"
         ),
     }
 }
@@ -249,13 +274,14 @@ fn because(versions: &Versions<'_>, old_seen: Option<Touch>, again: Touch, new: 
 fn flip_flop(
     versions: &Versions<'_>,
     kind: AnomalyKind,
-    old_seen: Option<Touch>,
-    again: Touch,
-    [new_began, new_seen]: [Touch; 2],
+    old_seen: Option<VersionAccess>,
+    again: VersionAccess,
+    [new_began, new_seen]: [VersionAccess; 2],
 ) -> Vec<String> {
-    let tell = |touch: Touch| explanation::operation(versions.operation(touch.operation));
+    let describe =
+        |access: VersionAccess| explanation::operation(versions.operation(access.operation));
     let old = value_of(versions, again.version);
-    let so = match kind {
+    let conclusion = match kind {
         AnomalyKind::FlipFlop => {
             "each value was written once, but reads continue to alternate, so more than one of \
              them is wrong"
@@ -264,24 +290,24 @@ fn flip_flop(
         _ => format!("each value was written once, so {old} cannot come back"),
     };
     let Some(old_seen) = old_seen else {
-        return vec![format!("{}; then {}: {so}.", tell(new_seen), tell(again))];
+        return vec![format!("{}; then {}: {conclusion}.", describe(new_seen), describe(again))];
     };
     if new_began.operation == new_seen.operation {
         return vec![format!(
-            "{}; then {}; then {}: {so}.",
-            tell(old_seen),
-            tell(new_seen),
-            tell(again)
+            "{}; then {}; then {}: {conclusion}.",
+            describe(old_seen),
+            describe(new_seen),
+            describe(again)
         )];
     }
     vec![
-        format!("{}; after that {}.", tell(old_seen), tell(new_began)),
-        format!("But {}; after that {}: {so}.", tell(new_seen), tell(again)),
+        format!("{}; after that {}.", describe(old_seen), describe(new_began)),
+        format!("But {}; after that {}: {conclusion}.", describe(new_seen), describe(again)),
     ]
 }
 
-fn writer(versions: &Versions<'_>, touch: Touch) -> Option<OperationId> {
-    versions.versions[touch.version].writer
+fn writer(versions: &Versions<'_>, access: VersionAccess) -> Option<OperationId> {
+    versions.versions[access.version].writer
 }
 
 fn value_of(versions: &Versions<'_>, version: VersionId) -> String {

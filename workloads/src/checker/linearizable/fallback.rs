@@ -1,8 +1,8 @@
-//! The keys that the near-linear algorithm leaves over, handed to the general search: values that
-//! repeat, deletes, and refusals that do not say what was seen. Called by `linearizable` alone.
+//! Runs the general search on keys with repeated values, deletes, or refusals that do not report
+//! what they saw.
 
 use crate::checker::search::adapter::{self, SearchResult};
-use crate::checker::search::{self, Budget, Core, Decision, Overrun};
+use crate::checker::search::{self, Budget, Counterexample, Decision, UndecidedReason};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Findings, restore_anomaly_ids};
 use crate::checker::support::versions::Versions;
@@ -12,35 +12,36 @@ use crate::model::{CallOf, Model};
 use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Verdict};
 
-use super::{NAME, Sink, check_key, explain};
+use super::{KeySink, NAME, check_key, explain};
 
-/// How many of the last states a explanation tells.
-const STATES_TOLD: usize = 3;
+/// The number of final states that an explanation shows.
+const STATES_SHOWN: usize = 3;
 
 /// Searches for an order of the operations of one key.
 pub(super) fn search(history: &History, key: &Key, operations: &[OperationId]) -> SearchResult {
     let calls = register::calls(history, operations);
-    adapter::search(&Register, history, calls, |found, core, calls| {
-        let Some(anomaly) = named(history, key, &found.operations, core.until) else {
-            return unnamed(history, found, calls, core);
+    adapter::search(&Register, history, calls, |found, counterexample, calls| {
+        let Some(anomaly) = classify(history, key, &found.operations, counterexample.until) else {
+            return explain_by_states(history, found, calls, counterexample);
         };
-        // The core leaves out writes that were sent too late to matter, but then it is no phantom.
+        // The counterexample omits writes that were sent too late to matter. With such a write the
+        // anomaly is a future read, not a phantom.
         let Some(late) = late_write(history, operations, &anomaly) else { return anomaly };
         let mut kept = [&found.operations[..], &[late]].concat();
         kept.sort_unstable();
         kept.dedup();
-        named(history, key, &kept, core.until).unwrap_or(anomaly)
+        classify(history, key, &kept, counterexample.until).unwrap_or(anomaly)
     })
 }
 
-/// Only whether an order of the operations of one key exists.
+/// Decides whether one key is linearizable, without an explanation.
 pub(super) fn decide(history: &History, operations: &[OperationId], budget: Budget) -> Decision {
     let calls: Vec<CallOf<Register>> =
         register::calls(history, operations).into_iter().map(|(_, call)| call).collect();
     search::decide(&Register, &calls, budget)
 }
 
-/// An order of the operations of one key, or why there is none.
+/// Returns a linearization of one key, or the reason why there is none.
 pub(super) fn witness(
     history: &History,
     operations: &[OperationId],
@@ -51,13 +52,15 @@ pub(super) fn witness(
     match search::witness(&Register, &calls, budget) {
         Ok(orders) => Ok(orders.into_iter().flatten().map(|index| ids[index]).collect()),
         Err(decision) => Err(match *decision {
-            Decision::Undecided(Overrun { why, .. }) => format!("the search gave up with {why}"),
+            Decision::Undecided(UndecidedReason { why, .. }) => {
+                format!("the search gave up with {why}")
+            }
             _ => "no order exists".to_string(),
         }),
     }
 }
 
-/// The first write of the value of a phantom, if it was sent after the read had ended.
+/// Returns the first write of a phantom's value, if it was sent after the read had ended.
 fn late_write(
     history: &History,
     operations: &[OperationId],
@@ -76,16 +79,17 @@ fn late_write(
     (Some(write.invoked.seq) > read.ended()).then_some(write.id)
 }
 
-/// The counterexample has few operations, whose values may well be unique; the exact algorithm then
-/// has a name for what is wrong with it. It proves as much, see `search::core`.
-fn named(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Option<Anomaly> {
+/// Gives a counterexample a specific name. Its few operations often have unique values, so the
+/// algorithm for those can classify it.
+fn classify(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Option<Anomaly> {
     let may_need_absence = kept.iter().map(|id| history.operation(*id)).any(|operation| {
         matches!(operation.reply(), Some(Reply::Read(None)))
             || matches!(operation.op, Op::CompareAndSet { .. })
     });
     let operations = kept.iter().zip(0..).map(|(id, index)| {
         let mut operation: Operation = history.operation(*id).clone();
-        // A delete that no answer needs only overwrites, like a write of a value that is never read.
+        // If no answer depends on absence, a delete acts like a write of a value that is never
+        // read.
         if !may_need_absence
             && matches!(operation.op, Op::Delete { .. })
             && operation.reply().is_some()
@@ -105,27 +109,27 @@ fn named(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Opti
     let all: Vec<OperationId> = small.operations.iter().map(|operation| operation.id).collect();
     let versions = Versions::of(&small, key.clone(), &all).ok()?;
     let mut findings = Findings::new();
-    check_key(&versions, &mut Sink { findings: &mut findings, key: 0, found: false });
+    check_key(&versions, &mut KeySink { findings: &mut findings, key: 0, found: false });
     let judgement = findings.judge(NAME, Verdict::Unknown, String::new(), |candidate| {
-        explain::tell(&versions, candidate)
+        explain::anomaly(&versions, candidate)
     });
     let mut anomaly = judgement.anomalies.into_iter().next()?;
     restore_anomaly_ids(&mut anomaly, kept);
     Some(anomaly)
 }
 
-/// What is wrong, in the words of the search.
-fn unnamed(
+/// Explains a counterexample by the states that the search reached.
+fn explain_by_states(
     history: &History,
     anomaly: Anomaly,
     calls: &[CallOf<Register>],
-    core: &Core,
+    counterexample: &Counterexample,
 ) -> Anomaly {
-    let refusal = &core.refusal;
+    let dead_end = &counterexample.dead_end;
     let (key, culprit) = (&anomaly.key, anomaly.culprit);
-    let states: Vec<&str> = refusal.last.iter().map(|last| last.state.as_str()).collect();
-    let states = match refusal.states > states.len() {
-        true => format!("one of {} values", refusal.states),
+    let states: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
+    let states = match dead_end.states > states.len() {
+        true => format!("one of {} values", dead_end.states),
         false => either(&states),
     };
     let mut explanation = vec![format!(
@@ -133,12 +137,12 @@ fn unnamed(
          {states}.",
         explanation::operation(history.operation(culprit)),
     )];
-    let is_spurious = calls[refusal.refused].output == Some(register::Output::RefusedSilently);
-    for last in refusal.last.iter().take(STATES_TOLD).filter(|last| last.refuses.len() > 1) {
+    let is_spurious = calls[dead_end.refused].output == Some(register::Output::RefusedSilently);
+    for last in dead_end.last.iter().take(STATES_SHOWN).filter(|last| last.refuses.len() > 1) {
         let refused = last.refuses.iter().map(|index| {
             let call = &calls[*index];
-            let text = Register.show_call(&call.input, call.output.as_ref());
-            format!("{} \"{text}\"", call.client)
+            let description = Register.show_call(&call.input, call.output.as_ref());
+            format!("{} \"{description}\"", call.client)
         });
         explanation.push(format!(
             "If it was {}, none of these answers was possible: {}.",
@@ -146,14 +150,14 @@ fn unnamed(
             refused.collect::<Vec<_>>().join(", ")
         ));
     }
-    if !core.is_minimal {
+    if !counterexample.is_minimal {
         explanation.push(
             "Perhaps not all of these operations are needed; finding out would take too long."
                 .into(),
         );
     }
     Anomaly {
-        kind: match is_spurious && refusal.states == 1 {
+        kind: match is_spurious && dead_end.states == 1 {
             true => AnomalyKind::SpuriousMismatch,
             false => AnomalyKind::NonLinearizable,
         },
@@ -162,9 +166,9 @@ fn unnamed(
     }
 }
 
-/// "1, 2 or 3".
-fn either(words: &[&str]) -> String {
-    match words {
+/// Formats "1, 2 or 3".
+fn either(alternatives: &[&str]) -> String {
+    match alternatives {
         [] => "nothing".to_string(),
         [one] => (*one).to_string(),
         [others @ .., last] => format!("{} or {last}", others.join(", ")),

@@ -1,11 +1,11 @@
-//! The first look at a history of registers: one pass, in any order, that proves keys right or leaves
-//! them to whoever can say what is wrong.
+//! Proves the keys of a history of registers linearizable in one pass, without explaining
+//! violations.
 //!
-//! It folds every operation into the slot of the value that it wrote or saw, 48 bytes for each value,
-//! nothing for a read, and in the end compares the intervals of the chains as `blocks` and `zones`
-//! do. It names nothing and keeps no operation, which is what makes it fast. What it cannot prove is
-//! judged again by those two, or by the general search. Called by `linearizable`, and by whoever has
-//! operations one by one and no room for all of them.
+//! Each operation is folded into the slot of the value that it wrote or saw, which takes 48 bytes
+//! per value and nothing per read. At the end the intervals of the chains are compared as in
+//! `blocks` and `zones`. Operations may come in any order and are not stored, so a history need not
+//! fit in memory. A key that is not proven here is judged again by those modules or by the general
+//! search.
 
 use rustc_hash::FxHashMap;
 
@@ -23,48 +23,47 @@ const ABSENT: SlotId = 0;
 /// No slot.
 const NONE: SlotId = SlotId::MAX;
 
-/// Registers, as far as their operations were taken.
+/// The state of the fast path for all keys.
 #[derive(Debug, Default)]
-pub struct Screen {
-    keys: Vec<Register>,
+pub struct FastPath {
+    keys: Vec<KeyState>,
     index: FxHashMap<Key, usize>,
     last: usize,
-    /// Lists that were answered, which belong to no key and are not judged here.
+    /// The number of answered reads of a prefix, which belong to no key and are not judged here.
     pub(super) lists: u64,
-    /// What clients were shown, without local reads.
-    pub(super) shown: Shown,
-    /// What clients did, without local reads and final reads.
+    /// What the clients observed, without local reads.
+    pub(super) observed: ObservationCheck,
+    /// The number of client operations, without local and final reads.
     pub(super) asked: u64,
-    /// Final reads that are not local.
+    /// The number of final reads that are not local.
     pub(super) final_reads: u64,
     operations: u64,
 }
 
-/// Whether clients were shown anything that a checker could judge.
+/// A record of whether a history observed anything, without which a pass would be vacuous.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Shown {
+pub struct ObservationCheck {
     is_answered: bool,
-    /// Whether clients asked what is there, and whether any of them was told.
-    asks: bool,
-    is_told: bool,
+    /// Whether there was a read, and whether any answer revealed the state.
+    has_read: bool,
+    has_observation: bool,
 }
 
-impl Shown {
-    /// Takes an operation: whether it only asks what is there, whether it was answered, and whether an
-    /// answer such as this one tells what was there.
-    pub fn take(&mut self, only_asks: bool, is_answered: bool, tells: bool) {
+impl ObservationCheck {
+    /// Records an operation. `reveals_state` says whether its answer depends on the state.
+    pub fn record(&mut self, is_read: bool, is_answered: bool, reveals_state: bool) {
         self.is_answered |= is_answered;
-        self.asks |= only_asks;
-        self.is_told |= is_answered && tells;
+        self.has_read |= is_read;
+        self.has_observation |= is_answered && reveals_state;
     }
 
-    /// Why nothing can be said of what was taken, if so.
-    pub fn doubt(self) -> Option<&'static str> {
+    /// Returns the reason why the recorded operations cannot be checked, if there is one.
+    pub fn vacuous_reason(self) -> Option<&'static str> {
         match self {
-            Shown { is_answered: false, .. } => {
+            ObservationCheck { is_answered: false, .. } => {
                 Some("no operation was answered, so nothing can be checked")
             }
-            Shown { asks: true, is_told: false, .. } => {
+            ObservationCheck { has_read: true, has_observation: false, .. } => {
                 Some("no read showed a value, so nothing can be checked")
             }
             _ => None,
@@ -72,17 +71,17 @@ impl Shown {
     }
 }
 
-impl Screen {
-    /// Takes an operation, in whichever order they come.
-    pub fn take(&mut self, operation: &Operation) {
+impl FastPath {
+    /// Records an operation. Operations may come in any order.
+    pub fn record(&mut self, operation: &Operation) {
         self.operations += 1;
         if operation.op.is_local() && matches!(operation.op, Op::Read { .. } | Op::List { .. }) {
             return;
         }
         let is_ok = matches!(operation.outcome, Outcome::Ok(_));
         if operation.client != ClientId::INITIAL {
-            let tells = !matches!(operation.reply(), Some(Reply::Written | Reply::Deleted));
-            self.shown.take(matches!(operation.op, Op::Read { .. }), is_ok, tells);
+            let reveals_state = !matches!(operation.reply(), Some(Reply::Written | Reply::Deleted));
+            self.observed.record(matches!(operation.op, Op::Read { .. }), is_ok, reveals_state);
             self.asked += u64::from(!operation.is_final);
             self.final_reads += u64::from(operation.is_final);
         }
@@ -96,22 +95,22 @@ impl Screen {
             self.last = match self.index.get(key) {
                 Some(index) => *index,
                 None => {
-                    self.keys.push(Register::new(key.clone()));
+                    self.keys.push(KeyState::new(key.clone()));
                     self.index.insert(key.clone(), self.keys.len() - 1);
                     self.keys.len() - 1
                 }
             };
         }
-        self.keys[self.last].take(operation);
+        self.keys[self.last].record(operation);
     }
 
-    /// How many operations were taken.
+    /// Returns the number of recorded operations.
     pub fn operations(&self) -> u64 {
         self.operations
     }
 
-    /// The keys in order of first use, each with whether one order of its operations certainly
-    /// exists. Of the others nothing is known yet.
+    /// Returns the keys in order of first use, each with whether it is proven linearizable. `false`
+    /// does not prove a violation.
     pub fn finish(self) -> impl Iterator<Item = (Key, bool)> {
         self.keys.into_iter().map(|register| {
             let key = register.key.clone();
@@ -120,19 +119,19 @@ impl Screen {
     }
 }
 
-/// What was done to one value, or seen of it.
+/// The write and the reads of one value.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     value: Value,
-    /// Of the writer; [`NEVER`] if there is none so far.
+    /// The writer's invocation; [`NEVER`] if no write has been recorded yet.
     begin: LogicalTime,
-    /// Of the writer.
+    /// The writer's completion.
     end: LogicalTime,
     first_read_end: LogicalTime,
     last_read_begin: LogicalTime,
-    /// What a compare-and-set that wrote it expected.
+    /// The value that this value's compare-and-set expected.
     parent: SlotId,
-    /// What the compare-and-set that expected it wrote.
+    /// The value that a compare-and-set from this value wrote.
     next: SlotId,
 }
 
@@ -159,31 +158,31 @@ impl Slot {
 }
 
 #[derive(Debug)]
-struct Register {
+struct KeyState {
     key: Key,
     slots: Vec<Slot>,
-    table: Table,
+    table: SlotTable,
     /// Compare-and-sets that were never answered.
     pending: Vec<SlotId>,
-    /// Whether something was seen that is not for this pass to judge.
-    is_odd: bool,
+    /// Whether the key has an operation that the fast path cannot prove correct.
+    is_unproven: bool,
 }
 
-impl Register {
+impl KeyState {
     fn new(key: Key) -> Self {
-        // No table leads to the absent slot, so its value is never compared.
+        // The table never points to the absent slot, so its value is never compared.
         let absent = Slot { begin: 0, end: 0, ..Slot::new(Value(0)) };
-        let table = Table::default();
-        Register { key, slots: vec![absent], table, pending: Vec::new(), is_odd: false }
+        let table = SlotTable::default();
+        KeyState { key, slots: vec![absent], table, pending: Vec::new(), is_unproven: false }
     }
 
     #[inline]
-    fn take(&mut self, operation: &Operation) {
-        if self.is_odd {
+    fn record(&mut self, operation: &Operation) {
+        if self.is_unproven {
             return;
         }
-        // Whoever gives operations one by one may give such as no history can hold.
-        self.is_odd |= end(operation) < begin(operation);
+        // Operations need not come from a validated history.
+        self.is_unproven |= end(operation) < begin(operation);
         match (&operation.op, &operation.outcome) {
             (Op::Read { .. }, Outcome::Ok(Reply::Read(seen))) => self.read(operation, *seen),
             (Op::Write { value, .. }, Outcome::Ok(Reply::Written) | Outcome::Info(_)) => {
@@ -192,11 +191,13 @@ impl Register {
             (Op::CompareAndSet { expect, value, .. }, outcome) => {
                 self.compare_and_set(operation, *expect, *value, outcome);
             }
-            (Op::Delete { .. }, outcome) => self.is_odd |= !matches!(outcome, Outcome::Fail(_)),
+            (Op::Delete { .. }, outcome) => {
+                self.is_unproven |= !matches!(outcome, Outcome::Fail(_))
+            }
             (Op::Read { .. }, Outcome::Fail(_) | Outcome::Info(_))
             | (Op::Write { .. }, Outcome::Fail(_)) => {}
-            // Not for registers, or no answer to what was asked.
-            _ => self.is_odd = true,
+            // Not an operation on registers, or a reply that does not fit the request.
+            _ => self.is_unproven = true,
         }
     }
 
@@ -210,7 +211,7 @@ impl Register {
         match outcome {
             Outcome::Ok(Reply::Compared { swapped, observed }) => {
                 if *swapped != (*observed == expect) {
-                    self.is_odd = true;
+                    self.is_unproven = true;
                 } else if !swapped {
                     if !is_seeded(Bug::SkipsRefusals) {
                         self.read(operation, *observed);
@@ -228,20 +229,20 @@ impl Register {
                 self.slots[slot as usize].parent = parent;
                 self.pending.push(slot);
             }
-            Outcome::Fail(reason) => self.is_odd |= &*reason.0 == Reason::MISMATCH,
-            Outcome::Ok(_) => self.is_odd = true,
+            Outcome::Fail(reason) => self.is_unproven |= &*reason.0 == Reason::MISMATCH,
+            Outcome::Ok(_) => self.is_unproven = true,
         }
     }
 
     #[inline]
     fn read(&mut self, operation: &Operation, seen: Option<Value>) {
-        if seen.is_none() && is_seeded(Bug::LetsVanish) {
+        if seen.is_none() && is_seeded(Bug::IgnoresAbsentReads) {
             return;
         }
         let slot = self.slot(seen);
         let slot = &mut self.slots[slot as usize];
         let end = end(operation);
-        self.is_odd |= end == NEVER;
+        self.is_unproven |= end == NEVER;
         slot.first_read_end = slot.first_read_end.min(end);
         slot.last_read_begin = slot.last_read_begin.max(begin(operation));
     }
@@ -251,54 +252,54 @@ impl Register {
         let id = self.slot(Some(value));
         let slot = &mut self.slots[id as usize];
         // A value written twice.
-        self.is_odd |= slot.begin != NEVER;
+        self.is_unproven |= slot.begin != NEVER;
         slot.begin = begin(operation);
         slot.end = end(operation);
-        self.is_odd |= matches!(operation.outcome, Outcome::Ok(_)) && slot.end == NEVER;
+        self.is_unproven |= matches!(operation.outcome, Outcome::Ok(_)) && slot.end == NEVER;
         id
     }
 
-    /// Notes that a compare-and-set from one to the other happened.
+    /// Records that a compare-and-set from `parent` to `slot` took effect.
     fn link(&mut self, parent: SlotId, slot: SlotId) {
         let next = &mut self.slots[parent as usize].next;
-        // Two from one value.
-        self.is_odd |= *next != NONE && !is_seeded(Bug::LetsSwapTwice);
+        // Two compare-and-sets from one value.
+        self.is_unproven |= *next != NONE && !is_seeded(Bug::AllowsTwoSwaps);
         *next = slot;
     }
 
     #[inline]
     fn slot(&mut self, value: Option<Value>) -> SlotId {
         let Some(value) = value else { return ABSENT };
-        let (place, found) = self.table.find(value, &self.slots);
+        let (position, found) = self.table.find(value, &self.slots);
         if let Some(id) = found {
             return id;
         }
         let id = self.slots.len() as SlotId;
         if id == NONE {
-            self.is_odd = true;
+            self.is_unproven = true;
             return ABSENT;
         }
         self.slots.push(Slot::new(value));
-        self.table.insert(place, id, &self.slots);
+        self.table.insert(position, id, &self.slots);
         id
     }
 
     fn prove(mut self) -> bool {
-        // A compare-and-set that was seen happened, and so did the one before it.
+        // An unanswered compare-and-set that was observed took effect, and so did its ancestors.
         let mut pending = std::mem::take(&mut self.pending);
         pending.retain(|slot| self.slots[*slot as usize].is_seen());
         while let Some(slot) = pending.pop() {
             let parent = self.slots[slot as usize].parent;
             let before = self.slots[parent as usize];
             self.link(parent, slot);
-            if self.is_odd {
+            if self.is_unproven {
                 return false;
             }
             if !before.is_seen() && before.end == NEVER && before.parent != NONE {
                 pending.push(parent);
             }
         }
-        if self.is_odd {
+        if self.is_unproven {
             return false;
         }
         let (mut forward, mut backward) = (Vec::new(), Vec::new());
@@ -310,7 +311,7 @@ impl Register {
             }
             effective += 1;
             if slot.begin == NEVER {
-                // Nobody wrote what was seen.
+                // A value was observed but never written.
                 return false;
             }
             if slot.parent != NONE {
@@ -323,12 +324,12 @@ impl Register {
                 backward.push(zone);
             }
         }
-        // What is in no chain that has a beginning is in a circle.
-        (effective == in_chains || is_seeded(Bug::LetsSwapTwice))
+        // A value that no chain reaches is in a cycle.
+        (effective == in_chains || is_seeded(Bug::AllowsTwoSwaps))
             && !conflict(&mut forward, &backward)
     }
 
-    /// The interval of a chain, if it is in order by itself.
+    /// Returns the zone of a chain, if its forced order agrees with real time.
     #[inline]
     fn walk(&self, head: usize, count: &mut usize) -> Option<Zone> {
         let mut first_end = NEVER;
@@ -363,15 +364,16 @@ struct Zone {
     last_begin: LogicalTime,
 }
 
-/// Whether two of the chains must each precede the other.
+/// Returns whether two chains must each precede the other.
 fn conflict(forward: &mut [Zone], backward: &[Zone]) -> bool {
-    // They are nearly sorted, of which a stable sort makes use.
+    // The zones are nearly sorted already, which the stable sort exploits.
     forward.sort_by_key(|zone| zone.first_end);
     let overlap = |pair: &[Zone]| pair[1].first_end < pair[0].last_begin;
-    if forward.windows(2).any(overlap) && !is_seeded(Bug::LetsOverlap) {
+    if forward.windows(2).any(overlap) && !is_seeded(Bug::AllowsZoneOverlap) {
         return true;
     }
-    // The first that begins no earlier than the zone at hand; the next zone is mostly near.
+    // The first forward zone that begins at or after the current backward zone. Consecutive zones
+    // are usually close, so it is updated by galloping search.
     let mut at = 0;
     backward.iter().any(|zone| {
         let limit = zone.last_begin;
@@ -392,54 +394,54 @@ fn conflict(forward: &mut [Zone], backward: &[Zone]) -> bool {
             at = start + forward[start..at].partition_point(is_earlier);
         }
         forward[..at].last().is_some_and(|other| zone.first_end < other.last_begin)
-            && !is_seeded(Bug::LetsInside)
+            && !is_seeded(Bug::AllowsNestedZone)
     })
 }
 
-/// From values to slots. Sixteen neighbouring values stand side by side in one line of the cache,
-/// since most workloads count; groups of sixteen are spread by a hash.
+/// An open-addressing hash table from values to slots. Most workloads write consecutive values, so
+/// sixteen of them share a cache line, and only such groups are spread by the hash.
 #[derive(Debug)]
-struct Table {
+struct SlotTable {
     ids: Vec<SlotId>,
     shift: u32,
 }
 
 const GROUP: usize = 16;
 
-impl Default for Table {
+impl Default for SlotTable {
     fn default() -> Self {
-        Table { ids: vec![NONE; GROUP], shift: 64 }
+        SlotTable { ids: vec![NONE; GROUP], shift: 64 }
     }
 }
 
-impl Table {
+impl SlotTable {
     #[inline]
     fn home(&self, value: Value) -> usize {
         let value = value.0 as u64;
         let group = (value >> 4).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        // A shift by all bits is none; with one group there is nothing to spread.
+        // With a single group the shift is 64, which overflows.
         let group = group.checked_shr(self.shift).unwrap_or(0) as usize;
         group * GROUP + (value & 15) as usize
     }
 
-    /// Where a value stands, or where it would.
+    /// Returns the position at which a value is or would be stored, and its slot if it has one.
     #[inline]
     fn find(&self, value: Value, slots: &[Slot]) -> (usize, Option<SlotId>) {
         let mask = self.ids.len() - 1;
-        let mut place = self.home(value);
+        let mut position = self.home(value);
         loop {
-            match self.ids[place] {
-                NONE => return (place, None),
-                id if slots[id as usize].value == value => return (place, Some(id)),
-                _ => place = (place + 1) & mask,
+            match self.ids[position] {
+                NONE => return (position, None),
+                id if slots[id as usize].value == value => return (position, Some(id)),
+                _ => position = (position + 1) & mask,
             }
         }
     }
 
-    /// Takes the newest slot in, at the place where it would stand.
+    /// Inserts the newest slot at the position that `find` returned.
     #[inline]
-    fn insert(&mut self, place: usize, id: SlotId, slots: &[Slot]) {
-        self.ids[place] = id;
+    fn insert(&mut self, position: usize, id: SlotId, slots: &[Slot]) {
+        self.ids[position] = id;
         if slots.len() * 2 > self.ids.len() {
             self.grow(slots);
         }
@@ -449,8 +451,8 @@ impl Table {
         self.ids = vec![NONE; self.ids.len() * 2];
         self.shift = 64 - (self.ids.len() / GROUP).trailing_zeros();
         for (slot, id) in slots.iter().zip(0..).skip(1) {
-            let (place, _) = self.find(slot.value, slots);
-            self.ids[place] = id;
+            let (position, _) = self.find(slot.value, slots);
+            self.ids[position] = id;
         }
     }
 }
@@ -462,7 +464,7 @@ mod tests {
     #[test]
     fn every_value_is_found_again_however_values_are_spread() {
         for stride in [1, 16, 1 << 20, 0x0123_4567_89AB_CDEF, -3] {
-            let mut register = Register::new(Key::new("r"));
+            let mut register = KeyState::new(Key::new("r"));
             let value = |i: i64| Some(Value(i.wrapping_mul(stride)));
             let slots: Vec<SlotId> = (1..5000).map(|i| register.slot(value(i))).collect();
             let again: Vec<SlotId> = (1..5000).map(|i| register.slot(value(i))).collect();

@@ -1,17 +1,16 @@
-//! Linearizability: is there one order of all operations, each between its invocation and its
-//! completion, in which every answer is right?
+//! Linearizability of registers and sets: is there one order of all operations, each taking effect
+//! between its invocation and its completion, that explains every answer?
 //!
-//! In general that needs a search that is exponential in the operations open at once. It does not
-//! where every value is written once: then each answer names the write it saw, and the rest is
-//! comparing intervals (`screen` at a first look, then `blocks` and `zones`; for the set `set`). `docs/checker.md` has the
-//! pictures and the argument that this is exact. The algorithm is that of P. Gibbons and E. Korach,
+//! In general this needs a search that is exponential in the number of concurrent operations. But
+//! if every value is written once, each answer identifies the write that it saw, and comparing
+//! intervals is enough. `fast_path` proves most keys correct in one pass; `blocks` and `zones` find
+//! and name the violations of the others. The algorithm is that of P. Gibbons and E. Korach,
 //! "Testing shared memories" (SIAM Journal on Computing 26, 1997), with chains of compare-and-sets
-//! in the place of single values.
+//! in place of single values. `docs/checker.md` shows why it is exact.
 //!
-//! What that leaves over is handed to the general search ([`super::search`]): a key with deletes or
-//! with a value written twice, and a compare-and-set that was refused without saying what it saw.
-//! What is not decided even so is said: a key beyond the budget of the search, and a list over
-//! registers.
+//! The general search ([`super::search`]) decides keys with deletes, repeated values, or refused
+//! compare-and-sets that do not report what they saw. A key that exceeds the search's budget is
+//! undecided, and so is a read of a prefix of registers.
 
 mod blocks;
 mod explain;
@@ -25,7 +24,7 @@ mod zones;
 use rustc_hash::FxHashSet;
 
 use crate::checker::search::adapter::{SearchResult, gave_up};
-use crate::checker::search::{Budget, Decision, Overrun, Refusal};
+use crate::checker::search::{Budget, DeadEnd, Decision, UndecidedReason};
 use crate::checker::support::findings::{Candidate, Findings, Rank, with_anomalies};
 use crate::checker::support::versions::{InvalidObservation, Versions, beyond_registers, by_key};
 use crate::checker::unjudged;
@@ -34,41 +33,39 @@ use crate::names::counted;
 use crate::operation::{Key, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
-pub use fast_path::{Screen, Shown};
-pub(super) use proof::{Touch, close};
+pub use fast_path::{FastPath, ObservationCheck};
+pub(super) use proof::{VersionAccess, proof_closure};
 pub use set::{check_set, witness_set};
 
 use blocks::Blocks;
-use proof::Proof;
+use proof::RegisterViolation;
 
-/// The name of this checker in judgements.
-/// The name of the checker.
 pub(super) const NAME: &str = "linearizable";
 
-/// Judges a history of registers, key by key: linearizability is a property of each key alone (M.
-/// Herlihy and J. Wing, "Linearizability", 1990). Takes O(n log n) time at worst, O(n) memory.
+/// Judges a history of registers key by key, since linearizability is a local property (M. Herlihy
+/// and J. Wing, "Linearizability", 1990). Takes O(n log n) time and O(n) memory.
 ///
 /// Keys that need the general search may take as long as its budget.
 ///
-/// Reads, writes, compare-and-sets and deletes, final reads among them; local reads are left out.
+/// Final reads are included, and local reads are ignored.
 pub fn check_registers(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let screened = Screened::of(history);
-    // What is none of registers leaves its key unproven.
-    if !screened.is_proven
+    let first_pass = FastPathResult::of(history);
+    // The fast path never proves a key that has operations of another kind.
+    if !first_pass.is_proven
         && let Some(why) = beyond_registers(history)
     {
         return Judgement::unknown(NAME, why);
     }
-    let mut findings: Findings<Found> = Findings::new();
+    let mut findings: Findings<KeyedViolation> = Findings::new();
     let mut keys = Vec::new();
     let mut searched = Vec::new();
-    let mut open_questions = OpenQuestions { keys: screened.keys, ..OpenQuestions::default() };
-    for (key, operations) in screened.unproven {
+    let mut undecided = UndecidedParts { keys: first_pass.keys, ..UndecidedParts::default() };
+    for (key, operations) in first_pass.unproven {
         if let Ok(versions) = Versions::of(history, key.clone(), &operations) {
-            let mut sink = Sink { findings: &mut findings, key: keys.len(), found: false };
+            let mut sink = KeySink { findings: &mut findings, key: keys.len(), found: false };
             check_key(&versions, &mut sink);
             let is_done = sink.found || versions.silent_mismatches == 0;
             keys.push(versions);
@@ -76,44 +73,42 @@ pub fn check_registers(history: &History) -> Judgement {
                 continue;
             }
         }
-        open_questions.searched_keys += 1;
+        undecided.searched_keys += 1;
         match fallback::search(history, &key, &operations) {
             SearchResult::Linearizable => {}
             SearchResult::Violation(anomaly) => searched.push(anomaly),
             SearchResult::Undecided(overrun) => {
-                open_questions.add_key(&key, gave_up(&overrun), operations.len())
+                undecided.add_key(&key, gave_up(&overrun), operations.len())
             }
         }
     }
-    open_questions.lists = screened.lists;
+    undecided.lists = first_pass.lists;
     let (verdict, summary) =
-        open_questions.without_anomaly(screened.doubt, screened.asked, screened.final_reads);
+        undecided.without_anomaly(first_pass.doubt, first_pass.asked, first_pass.final_reads);
     let judgement = findings.judge(NAME, verdict, summary, |candidate| {
-        explain::tell(&keys[candidate.proof.key], candidate)
+        explain::anomaly(&keys[candidate.proof.key], candidate)
     });
-    let mut judgement = with_anomalies(judgement, searched);
-    judgement.counts = open_questions.counts(history);
-    judgement
+    with_anomalies(judgement, searched).with_counts(&undecided.counts(history))
 }
 
-/// Only whether one order of all operations exists, as [`check_registers`] finds it, without saying
-/// why not. Of a refusal it says nothing but that there is one. Cut-off histories, lists over registers
-/// and operations that are none of registers are undecided, as is a history in which nothing was shown.
+/// Like [`check_registers`], but only decides; the contents of [`Decision::Impossible`] are not
+/// meaningful. A history is undecided if it is truncated, has operations that registers do not
+/// have, or observed nothing.
 pub fn decide_registers(history: &History, budget: Budget) -> Decision {
-    let screened = Screened::of(history);
-    if let Some(why) = beyond(history, screened.lists) {
+    let first_pass = FastPathResult::of(history);
+    if let Some(why) = beyond(history, first_pass.lists) {
         let to = history.operations.last().map_or(0, |last| last.invoked.seq);
-        return Decision::Undecided(Overrun { from: 0, to, why });
+        return Decision::Undecided(UndecidedReason { from: 0, to, why });
     }
     let mut undecided = None;
-    for (key, operations) in screened.unproven {
+    for (key, operations) in first_pass.unproven {
         if let Ok(versions) = Versions::of(history, key, &operations) {
             let mut findings = Findings::new();
-            let mut sink = Sink { findings: &mut findings, key: 0, found: false };
+            let mut sink = KeySink { findings: &mut findings, key: 0, found: false };
             check_key(&versions, &mut sink);
             if sink.found {
-                let nothing = Refusal { refused: 0, since: None, last: Vec::new(), states: 0 };
-                return Decision::Impossible(nothing);
+                let dead_end = DeadEnd { refused: 0, since: None, last: Vec::new(), states: 0 };
+                return Decision::Impossible(dead_end);
             }
             if versions.silent_mismatches == 0 {
                 continue;
@@ -127,16 +122,13 @@ pub fn decide_registers(history: &History, budget: Budget) -> Decision {
             impossible @ Decision::Impossible(_) => return impossible,
         }
     }
-    let doubt = screened.doubt.map(|why| Overrun { from: 0, to: 0, why: why.to_string() });
+    let doubt =
+        first_pass.doubt.map(|why| UndecidedReason { from: 0, to: 0, why: why.to_string() });
     undecided.or(doubt).map_or(Decision::Possible, Decision::Undecided)
 }
 
-/// An order of the operations of each key that explains every answer, of a history of registers
-/// that passes. `replay` says whether it is one.
-///
-/// # Errors
-///
-/// Why there is none: the decision is another one, or the history holds lists.
+/// Returns a linearization of each key, for [`super::recheck::replay`] to verify. Fails if the
+/// history does not pass.
 pub fn witness_registers(
     history: &History,
     budget: Budget,
@@ -147,7 +139,8 @@ pub fn witness_registers(
     if let Some(why) = beyond_registers(history) {
         return Err(why);
     }
-    let is_list = |it: &Operation| matches!(it.op, Op::List { .. }) && !it.op.is_local();
+    let is_list =
+        |operation: &Operation| matches!(operation.op, Op::List { .. }) && !operation.op.is_local();
     if history.operations.iter().any(is_list) {
         return Err("lists over registers are undecided".to_string());
     }
@@ -157,7 +150,7 @@ pub fn witness_registers(
             && versions.silent_mismatches == 0
         {
             let mut findings = Findings::new();
-            let mut sink = Sink { findings: &mut findings, key: 0, found: false };
+            let mut sink = KeySink { findings: &mut findings, key: 0, found: false };
             let blocks = check_key(&versions, &mut sink);
             return match sink.found {
                 true => Err(format!(
@@ -172,7 +165,7 @@ pub fn witness_registers(
     .collect()
 }
 
-/// Why a decision about each key would be none about the history.
+/// Returns the reason, if any, why deciding each key would not decide the history.
 fn beyond(history: &History, lists: u64) -> Option<String> {
     if !history.complete {
         return Some("the history cut off: its trailer is missing".into());
@@ -183,13 +176,12 @@ fn beyond(history: &History, lists: u64) -> Option<String> {
     beyond_registers(history)
 }
 
-/// What the first look leaves over.
-struct Screened {
-    /// The keys that it could not prove right, each with its operations.
+/// The result of the fast path.
+struct FastPathResult {
+    /// The keys that it could not prove linearizable, each with its operations.
     unproven: Vec<(Key, Vec<OperationId>)>,
-    /// Whether it left over none.
     is_proven: bool,
-    /// Of all.
+    /// The number of all keys.
     keys: u64,
     lists: u64,
     doubt: Option<&'static str>,
@@ -197,23 +189,23 @@ struct Screened {
     final_reads: u64,
 }
 
-impl Screened {
+impl FastPathResult {
     fn of(history: &History) -> Self {
-        let mut screen = Screen::default();
+        let mut fast_path = FastPath::default();
         for operation in &history.operations {
-            screen.take(operation);
+            fast_path.record(operation);
         }
-        let doubt = screen.shown.doubt();
-        let Screen { lists, asked, final_reads, .. } = screen;
-        let keys: Vec<(Key, bool)> = screen.finish().collect();
+        let doubt = fast_path.observed.vacuous_reason();
+        let FastPath { lists, asked, final_reads, .. } = fast_path;
+        let keys: Vec<(Key, bool)> = fast_path.finish().collect();
         let unproven: FxHashSet<&Key> =
-            keys.iter().filter(|(_, is_right)| !is_right).map(|(key, _)| key).collect();
+            keys.iter().filter(|(_, is_proven)| !is_proven).map(|(key, _)| key).collect();
         let is_proven = unproven.is_empty();
         let operations = match is_proven {
             true => Vec::new(),
             false => by_key(history),
         };
-        Screened {
+        FastPathResult {
             unproven: operations.into_iter().filter(|(key, _)| unproven.contains(key)).collect(),
             is_proven,
             keys: keys.len() as u64,
@@ -225,32 +217,38 @@ impl Screened {
     }
 }
 
-/// A proof and the index of its key.
+/// A violation and the index of its key.
 #[derive(Clone, Copy, Debug)]
-struct Found {
+struct KeyedViolation {
     key: usize,
-    proof: Proof,
+    proof: RegisterViolation,
 }
 
-/// Takes the anomalies of one key.
-struct Sink<'a> {
-    findings: &'a mut Findings<Found>,
+/// A receiver for the anomalies of one key.
+struct KeySink<'a> {
+    findings: &'a mut Findings<KeyedViolation>,
     key: usize,
-    /// Whether there was any.
+    /// Whether it has received any.
     found: bool,
 }
 
-impl Sink<'_> {
-    fn push(&mut self, kind: AnomalyKind, culprit: OperationId, rank: Rank, proof: Proof) {
-        let proof = Found { key: self.key, proof };
+impl KeySink<'_> {
+    fn push(
+        &mut self,
+        kind: AnomalyKind,
+        culprit: OperationId,
+        rank: Rank,
+        proof: RegisterViolation,
+    ) {
+        let proof = KeyedViolation { key: self.key, proof };
         self.found = true;
         self.findings.push(Candidate { kind, culprit, rank, proof });
     }
 }
 
-fn check_key(versions: &Versions<'_>, sink: &mut Sink<'_>) -> Blocks {
-    for oddity in &versions.invalid_observations {
-        let (kind, culprit, operations) = match *oddity {
+fn check_key(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Blocks {
+    for invalid in &versions.invalid_observations {
+        let (kind, culprit, operations) = match *invalid {
             InvalidObservation::Unwritten { seen_by, failed: None } => {
                 (AnomalyKind::Phantom, seen_by, 1)
             }
@@ -265,26 +263,31 @@ fn check_key(versions: &Versions<'_>, sink: &mut Sink<'_>) -> Blocks {
                 (AnomalyKind::LostUpdate, operation, 1)
             }
         };
-        sink.push(kind, culprit, Rank { operations, span: 0 }, Proof::Odd(*oddity));
+        sink.push(
+            kind,
+            culprit,
+            Rank { operations, span: 0 },
+            RegisterViolation::Invalid(*invalid),
+        );
     }
     let blocks = blocks::blocks(versions, sink);
     zones::find_conflicts(versions, &blocks, sink);
     blocks
 }
 
-/// What cannot be decided about a history.
+/// The parts of a history that were not decided, and counts for the summary.
 #[derive(Debug, Default)]
-struct OpenQuestions {
+struct UndecidedParts {
     keys: u64,
     searched_keys: u64,
     undecided_keys: u64,
-    /// Of the undecided keys.
+    /// The number of operations on undecided keys.
     operations: u64,
     first: Option<(Key, String)>,
     lists: u64,
 }
 
-impl OpenQuestions {
+impl UndecidedParts {
     fn add_key(&mut self, key: &Key, why: String, operations: usize) {
         self.undecided_keys += 1;
         self.operations += operations as u64;
@@ -309,8 +312,8 @@ impl OpenQuestions {
         }
         if self.lists > 0 {
             let are = if self.lists == 1 { "is" } else { "are" };
-            let what = format!("over registers {are} undecided; all else is linearizable");
-            return (Verdict::Unknown, format!("{} {what}", counted(self.lists, "list")));
+            let rest = format!("over registers {are} undecided; all else is linearizable");
+            return (Verdict::Unknown, format!("{} {rest}", counted(self.lists, "list")));
         }
         if let Some(why) = doubt {
             return (Verdict::Unknown, why.to_string());
@@ -323,7 +326,7 @@ impl OpenQuestions {
         (Verdict::Pass, format!("one order of all {ordered} on {keys} exists"))
     }
 
-    fn counts(&self, history: &History) -> std::collections::BTreeMap<String, u64> {
+    fn counts(&self, history: &History) -> [(&'static str, u64); 5] {
         [
             ("operations", history.client_operations() as u64),
             ("keys", self.keys),
@@ -331,9 +334,6 @@ impl OpenQuestions {
             ("undecided-keys", self.undecided_keys),
             ("undecided-operations", self.operations + self.lists),
         ]
-        .into_iter()
-        .map(|(name, count)| (name.to_string(), count))
-        .collect()
     }
 }
 

@@ -1,9 +1,8 @@
-//! Proofs: which few operations contradict each other, and what must stand beside them so that
-//! they do so alone.
+//! Violations of registers, and the operations that prove them.
 //!
-//! A proof is found as a handful of [`Touch`]es. [`close`] adds what the contradiction rests on:
-//! the writes of the values that are seen, the compare-and-sets that lead to them, and for a write
-//! that was never answered somebody who saw its value. Called by `linearizable` and `lost_write`.
+//! A violation is found as a few [`VersionAccess`]es. [`close`] adds the operations that they depend on, so
+//! that the result is illegal by itself: the writes of the observed values, the compare-and-sets
+//! that lead to them, and for an unanswered write an operation that saw its value.
 
 use rustc_hash::FxHashSet;
 
@@ -15,35 +14,41 @@ use crate::operation::{Op, Reply};
 
 /// An operation and the version that it wrote or saw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::checker) struct Touch {
+pub(in crate::checker) struct VersionAccess {
     pub(in crate::checker) operation: OperationId,
     pub(in crate::checker) version: VersionId,
 }
 
-/// Why a history is not linearizable.
+/// A reason why a register is not linearizable.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Proof {
+pub(super) enum RegisterViolation {
     /// One observation is wrong by itself.
-    Odd(InvalidObservation),
-    /// Two compare-and-sets swapped the same version.
-    TwoFromOne { first: Touch, second: Touch },
-    /// A compare-and-set expects, by way of others, its own value; `witness` saw that it happened.
-    Cycle { touch: Touch, witness: Option<Touch> },
-    /// Inside a chain, `ended` is after `began`, but ended before it began.
-    Within { ended: Touch, began: Touch },
-    /// The old value was in place (`old_seen` ended; `None`: it is the initial absence) before
-    /// `new_began`, and `new_seen` ended before `again` began, which is of the old value again.
-    Between { old_seen: Option<Touch>, again: Touch, new_began: Touch, new_seen: Touch },
+    Invalid(InvalidObservation),
+    /// Two compare-and-sets succeeded from the same version.
+    Fork { first: VersionAccess, second: VersionAccess },
+    /// A compare-and-set depends, through others, on its own value. `witness` saw that it took
+    /// effect.
+    Cycle { access: VersionAccess, witness: Option<VersionAccess> },
+    /// Within a chain, `ended` comes after `began`, but ended before `began` began.
+    ChainOrder { ended: VersionAccess, began: VersionAccess },
+    /// An old value came back. `old_seen` (`None` for the initial absence) ended before `new_began`
+    /// began, and `new_seen` ended before `again` accessed the old value.
+    ValueCameBack {
+        old_seen: Option<VersionAccess>,
+        again: VersionAccess,
+        new_began: VersionAccess,
+        new_seen: VersionAccess,
+    },
 }
 
-/// How clear a proof by these operations will be.
-pub(super) fn rank(versions: &Versions<'_>, touches: &[Touch]) -> Rank {
-    let mut operations: Vec<OperationId> = Vec::with_capacity(2 * touches.len());
+/// Estimates the size of the proof that [`close`] builds from these accesses.
+pub(super) fn rank(versions: &Versions<'_>, accesses: &[VersionAccess]) -> Rank {
+    let mut operations: Vec<OperationId> = Vec::with_capacity(2 * accesses.len());
     let (mut first, mut last) = (NEVER, 0);
-    for touch in touches {
-        operations.push(touch.operation);
-        operations.extend(versions.versions[touch.version].writer);
-        let operation = versions.operation(touch.operation);
+    for access in accesses {
+        operations.push(access.operation);
+        operations.extend(versions.versions[access.version].writer);
+        let operation = versions.operation(access.operation);
         first = first.min(begin(operation));
         let end = end(operation);
         last = last.max(if end == NEVER { begin(operation) } else { end });
@@ -53,21 +58,21 @@ pub(super) fn rank(versions: &Versions<'_>, touches: &[Touch]) -> Rank {
     Rank { operations: operations.len() as u64, span: last.saturating_sub(first) }
 }
 
-/// At most this many operations are listed; the compare-and-sets beyond become swaps.
+/// The number of operations that an anomaly lists. Further compare-and-sets become its swaps.
 const OPERATIONS_MAX: usize = 6;
 
-/// The operations and the swaps of a proof: the touched operations and all that they rest on, so
-/// that they are impossible by themselves. Both in order of invocation.
-pub(in crate::checker) fn close(
+/// Returns the operations and the swaps of a proof, both in order of invocation: the accesses and
+/// everything that they depend on.
+pub(in crate::checker) fn proof_closure(
     versions: &Versions<'_>,
-    touches: &[Touch],
+    accesses: &[VersionAccess],
 ) -> (Vec<OperationId>, Vec<OperationId>) {
-    // In order of importance: what touches, what a reader wants beside it, the rest.
-    let mut ordered: Vec<OperationId> = touches.iter().map(|touch| touch.operation).collect();
-    ordered.extend(touches.iter().filter_map(|touch| versions.versions[touch.version].writer));
-    let mut pending: Vec<VersionId> = touches.iter().map(|touch| touch.version).collect();
+    // In order of importance: the accesses, the writes of their versions, the rest.
+    let mut ordered: Vec<OperationId> = accesses.iter().map(|access| access.operation).collect();
+    ordered.extend(accesses.iter().filter_map(|access| versions.versions[access.version].writer));
+    let mut pending: Vec<VersionId> = accesses.iter().map(|access| access.version).collect();
     let mut seen: FxHashSet<VersionId> =
-        ordered.iter().filter_map(|id| sees(versions, *id)).collect();
+        ordered.iter().filter_map(|id| observed_version(versions, *id)).collect();
     let mut done: FxHashSet<VersionId> = FxHashSet::default();
     loop {
         while let Some(version) = pending.pop() {
@@ -77,23 +82,23 @@ pub(in crate::checker) fn close(
                 }
                 if let Some(writer) = versions.versions[at].writer {
                     ordered.push(writer);
-                    seen.extend(sees(versions, writer));
+                    seen.extend(observed_version(versions, writer));
                 }
             }
         }
-        // A write that was never answered needs a witness among them.
+        // An unanswered write needs an observer among the operations.
         let missing = done.iter().filter(|version| !seen.contains(version));
         let witness = missing.filter_map(|id| versions.versions[*id].witness).min();
         let Some(witness) = witness else { break };
         ordered.push(witness);
-        seen.extend(sees(versions, witness));
+        seen.extend(observed_version(versions, witness));
         pending.extend(versions.written_by(witness));
     }
     split(versions, ordered)
 }
 
-/// The version that an operation saw, if it did or would when it happened.
-pub(super) fn sees(versions: &Versions<'_>, id: OperationId) -> Option<VersionId> {
+/// Returns the version that an operation observed, or would observe if it took effect.
+pub(super) fn observed_version(versions: &Versions<'_>, id: OperationId) -> Option<VersionId> {
     let operation = versions.operation(id);
     match (&operation.op, operation.reply()) {
         (Op::Read { .. }, Some(Reply::Read(value))) => versions.version_of(*value),
@@ -111,7 +116,7 @@ pub(super) fn sees(versions: &Versions<'_>, id: OperationId) -> Option<VersionId
     }
 }
 
-/// Splits operations in order of importance into those that are listed and the swaps.
+/// Splits operations, given in order of importance, into the listed ones and the swaps.
 fn split(
     versions: &Versions<'_>,
     ordered: Vec<OperationId>,

@@ -1,17 +1,15 @@
-//! Linearizability of growing sets: adds of unique elements, and reads of all of a set.
+//! Linearizability of grow-only sets with unique elements. A *list* is a read of the whole set.
 //!
-//! What a list holds says what is before it: all adds of its elements, and no other. So lists must
-//! form a chain by inclusion, and the whole order is forced up to the order inside of groups:
+//! A list comes after the adds of its elements and before all other adds. So the lists must form a
+//! chain by inclusion, which forces the order of all operations except within these groups:
 //!
 //! ```text
 //! adds of S1 | lists of S1 | adds of S2 minus S1 | lists of S2 | ... | adds that nobody listed
 //! ```
 //!
-//! An add of unknown outcome that nobody listed is left out. The history is linearizable exactly
-//! when no operation of a later group ended before one of an earlier group began. Most violations
-//! show in one element, and are named by it. Called through `workload`.
-
-use std::collections::BTreeMap;
+//! An add of unknown outcome whose element was never listed is ignored. The history is linearizable
+//! exactly if no operation ended before one of an earlier group began. Most violations involve a
+//! single element, and get a more specific name from it.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -19,7 +17,7 @@ use super::NAME;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::elements::Prefixes;
 use crate::checker::support::explanation::{self, Times};
-use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::support::findings::{Candidate, Findings};
 use crate::checker::support::time::{ForcedOrder, Interval, LogicalTime, NEVER, begin, end};
 use crate::checker::unjudged;
 use crate::history::{History, Operation, OperationId};
@@ -27,8 +25,8 @@ use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-/// Judges a history of sets, each by itself. Takes time and memory linear in the operations and the sizes of
-/// all lists, but for sorting.
+/// Judges each set of a history. Apart from sorting, time and memory are linear in the operations
+/// and the sizes of the lists.
 ///
 /// Adds are [`Op::Write`]s of a key under the prefix of a set, every value once; reads are
 /// [`Op::List`]s of the prefix. Local lists are left out.
@@ -36,7 +34,7 @@ pub fn check_set(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let sets = match Set::all(history) {
+    let sets = match SetHistory::all(history) {
         Ok(sets) => sets,
         Err(why) => return Judgement::unknown(NAME, why),
     };
@@ -57,20 +55,13 @@ pub fn check_set(history: &History) -> Judgement {
         let lists = counted(lists, "list");
         (Verdict::Pass, format!("one order of all {adds} and {lists} exists"))
     };
-    let mut judgement = findings.judge(NAME, verdict, summary, |it| tell(history, it));
-    judgement.counts = BTreeMap::from([
-        ("operations".to_string(), history.client_operations() as u64),
-        ("lists".to_string(), lists),
-    ]);
-    judgement
+    findings
+        .judge(NAME, verdict, summary, |found| anomaly(history, found))
+        .with_counts(&[("operations", history.client_operations() as u64), ("lists", lists)])
 }
 
-/// An order of all adds and lists that explains every answer, of a history of sets that passes, set by set.
-/// `replay` says whether it is one.
-///
-/// # Errors
-///
-/// Why there is none.
+/// Returns a linearization of all sets, one after the other, for
+/// [`crate::checker::recheck::replay`] to verify. Fails if the history has none.
 pub fn witness_set(history: &History) -> Result<Vec<OperationId>, String> {
     if !history.complete {
         return Err("the history is cut off".to_string());
@@ -79,43 +70,44 @@ pub fn witness_set(history: &History) -> Result<Vec<OperationId>, String> {
     if judgement.verdict == Verdict::Fail {
         return Err(format!("no order exists: {}", judgement.summary));
     }
-    Ok(Set::all(history)?.iter().flat_map(Set::witness).collect())
+    Ok(SetHistory::all(history)?.iter().flat_map(SetHistory::witness).collect())
 }
 
-/// All that is known of a set.
-struct Set<'h> {
+/// The adds and lists of one set.
+struct SetHistory<'h> {
     history: &'h History,
     elements: Vec<Element>,
     /// In order of invocation.
-    lists: Vec<List<'h>>,
+    lists: Vec<SetRead<'h>>,
     by_value: FxHashMap<Value, usize>,
     failed: FxHashMap<Value, OperationId>,
 }
 
-/// An element whose add may have happened.
+/// An element whose add may have taken effect.
 struct Element {
     add: OperationId,
     begin: LogicalTime,
     end: LogicalTime,
 }
 
-struct List<'h> {
+struct SetRead<'h> {
     id: OperationId,
     begin: LogicalTime,
     end: LogicalTime,
     values: &'h [Value],
 }
 
-/// Why a history of a set is not linearizable.
+/// A reason why a set is not linearizable.
 #[derive(Clone, Copy, Debug)]
-enum Proof {
-    /// A list holds what nobody added; `failed` tried to.
+enum SetViolation {
+    /// A list contains an element that was never added, or only by the add `failed`.
     Unwritten { list: OperationId, value: Value, failed: Option<OperationId> },
     /// A list holds an element twice.
-    Twice { add: OperationId, list: OperationId },
+    Duplicate { add: OperationId, list: OperationId },
     /// A list that ended before the add began holds its element.
-    Early { add: OperationId, list: OperationId },
-    /// The element was there (`known` added or listed it), then not, then perhaps `again`.
+    FutureRead { add: OperationId, list: OperationId },
+    /// An element was present (`known` added or listed it), then absent, and then perhaps present
+    /// `again`.
     Missing {
         add: OperationId,
         known: OperationId,
@@ -124,8 +116,8 @@ enum Proof {
     },
     /// One list holds x and not y, the other y and not x.
     Fork { x: OperationId, y: OperationId, with_x: OperationId, with_y: OperationId },
-    /// `first` was acknowledged before `second` was sent, but the list holds only `second`; another
-    /// list holds both, perhaps.
+    /// `first` was acknowledged before `second` was sent, but the list contains only `second`. The
+    /// list `again` contains both.
     Skipped {
         first: OperationId,
         second: OperationId,
@@ -134,11 +126,11 @@ enum Proof {
     },
 }
 
-impl<'h> Set<'h> {
-    /// One for each set that was read, and one for what was added to others.
+impl<'h> SetHistory<'h> {
+    /// Returns one entry for each set that was read, and one for the adds to all other sets.
     fn all(history: &'h History) -> Result<Vec<Self>, String> {
         let prefixes = Prefixes::of(history);
-        let set = |_| Set {
+        let set = |_| SetHistory {
             history,
             elements: Vec::new(),
             lists: Vec::new(),
@@ -153,13 +145,12 @@ impl<'h> Set<'h> {
                 Op::List { prefix, .. } => {
                     if let Some(Reply::Listed(values)) = operation.reply() {
                         let (begin, end) = (begin(operation), end(operation));
-                        let list = List { id: operation.id, begin, end, values };
-                        sets[prefixes.place(prefix)].lists.push(list);
+                        let list = SetRead { id: operation.id, begin, end, values };
+                        sets[prefixes.index(prefix)].lists.push(list);
                     }
                 }
                 Op::Write { key, value } => match prefixes.set_of(key) {
-                    Some(set) => sets[set].take_add(operation, *value)?,
-                    // Nothing contradicts it, whatever the value.
+                    Some(set) => sets[set].record_add(operation, *value)?,
                     None if matches!(operation.outcome, Outcome::Fail(_)) => {}
                     None => {
                         let (begin, end) = (begin(operation), end(operation));
@@ -173,9 +164,9 @@ impl<'h> Set<'h> {
         Ok(sets)
     }
 
-    /// An order that explains every answer, if there is one.
+    /// Returns a linearization. The set must have no violation.
     fn witness(&self) -> Vec<OperationId> {
-        // Lists of one size hold the same; an add is before the smallest that holds its element.
+        // Lists of the same size are equal. An add precedes the smallest list with its element.
         let mut smallest = vec![usize::MAX; self.elements.len()];
         let mut placed: Vec<(usize, bool, LogicalTime, OperationId)> = Vec::new();
         for list in &self.lists {
@@ -186,7 +177,8 @@ impl<'h> Set<'h> {
             }
         }
         for (element, size) in self.elements.iter().zip(smallest) {
-            // Of those that nobody listed, the acknowledged ones come last, and the others never.
+            // Of the adds that were never listed, the acknowledged ones come last and the others
+            // are omitted.
             if size != usize::MAX || element.end != NEVER {
                 placed.push((size, false, element.begin, element.add));
             }
@@ -195,7 +187,7 @@ impl<'h> Set<'h> {
         placed.into_iter().map(|(_, _, _, id)| id).collect()
     }
 
-    fn take_add(&mut self, operation: &Operation, value: Value) -> Result<(), String> {
+    fn record_add(&mut self, operation: &Operation, value: Value) -> Result<(), String> {
         if matches!(operation.outcome, Outcome::Fail(_)) {
             self.failed.insert(value, operation.id);
             return Ok(());
@@ -208,22 +200,23 @@ impl<'h> Set<'h> {
         Ok(())
     }
 
-    /// Finds what is wrong with single elements, and notes which list holds which element.
-    fn check_elements(&self, findings: &mut Findings<Proof>) {
+    /// Reports the violations that involve a single element.
+    fn check_elements(&self, findings: &mut Findings<SetViolation>) {
         for (index, element) in self.listed(findings).iter().enumerate() {
             self.check_element(&self.elements[index], element, findings);
         }
     }
 
-    /// For each element, the lists that hold it, as indices in ascending order.
-    fn listed(&self, findings: &mut Findings<Proof>) -> Vec<Vec<u32>> {
+    /// Returns the ascending indices of the lists that contain each element. Reports phantoms and
+    /// duplicates.
+    fn listed(&self, findings: &mut Findings<SetViolation>) -> Vec<Vec<u32>> {
         let mut listed: Vec<Vec<u32>> = vec![Vec::new(); self.elements.len()];
         for (index, list) in self.lists.iter().enumerate() {
             let index = index as u32;
             for value in list.values {
                 let Some(element) = self.by_value.get(value).copied() else {
                     let failed = self.failed.get(value).copied();
-                    let proof = Proof::Unwritten { list: list.id, value: *value, failed };
+                    let proof = SetViolation::Unwritten { list: list.id, value: *value, failed };
                     let kind = match failed {
                         None => AnomalyKind::Phantom,
                         Some(_) => AnomalyKind::AbortedRead,
@@ -233,7 +226,7 @@ impl<'h> Set<'h> {
                 };
                 let add = self.elements[element].add;
                 if listed[element].last() == Some(&index) {
-                    let proof = Proof::Twice { add, list: list.id };
+                    let proof = SetViolation::Duplicate { add, list: list.id };
                     self.push(findings, AnomalyKind::Duplicate, list.id, proof);
                     continue;
                 }
@@ -243,14 +236,19 @@ impl<'h> Set<'h> {
         listed
     }
 
-    fn check_element(&self, element: &Element, listed: &[u32], findings: &mut Findings<Proof>) {
+    fn check_element(
+        &self,
+        element: &Element,
+        listed: &[u32],
+        findings: &mut Findings<SetViolation>,
+    ) {
         let add = element.add;
-        // What ended first of all that shows that the element is there.
+        // The first completion that shows the element to be present.
         let mut known = (element.end, add);
         for index in listed {
             let list = &self.lists[*index as usize];
-            if list.end < element.begin && !is_seeded(Bug::SetsForesee) {
-                let proof = Proof::Early { add, list: list.id };
+            if list.end < element.begin && !is_seeded(Bug::AllowsFutureElements) {
+                let proof = SetViolation::FutureRead { add, list: list.id };
                 self.push(findings, AnomalyKind::FutureRead, list.id, proof);
             }
             known = known.min((list.end, list.id));
@@ -265,14 +263,14 @@ impl<'h> Set<'h> {
             Some(_) if known == add => (AnomalyKind::StaleRead, absent.id),
             Some(_) => (AnomalyKind::Resurrected, absent.id),
         };
-        // Of a lost element the last list says most.
+        // For a lost element the last list is the strongest evidence.
         let last = self.lists.last().filter(|_| again.is_none()).unwrap_or(absent);
-        let proof = Proof::Missing { add, known, absent: last.id, again };
+        let proof = SetViolation::Missing { add, known, absent: last.id, again };
         self.push(findings, kind, culprit, proof);
     }
 
-    /// The first list that began after a place and does not hold the element that `listed` do.
-    fn first_absent(&self, listed: &[u32], since: LogicalTime) -> Option<&List<'h>> {
+    /// Returns the first list that began after `since` and is not in `listed`.
+    fn first_absent(&self, listed: &[u32], since: LogicalTime) -> Option<&SetRead<'h>> {
         let first = self.lists.partition_point(|list| list.begin <= since);
         let mut holding =
             listed[listed.partition_point(|index| (*index as usize) < first)..].iter();
@@ -281,16 +279,17 @@ impl<'h> Set<'h> {
             .map(|index| &self.lists[index])
     }
 
-    /// Finds what is wrong although every element by itself is right: lists that do not include
-    /// one another, and an add that another one overtook. At most one is reported.
-    fn check_order(&self, findings: &mut Findings<Proof>) {
-        // The chain by inclusion, if it is one; `rank[list]` is its place.
+    /// Reports violations that involve two elements: lists of which neither includes the other, and
+    /// an add that overtook another.
+    fn check_order(&self, findings: &mut Findings<SetViolation>) {
+        // The lists by size, which is their chain by inclusion if they form one. `rank` is its
+        // inverse.
         let mut chain: Vec<usize> = (0..self.lists.len()).collect();
         chain.sort_by_key(|index| self.lists[*index].values.len());
         let listed = self.listed(findings);
         let mut rank = vec![0; chain.len()];
-        for (place, list) in chain.iter().enumerate() {
-            rank[*list] = place;
+        for (position, list) in chain.iter().enumerate() {
+            rank[*list] = position;
         }
         let mut firsts = Vec::with_capacity(listed.len());
         for (element, listed) in listed.iter().enumerate() {
@@ -305,60 +304,61 @@ impl<'h> Set<'h> {
         self.check_overtaking(&chain, &firsts, findings);
     }
 
-    /// Names a fork: `chain` begins with a list that holds the element, and has one that does not.
+    /// Reports a fork: the first list of `chain` contains the element, and a later one does not.
     fn push_fork(
         &self,
         element: usize,
         chain: &[usize],
         listed: &[u32],
-        findings: &mut Findings<Proof>,
+        findings: &mut Findings<SetViolation>,
     ) {
         let holders: FxHashSet<usize> = listed.iter().map(|list| *list as usize).collect();
         let Some(without) = chain.iter().find(|list| !holders.contains(list)) else { return };
         let (with_x, with_y) = (&self.lists[chain[0]], &self.lists[*without]);
-        // The second is not smaller and misses one, so it holds one that the first does not.
+        // The second list is no smaller and lacks an element, so it has one that the first lacks.
         let first: FxHashSet<Value> = with_x.values.iter().copied().collect();
         let Some(other) = with_y.values.iter().find(|value| !first.contains(value)) else { return };
         let y = self.elements[self.by_value[other]].add;
         let x = self.elements[element].add;
-        let proof = Proof::Fork { x, y, with_x: with_x.id, with_y: with_y.id };
+        let proof = SetViolation::Fork { x, y, with_x: with_x.id, with_y: with_y.id };
         self.push(findings, AnomalyKind::FlipFlop, with_x.id.max(with_y.id), proof);
     }
 
-    /// Walks the groups with the running maximum of beginnings. `firsts` has for each element its
-    /// first place in the chain.
+    /// Compares the forced order of the adds with real time. `firsts` has the position in `chain`
+    /// of the first list that contains each element.
     fn check_overtaking(
         &self,
         chain: &[usize],
         firsts: &[Option<usize>],
-        findings: &mut Findings<Proof>,
+        findings: &mut Findings<SetViolation>,
     ) {
-        // By first place: the adds. Those that nobody listed come last if they were acknowledged.
+        // The adds by that position. Acknowledged adds that were never listed come last.
         let mut adds: Vec<Vec<usize>> = vec![Vec::new(); chain.len() + 1];
         for (element, first) in firsts.iter().enumerate() {
             match first {
-                Some(place) => adds[*place].push(element),
+                Some(position) => adds[*position].push(element),
                 None if self.elements[element].end != NEVER => adds[chain.len()].push(element),
                 None => {}
             }
         }
-        // Lists of the same elements are one group, so an add is only compared with adds: every
-        // pair with a list in it shows in one element, and was found there.
+        // Only pairs of adds remain: a pair that includes a list involves a single element, and has
+        // been checked.
         let mut order = ForcedOrder::new();
-        for (place, group) in adds.iter().enumerate() {
+        for (position, group) in adds.iter().enumerate() {
             let group = group.iter().map(|index| {
                 let element = &self.elements[*index];
                 let time = Interval { begin: element.begin, end: element.end, by: element.add };
-                (time, (place, firsts[*index]))
+                (time, (position, firsts[*index]))
             });
-            order.push_group(group, |(first, (_, listed)), (second, (place, _))| {
-                let list = self.lists[chain[place]].id;
+            order.push_group(group, |(first, (_, listed)), (second, (position, _))| {
+                let list = self.lists[chain[position]].id;
                 let (kind, culprit) = match listed {
                     Some(_) => (AnomalyKind::StaleRead, list),
                     None => (AnomalyKind::LostWrite, first.by),
                 };
-                let again = listed.map(|place| self.lists[chain[place]].id);
-                let proof = Proof::Skipped { first: first.by, second: second.by, list, again };
+                let again = listed.map(|position| self.lists[chain[position]].id);
+                let proof =
+                    SetViolation::Skipped { first: first.by, second: second.by, list, again };
                 self.push(findings, kind, culprit, proof);
             });
         }
@@ -366,59 +366,54 @@ impl<'h> Set<'h> {
 
     fn push(
         &self,
-        findings: &mut Findings<Proof>,
+        findings: &mut Findings<SetViolation>,
         kind: AnomalyKind,
         culprit: OperationId,
-        proof: Proof,
+        proof: SetViolation,
     ) {
         let operations = proof.operations();
         let operation = |id: &OperationId| self.history.operation(*id);
         let first = operations.iter().map(|id| begin(operation(id))).min().unwrap_or(0);
         let last = operations.iter().map(|id| begin(operation(id))).max().unwrap_or(0);
-        let rank = Rank { operations: operations.len() as u64, span: last - first };
-        findings.push(Candidate { kind, culprit, rank, proof });
+        findings.add(kind, culprit, (operations.len() as u64, last - first), proof);
     }
 }
 
-fn tell(history: &History, candidate: &Candidate<Proof>) -> Anomaly {
-    let Candidate { kind, culprit, proof, .. } = *candidate;
-    let mut operations = proof.operations();
-    operations.sort_unstable();
-    operations.dedup();
+fn anomaly(history: &History, candidate: &Candidate<SetViolation>) -> Anomaly {
+    let operations = candidate.proof.operations();
     let is_list = |id: &OperationId| match &history.operation(*id).op {
         Op::List { prefix, .. } => Some(prefix),
         _ => None,
     };
     let prefix = operations.iter().find_map(is_list).expect("every proof has a list");
-    let explanation = explain(history, prefix, proof);
-    let key = Key::new(explanation::set(prefix));
-    Anomaly { kind, key, culprit, operations, swaps: Vec::new(), explanation }
+    let explanation = explain(history, prefix, candidate.proof);
+    candidate.anomaly(&Key::new(explanation::set(prefix)), operations, explanation)
 }
 
-fn explain(history: &History, prefix: &Key, proof: Proof) -> Vec<String> {
+fn explain(history: &History, prefix: &Key, proof: SetViolation) -> Vec<String> {
     let saw = |id| explanation::saw(history.operation(id));
-    let told = |id, times| explanation::added(history.operation(id), prefix, times);
-    let added = |id| told(id, Times::End);
-    let later = |id| told(id, Times::Both);
+    let describe = |id, times| explanation::added(history.operation(id), prefix, times);
+    let added = |id| describe(id, Times::End);
+    let later = |id| describe(id, Times::Both);
     let value = |id: OperationId| match &history.operation(id).op {
         Op::Write { value, .. } => value.to_string(),
         other => other.to_string(),
     };
     let sentence = match proof {
-        Proof::Unwritten { list, value, failed: None } => {
+        SetViolation::Unwritten { list, value, failed: None } => {
             format!("{}, with {value}, which nobody ever added.", saw(list))
         }
-        Proof::Unwritten { list, value, failed: Some(failed) } => {
+        SetViolation::Unwritten { list, value, failed: Some(failed) } => {
             format!("{}; {}, with {value}.", added(failed), saw(list))
         }
-        Proof::Twice { add, list } => {
+        SetViolation::Duplicate { add, list } => {
             format!("{}; {}, with {} twice.", added(add), saw(list), value(add))
         }
-        Proof::Early { add, list } => {
+        SetViolation::FutureRead { add, list } => {
             format!("{}, with {}; only then {}.", saw(list), value(add), later(add))
         }
-        // Who added it is a matter for the end: it may have been acknowledged later.
-        Proof::Missing { add, known, absent, again: Some(again) } if known != add => {
+        // Mention the add last, because it may have been acknowledged after these lists.
+        SetViolation::Missing { add, known, absent, again: Some(again) } if known != add => {
             let value = value(add);
             return vec![
                 format!(
@@ -430,19 +425,19 @@ fn explain(history: &History, prefix: &Key, proof: Proof) -> Vec<String> {
                 format!("{}; nothing is ever removed.", added(add)),
             ];
         }
-        Proof::Missing { add, known, absent, again } => {
-            let (mut text, value) = (added(add), value(add));
+        SetViolation::Missing { add, known, absent, again } => {
+            let (mut sentence, value) = (added(add), value(add));
             if known != add {
-                text += &format!("; {}, with {value}", saw(known));
+                sentence += &format!("; {}, with {value}", saw(known));
             }
-            text += &format!("; {}, without {value}", saw(absent));
+            sentence += &format!("; {}, without {value}", saw(absent));
             match again {
-                Some(again) => text += &format!("; but {}, with it.", saw(again)),
-                None => text += ", and no later list has it.",
+                Some(again) => sentence += &format!("; but {}, with it.", saw(again)),
+                None => sentence += ", and no later list has it.",
             }
-            text
+            sentence
         }
-        Proof::Fork { x, y, with_x, with_y } => format!(
+        SetViolation::Fork { x, y, with_x, with_y } => format!(
             "{}, with {} but without {}; {}, with {} but without {}: neither can be the \
              earlier one, because nothing is ever removed.",
             saw(with_x),
@@ -452,7 +447,7 @@ fn explain(history: &History, prefix: &Key, proof: Proof) -> Vec<String> {
             value(y),
             value(x)
         ),
-        Proof::Skipped { first, second, list, .. } => format!(
+        SetViolation::Skipped { first, second, list, .. } => format!(
             "{}; only then {}; {}, with {} but without {}.",
             added(first),
             later(second),
@@ -463,12 +458,16 @@ fn explain(history: &History, prefix: &Key, proof: Proof) -> Vec<String> {
     };
     vec![sentence]
 }
-impl Proof {
+impl SetViolation {
     fn operations(self) -> Vec<OperationId> {
         match self {
-            Proof::Unwritten { list, failed, .. } => failed.into_iter().chain([list]).collect(),
-            Proof::Twice { add, list } | Proof::Early { add, list } => vec![add, list],
-            Proof::Missing { add, known, absent, again } => {
+            SetViolation::Unwritten { list, failed, .. } => {
+                failed.into_iter().chain([list]).collect()
+            }
+            SetViolation::Duplicate { add, list } | SetViolation::FutureRead { add, list } => {
+                vec![add, list]
+            }
+            SetViolation::Missing { add, known, absent, again } => {
                 let mut operations = vec![add, absent];
                 operations.extend(again);
                 if known != add {
@@ -476,8 +475,8 @@ impl Proof {
                 }
                 operations
             }
-            Proof::Fork { x, y, with_x, with_y } => vec![x, y, with_x, with_y],
-            Proof::Skipped { first, second, list, again } => {
+            SetViolation::Fork { x, y, with_x, with_y } => vec![x, y, with_x, with_y],
+            SetViolation::Skipped { first, second, list, again } => {
                 [first, second, list].into_iter().chain(again).collect()
             }
         }

@@ -1,30 +1,29 @@
-//! The order of the operations of a key that the argument for exactness constructs: each forward
-//! block in its own zone, each backward one at a point that no forward zone covers. Called by
-//! `linearizable` alone, and checked by `replay`.
+//! Constructs a linearization of a key, as in the proof of exactness: each forward block in its own
+//! zone, and each backward block at a point that no forward zone covers.
 
 use super::blocks::Blocks;
-use super::proof::sees;
+use super::proof::observed_version;
 use super::zones::is_forward;
 use crate::checker::support::time::{LogicalTime, begin};
 use crate::checker::support::versions::{Parent, VersionId, Versions};
 use crate::history::OperationId;
 
-/// A place in the order: in real time, then just at it or just behind it.
+/// A logical time, and 0 for exactly then or 1 for just after.
 type Point = (LogicalTime, u8);
 
-/// The order of all operations that happened, of a key of which nothing is wrong.
+/// Returns the order of all operations that took effect. The key must have no violation.
 pub(super) fn order(versions: &Versions<'_>, blocks: &Blocks) -> Vec<OperationId> {
     let rank = ranks(versions);
     let mut of_head: Vec<Vec<(usize, LogicalTime, OperationId)>> =
         vec![Vec::new(); versions.versions.len()];
     for id in &versions.operations {
         let written = versions.written_by(*id);
-        let Some(version) = written.or_else(|| sees(versions, *id)) else { continue };
+        let Some(version) = written.or_else(|| observed_version(versions, *id)) else { continue };
         if !versions.versions[version].effective {
             continue;
         }
         let Some(head) = blocks.head_of[version] else { continue };
-        // Within a block: the writer, whoever saw it, the next writer.
+        // Within a block the order is: a write, its readers, the next write.
         let group = 2 * rank[version] + usize::from(written.is_none());
         of_head[head].push((group, begin(versions.operation(*id)), *id));
     }
@@ -53,7 +52,7 @@ pub(super) fn order(versions: &Versions<'_>, blocks: &Blocks) -> Vec<OperationId
     placed.into_iter().map(|(_, _, _, id)| id).collect()
 }
 
-/// The first point from a place on that no forward zone covers.
+/// Returns the first point at or after `from` that no forward zone covers.
 fn free_point(forward: &[(LogicalTime, LogicalTime)], from: LogicalTime) -> Point {
     let earlier = forward.partition_point(|(first_end, _)| *first_end < from);
     match forward[..earlier].last() {
@@ -62,7 +61,7 @@ fn free_point(forward: &[(LogicalTime, LogicalTime)], from: LogicalTime) -> Poin
     }
 }
 
-/// How many compare-and-sets are before each version in its chain.
+/// Returns the position of each version in its chain.
 fn ranks(versions: &Versions<'_>) -> Vec<usize> {
     let mut next: Vec<Option<VersionId>> = vec![None; versions.versions.len()];
     for (id, version) in versions.versions.iter().enumerate() {

@@ -213,7 +213,7 @@ impl Resource {
         let mut greatest = Token(0);
         by_end.iter().all(|observation| match observation.is_refusal {
             // The token of a refusal is the refused one plus one.
-            true => observation.token <= greatest || is_seeded(Bug::RefusesAnyway),
+            true => observation.token <= greatest || is_seeded(Bug::AllowsAnyRefusal),
             false => {
                 greatest = greatest.max(observation.token);
                 true
@@ -239,12 +239,12 @@ impl Resource {
             let before = greatest.last().copied().unwrap_or(Token(0));
             greatest.push(write.token.max(before));
         }
-        for refusal in self.observations.iter().filter(|observation| observation.is_refusal) {
-            let sent = writes.partition_point(|write| write.begin < refusal.end);
+        for dead_end in self.observations.iter().filter(|observation| observation.is_refusal) {
+            let sent = writes.partition_point(|write| write.begin < dead_end.end);
             let greatest = sent.checked_sub(1).map(|last| greatest[last]);
-            if greatest.is_none_or(|greatest| greatest < refusal.token) {
+            if greatest.is_none_or(|greatest| greatest < dead_end.token) {
                 let kind = AnomalyKind::SpuriousMismatch;
-                findings.add(kind, refusal.by, (1, 0), LockViolation::Refused);
+                findings.add(kind, dead_end.by, (1, 0), LockViolation::Refused);
             }
         }
     }

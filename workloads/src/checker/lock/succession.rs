@@ -249,7 +249,7 @@ impl TenureSummary {
     ) -> Result<EarliestEnd, Conflict> {
         let must_begin = self.first.end;
         if let Some(before) = before.filter(|before| before.at_least > must_begin)
-            && !is_seeded(Bug::AnySuccession)
+            && !is_seeded(Bug::IgnoresSuccession)
         {
             return Err(Conflict::Before(before));
         }

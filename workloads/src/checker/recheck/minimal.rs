@@ -1,11 +1,10 @@
-//! Minimal histories: of the few operations that prove an anomaly, a history of its own.
+//! Extracts the few operations that prove an anomaly as a history of their own.
 //!
-//! It is a valid history file that shows the same anomaly to the same checker, and that is small
-//! enough for [`super::brute_force`]. The harness writes it beside a counterexample.
+//! The result is a valid history in which the same checker finds the same anomaly, and which is
+//! small enough for [`super::brute_force`]. The harness saves it with the counterexample.
 //!
-//! Of a set, lists are cut down to the elements whose adds are part of the proof. That loses
-//! nothing and adds nothing: an order of the whole history is an order of this one, as every other
-//! element can be left out of the adds and the lists alike.
+//! Reads of sets, lists and queues are restricted to the elements whose adds are in the proof. That
+//! is sound: removing an element from the adds and the reads of a legal order leaves a legal order.
 
 use std::collections::BTreeSet;
 
@@ -17,11 +16,11 @@ use crate::history::{History, Operation, OperationId, Operations};
 use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Verdict};
 
-/// Makes the minimal history of an anomaly that `checker` found in `history`.
+/// Returns the minimal history of an anomaly that `checker` found in `history`.
 ///
-/// It leaves out each operation (other than swaps) without which the checker still finds an anomaly
-/// of the same kind, one after the other. Sequence numbers, times, clients and nodes stay as they
-/// were, so that it can be laid beside the history; operations are numbered anew.
+/// Removes, one at a time, each operation other than a swap without which the checker still finds
+/// an anomaly of the same kind. Sequence numbers, times, clients and nodes stay the same, so that
+/// the result can be compared with the history. Operation IDs change.
 ///
 /// # Panics
 ///
@@ -30,18 +29,20 @@ pub fn minimal(history: &History, anomaly: &Anomaly, checker: &Checker) -> Histo
     let mut ids: BTreeSet<OperationId> = anomaly.operations.iter().copied().collect();
     ids.extend(&anomaly.swaps);
     let disputed = disputed(history, anomaly);
-    // The search keeps every enqueue that could be in a list, so what else is in one has none.
+    // The search keeps every enqueue that a read of a queue may contain, so its reads stay
+    // complete.
     let is_whole = anomaly.kind == AnomalyKind::NonLinearizable;
     let part = |ids: &BTreeSet<OperationId>| restrict(history, ids, &disputed, is_whole);
     let shows = |part: &History| {
         let judgement = run(checker, part);
-        // Of many turns of a flip-flop, the proof keeps the first: a stale read.
+        // The proof of a flip-flop keeps only the first alternation, which is a stale read.
         let same = |kind| kind == anomaly.kind || anomaly.kind == AnomalyKind::FlipFlop;
         judgement.verdict == Verdict::Fail && judgement.found.keys().any(|kind| same(*kind))
     };
-    // The search has left out what it could, by rules of its own.
+    // The general search has minimized its counterexample already.
     if anomaly.kind == AnomalyKind::NonLinearizable || !shows(&part(&ids)) {
-        // The checker then contradicts itself; the brute force is to say so, of what it named.
+        // If the checker does not find its own anomaly again, let the brute force judge the
+        // operations that it named.
         return part(&ids);
     }
     for id in &anomaly.operations {
@@ -54,15 +55,15 @@ pub fn minimal(history: &History, anomaly: &Anomaly, checker: &Checker) -> Histo
     part(&ids)
 }
 
-/// The history of the operations alone that an anomaly names.
+/// Returns the history of only the operations that an anomaly names.
 pub(crate) fn part(history: &History, anomaly: &Anomaly) -> History {
     let ids = anomaly.operations.iter().chain(&anomaly.swaps).copied().collect();
     restrict(history, &ids, &disputed(history, anomaly), false)
 }
 
-/// The history that shows an anomaly of a level of consistency: its operations, and the writers of the
-/// values that they read. Steps on keys that only one of them uses are left out, and so are the reads of
-/// the added writers. Neither can make a history that keeps a level break it.
+/// Returns the history that shows a violation of a consistency level: the anomaly's operations, and
+/// the writers of the values that they read. Omits steps on keys that only one of them uses, and
+/// the reads of the added writers. Neither omission can create a violation.
 pub(crate) fn of_level(history: &History, anomaly: &Anomaly) -> History {
     let proof: BTreeSet<OperationId> =
         anomaly.operations.iter().chain(&anomaly.swaps).copied().collect();
@@ -99,7 +100,7 @@ pub(crate) fn of_level(history: &History, anomaly: &Anomaly) -> History {
     History { operations: Operations::in_order(operations), ..part }
 }
 
-/// What a step does to a key, as far as [`of_level`] needs it.
+/// An access to a key, as far as [`of_level`] needs it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Access {
     Read(Option<Value>),
@@ -146,7 +147,7 @@ fn accesses(operation: &Operation) -> Vec<(&Key, Access)> {
     }
 }
 
-/// Leaves only some writes of an operation, and none of its reads.
+/// Removes all reads of an operation, and the writes that `is_kept` rejects.
 fn keep_writes(operation: &mut Operation, is_kept: impl Fn(&Key, Option<Value>) -> bool) {
     if let Op::CompareAndSet { key, value, .. } = &operation.op {
         operation.op = Op::Write { key: key.clone(), value: *value };
@@ -161,7 +162,7 @@ fn keep_writes(operation: &mut Operation, is_kept: impl Fn(&Key, Option<Value>) 
     });
 }
 
-/// Leaves only some steps of a transaction, and the conditions that would be kept as reads.
+/// Removes the steps of a transaction that `is_kept` rejects. Conditions count as reads.
 fn retain_steps(operation: &mut Operation, is_kept: impl Fn(&Step) -> bool) {
     let Op::Transaction(transaction) = &mut operation.op else { return };
     transaction.conditions.retain(|Condition(key, _)| is_kept(&Step::Read(key.clone())));
@@ -173,7 +174,8 @@ fn retain_steps(operation: &mut Operation, is_kept: impl Fn(&Step) -> bool) {
     transaction.otherwise.retain(&is_kept);
 }
 
-/// The history of some operations alone, lists cut down to what they add.
+/// Returns the history of only these operations, with reads restricted to the elements that they
+/// add and to `disputed`.
 fn restrict(
     history: &History,
     ids: &BTreeSet<OperationId>,
@@ -202,7 +204,7 @@ fn restrict(
     History { header: history.header.clone(), operations, complete: true }
 }
 
-/// The elements that an operation adds to a set, list or queue, or may add.
+/// Returns the elements that an operation may add to a set, list or queue.
 fn added(op: &Op) -> Vec<Value> {
     match op {
         Op::Write { value, .. } | Op::Append { value, .. } | Op::Enqueue { value, .. } => {
@@ -221,7 +223,7 @@ fn added(op: &Op) -> Vec<Value> {
     }
 }
 
-/// The lists that an answer holds.
+/// Returns the lists of elements in a reply.
 fn listed_mut(outcome: &mut Outcome) -> Vec<&mut Vec<Value>> {
     match outcome {
         Outcome::Ok(Reply::Listed(values)) => vec![values],
@@ -236,9 +238,8 @@ fn listed_mut(outcome: &mut Outcome) -> Vec<&mut Vec<Value>> {
     }
 }
 
-/// The elements that lists must keep although no add of them is part of the proof: the one that
-/// nobody added, or what two nodes disagree about: one that one of them lacks, or the first two that
-/// stand in another order.
+/// Returns the elements that reads must keep although the proof has no add for them: a phantom, an
+/// element that one of two nodes lacks, or the first two that the nodes order differently.
 fn disputed(history: &History, anomaly: &Anomaly) -> Vec<Value> {
     let listed = |id: &OperationId| match history.operation(*id).reply() {
         Some(Reply::Listed(values)) => vec![values.as_slice()],

@@ -1,17 +1,15 @@
-//! The replayer: takes a history and an order of its operations, and says whether the order explains
-//! every answer.
+//! Verifies that a given order of operations is a linearization.
 //!
-//! Whether an order exists is hard to find out; whether this is one takes a single walk. It shares
-//! nothing with the checkers but the operations, so that a wrong `pass` needs two wrong programs. Of
-//! an order it demands that
+//! Finding an order is hard, but verifying one takes a single pass. This module shares no code with
+//! the checkers, so a wrong `pass` would need two wrong programs. It requires that
 //!
-//! - every operation that was answered stands in it, once; one of unknown outcome may;
-//! - no operation stands before another that had ended when it began;
-//! - each answer is what the thing holds there: a map from keys to values, or a [`Model`].
+//! - every answered operation is in the order exactly once, and one of unknown outcome at most
+//!   once;
+//! - no operation precedes one that had ended before it began;
+//! - each answer matches the state at that point, of a key-value map or of a [`Model`].
 //!
-//! Keys may be ordered one by one, since a history is linearizable exactly when it is so key by key
-//! (M. Herlihy and J. Wing, "Linearizability", 1990). `splitbrain check --witness` calls it before it
-//! writes the order down.
+//! Each key may have its own order, since linearizability is a local property (M. Herlihy and J.
+//! Wing, "Linearizability", 1990).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -19,12 +17,8 @@ use crate::history::{History, OperationId};
 use crate::model::{CallOf, Model};
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 
-/// Replays orders of the operations of a history, each from an empty map. Of every key all operations
-/// must stand in one of them; lists must stand beside all keys that they list.
-///
-/// # Errors
-///
-/// What is wrong with the orders, with the operation.
+/// Replays each order from an empty map. All operations on a key must be in the same order, and a
+/// read of a prefix must be in the order of its keys. The error names the first wrong operation.
 pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), String> {
     let mut is_done = vec![false; history.operations.len()];
     let mut order_of: HashMap<&Key, usize> = HashMap::new();
@@ -72,7 +66,7 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
     }
 }
 
-/// Does one operation; whether it was answered as the map answers.
+/// Applies an operation, and returns whether its outcome matches the map's reply.
 fn answers<'h>(state: &mut BTreeMap<&'h Key, Value>, op: &'h Op, outcome: &Outcome) -> bool {
     let held = state.get(op.key()).copied();
     let answer = match op {
@@ -95,23 +89,19 @@ fn answers<'h>(state: &mut BTreeMap<&'h Key, Value>, op: &'h Op, outcome: &Outco
             let under = state.iter().filter(|(key, _)| key.as_str().starts_with(prefix.as_str()));
             Reply::Listed(under.map(|(_, value)| *value).collect())
         }
-        // What is no business of a map from keys to values.
+        // Not an operation on a key-value map.
         _ => return false,
     };
     match (outcome, answer) {
         (Outcome::Ok(reply), answer) => *reply == answer,
-        // A refusal that does not say what it saw.
+        // A refusal that does not report what it saw.
         (Outcome::Fail(_), Reply::Compared { swapped, .. }) => !swapped,
         (Outcome::Fail(_), _) => false,
         (Outcome::Info(_), _) => true,
     }
 }
 
-/// Replays an order of some calls of a model, which are all of a part of it.
-///
-/// # Errors
-///
-/// What is wrong with the order, with the call.
+/// Replays an order of the calls of one partition of a model. The error names the first wrong call.
 pub fn replay_calls<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],

@@ -1,6 +1,6 @@
 //! Runs the general search on operations of a history, and turns a counterexample into an anomaly.
 
-use crate::checker::search::{self, Budget, Core, Decision, Overrun};
+use crate::checker::search::{self, Budget, Counterexample, Decision, UndecidedReason};
 use crate::checker::support::explanation;
 use crate::history::{History, Operation, OperationId};
 use crate::model::{Call, CallOf, Model};
@@ -13,11 +13,11 @@ pub(crate) enum SearchResult {
     Linearizable,
     Violation(Anomaly),
     /// The search exceeded its budget.
-    Undecided(Overrun),
+    Undecided(UndecidedReason),
 }
 
 /// Describes where and why the search gave up.
-pub(crate) fn gave_up(Overrun { from, to, why }: &Overrun) -> String {
+pub(crate) fn gave_up(UndecidedReason { from, to, why }: &UndecidedReason) -> String {
     format!("the search gave up between the events {from} and {to}: {why}")
 }
 
@@ -27,21 +27,22 @@ pub(crate) fn search<M: Model>(
     model: &M,
     history: &History,
     calls: Vec<(OperationId, CallOf<M>)>,
-    explain: impl FnOnce(Anomaly, &Core, &[CallOf<M>]) -> Anomaly,
+    explain: impl FnOnce(Anomaly, &Counterexample, &[CallOf<M>]) -> Anomaly,
 ) -> SearchResult {
     let (ids, calls): (Vec<OperationId>, Vec<CallOf<M>>) = calls.into_iter().unzip();
-    let core = match search::decide(model, &calls, Budget::default()) {
+    let counterexample = match search::decide(model, &calls, Budget::default()) {
         Decision::Possible => return SearchResult::Linearizable,
         Decision::Undecided(overrun) => return SearchResult::Undecided(overrun),
-        Decision::Impossible(refusal) => search::core(model, &calls, &refusal),
+        Decision::Impossible(dead_end) => search::minimize(model, &calls, &dead_end),
     };
-    let culprit = ids[core.refusal.refused];
-    let mut operations: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
+    let culprit = ids[counterexample.dead_end.refused];
+    let mut operations: Vec<OperationId> =
+        counterexample.calls.iter().map(|index| ids[*index]).collect();
     operations.sort_unstable();
     let (kind, key) = (AnomalyKind::NonLinearizable, history.operation(culprit).op.key().clone());
     let (swaps, explanation) = (Vec::new(), Vec::new());
     let anomaly = Anomaly { kind, key, culprit, operations, swaps, explanation };
-    SearchResult::Violation(explain(anomaly, &core, &calls))
+    SearchResult::Violation(explain(anomaly, &counterexample, &calls))
 }
 
 /// Searches the operations of one key. `translate` returns the model's input and output for an
@@ -58,10 +59,10 @@ pub(crate) fn search_key<M: Model>(
         let (client, began, ended) = (operation.client, operation.invoked.seq, operation.ended());
         Some((operation.id, Call { client, input, output, began, ended }))
     });
-    search(model, history, calls.collect(), |anomaly, Core { refusal, .. }, _| {
-        let states: Vec<&str> = refusal.last.iter().map(|last| last.state.as_str()).collect();
-        let states = match refusal.states > states.len() {
-            true => format!("one of {} things", refusal.states),
+    search(model, history, calls.collect(), |anomaly, Counterexample { dead_end, .. }, _| {
+        let states: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
+        let states = match dead_end.states > states.len() {
+            true => format!("one of {} things", dead_end.states),
             false => states.join(" or "),
         };
         let culprit = explanation::operation(history.operation(anomaly.culprit));

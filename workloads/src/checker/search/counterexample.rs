@@ -1,7 +1,7 @@
-//! The few calls of a counterexample.
+//! Reduces a violation to a counterexample of a few calls.
 //!
-//! A long history is no part of the proof if the state is known at some moment near its end. An answer
-//! can tell it: right after a read of 5, a register holds 5. Let `k` be such a call. Then:
+//! The earlier history can be omitted if the state is known at some moment near the violation. An
+//! answer can reveal it: right after a read of 5, a register holds 5. Call such an *anchor* `k`:
 //!
 //! ```text
 //!   ended before k began         |---|                       no part of the proof: took effect before k
@@ -10,103 +10,103 @@
 //!   began after k ended                              |---|   took effect after k
 //! ```
 //!
-//! If no order explains the answers after `k` from that state on, with those in the middle free to have
-//! no effect, then no order explains the whole history: the part of it after `k` would be such an order.
-//! A read in the middle counts as one after `k` if no call that changes anything was open with both.
-//! The nearest calls that tell the state are tried, and the beginning of the history, and the smallest
-//! proof is taken.
+//! If no order explains the answers after `k`, starting from that state and with the calls in the
+//! middle optional, then no order explains the whole history, because its suffix after `k` would be
+//! one. A read in the middle counts as after `k` if no update overlapped both. The nearest anchors
+//! and the start of the history are tried, and the smallest proof wins.
 //!
-//! Then single calls are left out as long as the rest stays impossible. Leaving out a write can make a
-//! read impossible that was not. So a call is left out only if a legal order of all would be a legal
-//! order of the rest:
+//! Then calls are removed one by one while the rest stays illegal. Removing a write can make a
+//! legal read illegal, so a call is removed only if every legal order of all calls remains legal
+//! without it:
 //!
-//! - it only looks; or
-//! - it explains no answer of the rest, see [`Model::explains`]; or
-//! - whatever it explains began after another call had overwritten it.
+//! - it is read-only; or
+//! - it explains no other answer, see [`Model::explains`]; or
+//! - every call that it explains began after another call had overwritten it.
 //!
-//! The last call that can explain an answer stays, so that an answer that is wrong does not look
-//! like one that came out of nowhere. What is left is minimal among these: without any one more,
-//! the rest is possible, or no longer says why.
+//! The last call that can explain an answer stays, so that a stale read does not look like a
+//! phantom.
 
 use std::cell::Cell;
 use std::cmp::Reverse;
 
 use rustc_hash::FxHashSet;
 
-use super::space::asked;
-use super::sweep::{refute, refute_plainly};
-use super::{Budget, Refusal, by_beginning, is_time_over};
+use super::space::view;
+use super::sweep::{refute, refute_unpruned};
+use super::{Budget, DeadEnd, is_time_over, sort_by_invocation};
 use crate::model::{CallOf, Model};
 
-/// The calls of a counterexample.
+/// A small set of calls that has no legal order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Core {
-    /// Their indices, by order of beginning.
+pub struct Counterexample {
+    /// The indices of the calls, in order of invocation.
     pub calls: Vec<usize>,
-    /// Why no order of them exists; its indices are of all calls.
-    pub refusal: Refusal,
-    /// The one of the calls that tells the state with which the proof begins, and that state. `None` if it
-    /// begins with the initial state.
+    /// The dead end of a search of these calls. Its indices refer to all calls.
+    pub dead_end: DeadEnd,
+    /// The anchor and the state that it reveals; `None` if the proof starts from the initial state.
     pub since: Option<(usize, String)>,
-    /// Calls that end after this place count as never answered in this counterexample: what would
-    /// explain their answers may come later and is no part of it.
+    /// Calls that end after this time count as unanswered, because later calls outside the
+    /// counterexample may explain their answers.
     pub until: u64,
-    /// Whether it was tried to leave out each of them. A long one would take too long.
+    /// Whether the removal of every call was tried. That takes too long for a large counterexample.
     pub is_minimal: bool,
 }
 
-/// How many calls are looked at for one proof, over all attempts: about a second of work.
+/// The limit on calls examined for one counterexample over all attempts, about a second of work.
 const EFFORT_MAX: usize = 2_000_000;
 
-/// So many of the nearest calls that tell the state are tried, and beyond them one of each distance that is
-/// twice as long.
+/// The number of nearest anchors that are tried. Beyond them, one is tried at each power of two.
 const NEAREST: usize = 24;
 
-/// A longer history is explained from its beginning only if no call near its end tells enough.
+/// The length above which a history is explained from its start only if no anchor works.
 const WHOLE_MAX: usize = 2000;
 
-/// What takes longer to search than this is no explanation.
-const EXPLAINED: Budget = Budget { at_once: 20_000, in_all: 100_000 };
+/// The budget of each search during minimization.
+const MINIMIZE_BUDGET: Budget = Budget { at_once: 20_000, in_all: 100_000 };
 
-/// So much is searched for a proof near one place, of which there may be many.
-const NEAR: Budget = Budget { at_once: 2000, in_all: 10_000 };
+/// The budget of each search for a proof near a dead end.
+const NEARBY_BUDGET: Budget = Budget { at_once: 2000, in_all: 10_000 };
 
-/// Makes the counterexample of calls that [`super::decide`] called impossible.
+/// Returns a counterexample for calls that [`super::decide`] found impossible.
 ///
 /// # Panics
 ///
-/// If the refusal is not of these calls.
-pub fn core<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], refusal: &Refusal) -> Core {
-    let part = model.partition(&calls[refusal.refused].input);
+/// If the dead end is not from these calls.
+pub fn minimize<M: Model + ?Sized>(
+    model: &M,
+    calls: &[CallOf<M>],
+    dead_end: &DeadEnd,
+) -> Counterexample {
+    let part = model.partition(&calls[dead_end.refused].input);
     let mut part: Vec<usize> =
         (0..calls.len()).filter(|index| model.partition(&calls[*index].input) == part).collect();
-    by_beginning(&mut part, calls);
-    let until = calls[refusal.refused].ended.unwrap_or(u64::MAX);
+    sort_by_invocation(&mut part, calls);
+    let until = calls[dead_end.refused].ended.unwrap_or(u64::MAX);
     let effort = Cell::new(0);
-    let all = All { model, calls, part: &part, effort: &effort };
-    let known = telling(&all, until).into_iter().map(Some).enumerate();
+    let context = Context { model, calls, part: &part, effort: &effort };
+    let anchor = anchors(&context, until).into_iter().map(Some).enumerate();
     let whole = (part.len() <= WHOLE_MAX).then_some((0, None));
-    let mut best: Option<Proof<'_, M>> = None;
-    for (at, known) in known.chain(whole) {
-        // From far away, the same proof is only found more slowly.
+    let mut best: Option<Refutation<'_, M>> = None;
+    for (at, anchor) in anchor.chain(whole) {
+        // A distant anchor would only find the same proof more slowly.
         if best.is_some() && (at >= NEAREST || is_spent(&effort)) {
             continue;
         }
-        let proof = Proof::since(all, known, until).map(Proof::with_causes);
+        let proof = Refutation::since(context, anchor, until).map(Refutation::with_causes);
         best = match (best, proof) {
             (Some(best), Some(proof)) if proof.size() < best.size() => Some(proof),
             (best, proof) => best.or(proof),
         };
     }
-    let best = best.or_else(|| Proof::since(all, None, until));
+    let best = best.or_else(|| Refutation::since(context, None, until));
     // A model may rule out more by the answers of open calls.
-    let best = best.or_else(|| Proof::since(all, None, u64::MAX));
+    let best = best.or_else(|| Refutation::since(context, None, u64::MAX));
     match best {
-        Some(proof) => proof.told(),
-        // The search knows more than what is looked at for an explanation.
-        None => Core {
+        Some(proof) => proof.into_counterexample(),
+        // The main search can prove more than these small searches.
+        None => Counterexample {
             calls: part,
-            refusal: refusal.clone(),
+            dead_end: dead_end.clone(),
             since: None,
             until: u64::MAX,
             is_minimal: false,
@@ -114,81 +114,84 @@ pub fn core<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], refusal: &Refusal
     }
 }
 
-/// Whether the search for a smaller proof must end. A small proof is still made after the time limit.
+/// Returns whether minimization must stop. A little effort is allowed even after the time limit.
 fn is_spent(effort: &Cell<usize>) -> bool {
     effort.get() > EFFORT_MAX || effort.get() > EFFORT_MAX / 200 && is_time_over()
 }
 
-/// What all attempts to find a proof begin with.
-struct All<'c, M: Model + ?Sized> {
+/// The inputs that all attempts share.
+struct Context<'c, M: Model + ?Sized> {
     model: &'c M,
     calls: &'c [CallOf<M>],
-    /// The calls of the part that is impossible, in order of beginning.
+    /// The calls of the illegal partition, in order of invocation.
     part: &'c [usize],
-    /// How many calls were looked at.
+    /// The number of calls examined so far.
     effort: &'c Cell<usize>,
 }
 
-impl<M: Model + ?Sized> Clone for All<'_, M> {
+impl<M: Model + ?Sized> Clone for Context<'_, M> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<M: Model + ?Sized> Copy for All<'_, M> {}
+impl<M: Model + ?Sized> Copy for Context<'_, M> {}
 
-/// The calls that tell the state shortly before a place, the nearest first, and then ever fewer.
-fn telling<M: Model + ?Sized>(all: &All<'_, M>, until: u64) -> Vec<usize> {
-    let tells = |index: &usize| {
-        let (input, output) = asked::<M>(&all.calls[*index]);
-        output.is_some() && all.model.state_after(input, output).is_some()
+/// Returns the anchors to try that ended before `until`, nearest first.
+fn anchors<M: Model + ?Sized>(context: &Context<'_, M>, until: u64) -> Vec<usize> {
+    let is_anchor = |index: &usize| {
+        let (input, output) = view::<M>(&context.calls[*index]);
+        output.is_some() && context.model.state_after(input, output).is_some()
     };
-    let ended = all.part.iter().filter_map(|index| Some((all.calls[*index].ended?, *index)));
+    let ended =
+        context.part.iter().filter_map(|index| Some((context.calls[*index].ended?, *index)));
     let mut ended: Vec<(u64, usize)> =
-        ended.filter(|(end, index)| *end < until && tells(index)).collect();
-    ended.sort_unstable_by_key(|it| Reverse(*it));
+        ended.filter(|(end, index)| *end < until && is_anchor(index)).collect();
+    ended.sort_unstable_by_key(|entry| Reverse(*entry));
     let is_tried = |at: &usize| *at < NEAREST || at.is_power_of_two();
     (0..ended.len()).filter(is_tried).map(|at| ended[at].1).collect()
 }
 
-/// The state right after a call, if its answer tells it.
-fn told<M: Model + ?Sized>(all: All<'_, M>, index: usize) -> Option<M::State> {
-    let (input, output) = asked::<M>(&all.calls[index]);
-    all.model.state_after(input, output)
+/// Returns the state right after a call, if its answer reveals it.
+fn revealed_state<M: Model + ?Sized>(context: Context<'_, M>, index: usize) -> Option<M::State> {
+    let (input, output) = view::<M>(&context.calls[index]);
+    context.model.state_after(input, output)
 }
 
-/// The calls that count from the moment on at which one tells the state, or from the beginning, until a
-/// place; with the index of each. What need not take effect in between counts as never answered.
+/// Returns the calls between an anchor, or the start, and `until`, with their original indices.
+/// Calls that need not take effect in that range become unanswered.
 fn between<M: Model + ?Sized>(
-    all: All<'_, M>,
-    known: Option<usize>,
+    context: Context<'_, M>,
+    anchor: Option<usize>,
     until: u64,
 ) -> (Vec<CallOf<M>>, Vec<usize>) {
-    let time = known.map(|known| (all.calls[known].began, all.calls[known].ended));
+    let time = anchor.map(|anchor| (context.calls[anchor].began, context.calls[anchor].ended));
     let is_read_only = |index: usize| {
-        let (input, output) = asked::<M>(&all.calls[index]);
-        all.model.is_read_only(input, output)
+        let (input, output) = view::<M>(&context.calls[index]);
+        context.model.is_read_only(input, output)
     };
-    // Until here, a call may have changed the state before the known one ended.
+    // Calls that began by the anchor's completion may have taken effect before it.
     let begins_before = |index: &usize| {
-        time.is_some_and(|(_, end)| end.is_some_and(|it| all.calls[*index].began <= it))
+        time.is_some_and(|(_, end)| end.is_some_and(|entry| context.calls[*index].began <= entry))
     };
-    let changes = all.part.iter().copied().filter(begins_before).filter(|it| !is_read_only(*it));
-    let changed = changes.map(|index| all.calls[index].ended.unwrap_or(u64::MAX)).max();
+    let changes =
+        context.part.iter().copied().filter(begins_before).filter(|entry| !is_read_only(*entry));
+    let changed = changes.map(|index| context.calls[index].ended.unwrap_or(u64::MAX)).max();
     let (mut calls, mut indices) = (Vec::new(), Vec::new());
-    for index in all.part.iter().copied().filter(|index| Some(*index) != known) {
-        let call = &all.calls[index];
-        let is_before = time.is_some_and(|(began, _)| call.ended.is_some_and(|it| it < began));
+    for index in context.part.iter().copied().filter(|index| Some(*index) != anchor) {
+        let call = &context.calls[index];
+        let is_before =
+            time.is_some_and(|(began, _)| call.ended.is_some_and(|entry| entry < began));
         if is_before || call.began > until {
             continue;
         }
-        // What explains the answer of a call that ends later may be left out with what comes later.
+        // The answer of a call that ends later may depend on omitted calls.
         let is_open = call.ended.is_none_or(|ended| ended > until);
-        // A call that only looks may as well come right after the known one if the state was the same.
-        let looks = is_read_only(index);
-        let is_the_same = looks && changed.is_none_or(|changed| changed < call.began);
+        // A read can be moved right after the anchor if no update overlapped both.
+        let reads = is_read_only(index);
+        let is_the_same = reads && changed.is_none_or(|changed| changed < call.began);
         let may_be_before = begins_before(&index) && !is_the_same;
-        if (is_open || may_be_before) && looks {
+        if (is_open || may_be_before) && reads {
             continue;
         }
         let ended = call.ended.filter(|_| !is_open && !may_be_before);
@@ -198,86 +201,88 @@ fn between<M: Model + ?Sized>(
     (calls, indices)
 }
 
-/// Why no order of a part exists, if the calls shortly before one show it that was refused in all
-/// configurations that were tried. Of models whose states are not named by calls nothing is said: what
-/// a call did that counts as never answered may not be known without its answer.
+/// Tries to prove a violation from the calls shortly before `refused`, at which a beam search was
+/// stuck. This needs [`Model::describes_states`]; otherwise the effect of a call may be unknown
+/// without its answer.
 pub(super) fn is_impossible_near<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
     part: &[usize],
     refused: usize,
-) -> Option<Refusal> {
+) -> Option<DeadEnd> {
     if !model.describes_states() {
         return None;
     }
     let until = calls[refused].ended?;
-    let all = All { model, calls, part, effort: &Cell::new(0) };
-    telling(&all, until).into_iter().find_map(|known| {
-        let (few, indices) = between(all, Some(known), until);
+    let context = Context { model, calls, part, effort: &Cell::new(0) };
+    anchors(&context, until).into_iter().find_map(|anchor| {
+        let (few, indices) = between(context, Some(anchor), until);
         let kept: Vec<usize> = (0..few.len()).collect();
-        Some(refute(model, &few, &kept, told(all, known)?, NEAR)?.of(&indices))
+        Some(
+            refute(model, &few, &kept, revealed_state(context, anchor)?, NEARBY_BUDGET)?
+                .of(&indices),
+        )
     })
 }
 
-/// Calls of which no order exists from a state on.
-struct Proof<'c, M: Model + ?Sized> {
-    all: All<'c, M>,
-    /// The calls as they count in the proof.
+/// Calls that have no legal order from a given state.
+struct Refutation<'c, M: Model + ?Sized> {
+    context: Context<'c, M>,
+    /// The calls, of which some have been made unanswered.
     calls: Vec<CallOf<M>>,
-    /// The index of each among all.
+    /// The original index of each call.
     indices: Vec<usize>,
     since: Option<(usize, M::State)>,
     until: u64,
-    /// Those that are left, by their place in `calls`.
+    /// The indices in `calls` of those that have not been removed.
     kept: Vec<usize>,
-    refusal: Refusal,
+    dead_end: DeadEnd,
     is_minimal: bool,
 }
 
-impl<'c, M: Model + ?Sized> Proof<'c, M> {
-    /// The proof that begins with what a call tells, or with the initial state; `None` if there is none.
-    fn since(all: All<'c, M>, known: Option<usize>, until: u64) -> Option<Self> {
-        let (calls, indices) = between(all, known, until);
-        let since = known.and_then(|known| Some((known, told(all, known)?)));
-        Proof::of(all, calls, indices, since, until)
+impl<'c, M: Model + ?Sized> Refutation<'c, M> {
+    /// Returns the refutation that starts at an anchor, or from the initial state, if there is one.
+    fn since(context: Context<'c, M>, anchor: Option<usize>, until: u64) -> Option<Self> {
+        let (calls, indices) = between(context, anchor, until);
+        let since = anchor.and_then(|anchor| Some((anchor, revealed_state(context, anchor)?)));
+        Refutation::of(context, calls, indices, since, until)
     }
 
-    /// The smallest part of these calls that is impossible; `None` if they are not.
+    /// Minimizes these calls, or returns `None` if they have a legal order.
     fn of(
-        all: All<'c, M>,
+        context: Context<'c, M>,
         calls: Vec<CallOf<M>>,
         indices: Vec<usize>,
         since: Option<(usize, M::State)>,
         until: u64,
     ) -> Option<Self> {
         let kept: Vec<usize> = (0..calls.len()).collect();
-        let refusal = Refusal { refused: 0, since: None, last: Vec::new(), states: 0 };
+        let dead_end = DeadEnd { refused: 0, since: None, last: Vec::new(), states: 0 };
         let (first, is_minimal) = (kept.clone(), true);
-        let mut proof = Proof { all, calls, indices, since, until, kept, refusal, is_minimal };
+        let mut proof =
+            Refutation { context, calls, indices, since, until, kept, dead_end, is_minimal };
         if !proof.is_impossible(&first) {
             return None;
         }
-        proof.is_minimal = proof.leave_out_many() && proof.leave_out_single();
+        proof.is_minimal = proof.remove_reads() && proof.remove_singly();
         Some(proof)
     }
 
-    /// The same proof beginning with the initial state, if the states of the model are named by the calls
-    /// that make them: then the last call that made what an answer tells is enough to explain it, and a
-    /// reader sees who wrote what was read. What was made before the known state is no other proof: it
-    /// was overwritten by then.
+    /// Restates the proof from the initial state, so that the reader sees which call wrote each
+    /// value. If calls name their states, the last write of each observed value is enough: earlier
+    /// writes had been overwritten by the anchor.
     fn with_causes(self) -> Self {
-        let All { model, calls, part, .. } = self.all;
-        let Some((known, _)) = self.since.as_ref().filter(|_| model.describes_states()) else {
+        let Context { model, calls, part, .. } = self.context;
+        let Some((anchor, _)) = self.since.as_ref().filter(|_| model.describes_states()) else {
             return self;
         };
         let mut kept: Vec<usize> = self.kept.iter().map(|at| self.indices[*at]).collect();
-        kept.push(*known);
+        kept.push(*anchor);
         let mut at = 0;
         while let Some(seen) = kept.get(at).copied() {
             at += 1;
             let explains = |index: &usize| {
-                *index != seen
-                    && model.explains(asked::<M>(&calls[*index]), asked::<M>(&calls[seen]))
+                *index != seen && model.explains(view::<M>(&calls[*index]), view::<M>(&calls[seen]))
             };
             if kept.iter().any(explains) {
                 continue;
@@ -285,52 +290,53 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
             let before = part.iter().copied().filter(|index| {
                 calls[*index].began <= calls[seen].ended.unwrap_or(u64::MAX) && explains(index)
             });
-            // One that needs no explanation itself, and an answered one, rather than another.
+            // Prefer an unconditional write, then an answered one.
             let cause = before.max_by_key(|index| {
-                let (input, output) = asked::<M>(&calls[*index]);
+                let (input, output) = view::<M>(&calls[*index]);
                 let is_plain = model.required_state(input, output).is_none();
                 (is_plain, calls[*index].ended.is_some(), calls[*index].began)
             });
             kept.extend(cause);
         }
-        by_beginning(&mut kept, calls);
+        sort_by_invocation(&mut kept, calls);
         let mut few: Vec<CallOf<M>> = kept.iter().map(|index| calls[*index].clone()).collect();
-        few.iter_mut().for_each(|call| call.ended = call.ended.filter(|it| *it <= self.until));
-        Proof::of(self.all, few, kept, None, self.until).unwrap_or(self)
+        few.iter_mut()
+            .for_each(|call| call.ended = call.ended.filter(|entry| *entry <= self.until));
+        Refutation::of(self.context, few, kept, None, self.until).unwrap_or(self)
     }
 
-    /// Smaller is better. Of equal ones, one that needs no state that was told.
+    /// Smaller is better. In a tie, prefer a proof without an anchor.
     fn size(&self) -> (usize, bool) {
         (self.kept.len() + usize::from(self.since.is_some()), self.since.is_some())
     }
 
     fn initial(&self) -> M::State {
-        self.since.as_ref().map_or_else(|| self.all.model.initial(), |(_, state)| state.clone())
+        self.since.as_ref().map_or_else(|| self.context.model.initial(), |(_, state)| state.clone())
     }
 
-    /// Whether no order of these exists; then it remembers why.
+    /// Returns whether these calls have no legal order, and if so records the dead end.
     fn is_impossible(&mut self, kept: &[usize]) -> bool {
-        self.all.effort.update(|effort| effort + kept.len());
-        let refusal = refute(self.all.model, &self.calls, kept, self.initial(), EXPLAINED);
-        let is_impossible = refusal.is_some();
-        self.refusal = refusal.unwrap_or_else(|| self.refusal.clone());
+        self.context.effort.update(|effort| effort + kept.len());
+        let dead_end =
+            refute(self.context.model, &self.calls, kept, self.initial(), MINIMIZE_BUDGET);
+        let is_impossible = dead_end.is_some();
+        self.dead_end = dead_end.unwrap_or_else(|| self.dead_end.clone());
         is_impossible
     }
 
-    /// Leaves out calls that only look, and those that explain nothing, many at once where that is
-    /// possible.
-    fn leave_out_many(&mut self) -> bool {
+    /// Removes read-only calls in chunks of decreasing size. Returns false if the effort ran out.
+    fn remove_reads(&mut self) -> bool {
         let mut size = self.kept.len();
         while size > 0 {
-            let idle: Vec<usize> =
-                self.kept.iter().copied().filter(|it| self.is_idle(*it)).collect();
-            for chunk in idle.chunks(size) {
-                if is_spent(self.all.effort) {
+            let reads: Vec<usize> =
+                self.kept.iter().copied().filter(|entry| self.is_read(*entry)).collect();
+            for chunk in reads.chunks(size) {
+                if is_spent(self.context.effort) {
                     return false;
                 }
                 let gone: FxHashSet<usize> = chunk.iter().copied().collect();
                 let rest: Vec<usize> =
-                    self.kept.iter().copied().filter(|it| !gone.contains(it)).collect();
+                    self.kept.iter().copied().filter(|entry| !gone.contains(entry)).collect();
                 if self.is_impossible(&rest) {
                     self.kept = rest;
                 }
@@ -340,23 +346,22 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
         true
     }
 
-    /// Whether a call only looks.
-    fn is_idle(&self, at: usize) -> bool {
-        let (input, output) = asked::<M>(&self.calls[at]);
-        self.all.model.is_read_only(input, output)
+    fn is_read(&self, at: usize) -> bool {
+        let (input, output) = view::<M>(&self.calls[at]);
+        self.context.model.is_read_only(input, output)
     }
 
-    /// Leaves out single calls until no more can be.
-    fn leave_out_single(&mut self) -> bool {
+    /// Removes single calls until none can be removed. Returns false if the effort ran out.
+    fn remove_singly(&mut self) -> bool {
         loop {
             let before = self.kept.len();
             let mut at = 0;
             while at < self.kept.len() {
-                if is_spent(self.all.effort) {
+                if is_spent(self.context.effort) {
                     return false;
                 }
-                self.all.effort.update(|effort| effort + self.kept.len());
-                if self.may_go(self.kept[at]) {
+                self.context.effort.update(|effort| effort + self.kept.len());
+                if self.is_removable(self.kept[at]) {
                     let mut rest = self.kept.clone();
                     rest.remove(at);
                     if self.is_impossible(&rest) {
@@ -372,11 +377,11 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
         }
     }
 
-    /// Whether a legal order of the kept is one of the others.
-    fn may_go(&self, index: usize) -> bool {
+    /// Returns whether every legal order of the kept calls stays legal without this one.
+    fn is_removable(&self, index: usize) -> bool {
         let call = &self.calls[index];
-        let cause = asked::<M>(call);
-        if self.all.model.is_read_only(cause.0, cause.1) {
+        let cause = view::<M>(call);
+        if self.context.model.is_read_only(cause.0, cause.1) {
             return true;
         }
         let others = || self.kept.iter().copied().filter(|other| *other != index);
@@ -384,32 +389,39 @@ impl<'c, M: Model + ?Sized> Proof<'c, M> {
             others()
                 .map(|other| &self.calls[other])
                 .filter(|other| other.began > ended && other.ended.is_some())
-                .filter(|other| self.all.model.overwrites(&other.input, other.output.as_ref()))
+                .filter(|other| self.context.model.overwrites(&other.input, other.output.as_ref()))
                 .filter_map(|other| other.ended)
                 .min()
         });
         others().all(|other| {
-            let seen = asked::<M>(&self.calls[other]);
-            if !self.all.model.explains(cause, seen) {
+            let seen = view::<M>(&self.calls[other]);
+            if !self.context.model.explains(cause, seen) {
                 return true;
             }
             let is_late = overwritten.is_some_and(|place| place < self.calls[other].began);
             is_late
                 && others()
                     .filter(|third| *third != other)
-                    .any(|third| self.all.model.explains(asked::<M>(&self.calls[third]), seen))
+                    .any(|third| self.context.model.explains(view::<M>(&self.calls[third]), seen))
         })
     }
 
-    fn told(self) -> Core {
-        let All { model, calls, .. } = self.all;
-        let told = refute_plainly(model, &self.calls, &self.kept, self.initial(), EXPLAINED);
-        let refusal = told.unwrap_or(self.refusal).of(&self.indices);
-        let known = self.since.as_ref().map(|(known, _)| *known);
-        let kept = self.kept.iter().map(|it| self.indices[*it]);
-        let mut kept: Vec<usize> = kept.chain(known).collect();
-        by_beginning(&mut kept, calls);
-        let since = self.since.map(|(known, state)| (known, model.show_state(&state)));
-        Core { calls: kept, refusal, since, until: self.until, is_minimal: self.is_minimal }
+    fn into_counterexample(self) -> Counterexample {
+        let Context { model, calls, .. } = self.context;
+        let unpruned =
+            refute_unpruned(model, &self.calls, &self.kept, self.initial(), MINIMIZE_BUDGET);
+        let dead_end = unpruned.unwrap_or(self.dead_end).of(&self.indices);
+        let anchor = self.since.as_ref().map(|(anchor, _)| *anchor);
+        let kept = self.kept.iter().map(|entry| self.indices[*entry]);
+        let mut kept: Vec<usize> = kept.chain(anchor).collect();
+        sort_by_invocation(&mut kept, calls);
+        let since = self.since.map(|(anchor, state)| (anchor, model.show_state(&state)));
+        Counterexample {
+            calls: kept,
+            dead_end,
+            since,
+            until: self.until,
+            is_minimal: self.is_minimal,
+        }
     }
 }

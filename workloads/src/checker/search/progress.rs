@@ -1,54 +1,53 @@
-//! The time limit of all checkers: the caller is told how far a search has come, and may end it.
+//! The time limit of all checkers. The caller receives progress reports and may stop the search.
 //!
-//! Checkers are plain functions of a history, and this crate has no clock. So a caller who has one says
-//! once, for everything that it judges, how long a search may go on.
+//! Checkers are pure functions, and this crate has no clock. A caller with a clock installs one
+//! observer for everything that it judges.
 
 use std::cell::RefCell;
 
-/// How far a search has come.
+/// The progress of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// How many answered calls have a place in an order that was found.
+    /// The number of answered calls in the longest legal order found so far.
     pub explained: usize,
-    /// Of how many: those of one key, if keys are judged one by one.
+    /// The number of all answered calls in the current partition.
     pub of: usize,
 }
 
-/// Is told how far a search has come, if that is known, and says whether it may go on.
+/// Receives the progress, if it is known, and returns whether the search may continue.
 type Observer = Box<dyn FnMut(Option<Progress>) -> bool>;
 
 thread_local! {
     static OBSERVER: RefCell<Option<Observer>> = const { RefCell::new(None) };
 }
 
-/// Takes the observer away again, even if a checker panics.
-struct Observed;
+/// Removes the observer when dropped, even if a checker panics.
+struct ObserverGuard;
 
-impl Drop for Observed {
+impl Drop for ObserverGuard {
     fn drop(&mut self) {
         OBSERVER.set(None);
     }
 }
 
-/// Judges something while `observer` is told, many times a second, how far the search has come. Searches
-/// go on for as long as it says so, and [`super::Budget::in_all`] does not bound them. It is told only of
-/// searches of this thread.
+/// Runs `judge`, and calls `observer` many times a second from the searches on this thread. They
+/// continue as long as it returns true, regardless of [`super::Budget::in_all`].
 pub fn observed<T>(
     observer: impl FnMut(Option<Progress>) -> bool + 'static,
     judge: impl FnOnce() -> T,
 ) -> T {
     OBSERVER.set(Some(Box::new(observer)));
-    let _observed = Observed;
+    let _guard = ObserverGuard;
     judge()
 }
 
-/// Tells the observer. Gives whether the search may go on, or nothing if nobody observes it.
+/// Reports progress, and returns whether the search may continue; `None` without an observer.
 pub(super) fn may_go_on(progress: Progress) -> Option<bool> {
     OBSERVER.with_borrow_mut(|observer| observer.as_mut().map(|observer| observer(Some(progress))))
 }
 
-/// Whether the caller's time limit is over. Every loop that can take more than about linear time asks,
-/// and then ends with what is proven so far. Never true without an observer.
+/// Returns whether the caller's time limit has passed; never without an observer. Every loop that
+/// can take more than about linear time must poll this, and then return what it has proven so far.
 pub(in crate::checker) fn is_time_over() -> bool {
     OBSERVER.with_borrow_mut(|observer| observer.as_mut().is_some_and(|observer| !observer(None)))
 }

@@ -1,4 +1,4 @@
-//! The states and steps of a model, by number. Called by `search` and `core`.
+//! Numbers the states of a model and the kinds of calls, and caches the transitions.
 
 use rustc_hash::FxHashMap;
 
@@ -7,44 +7,44 @@ use crate::model::{CallOf, CallView, Model};
 /// Index of a state of the model.
 pub(super) type StateId = u32;
 
-/// Index of an input and an output of the part.
+/// The index of a kind of call: a distinct pair of input and output.
 pub(super) type KindId = u32;
 
 /// A step that the model does not allow.
 pub(super) const NOT_ALLOWED: StateId = StateId::MAX;
 
-/// Finding out which never-answered calls nobody can have noticed compares each of their kinds with
-/// every other; beyond this many comparisons, a tenth of a second, they are all kept.
+/// The limit on comparisons, about a tenth of a second, for finding irrelevant unanswered calls.
+/// Beyond it all are kept.
 const COMPARISONS_MAX: usize = 20_000_000;
 
-/// What a call asked and was answered. What one without end answered is not known.
-pub(super) fn asked<M: Model + ?Sized>(call: &CallOf<M>) -> CallView<'_, M> {
+/// Returns a call's input and output. The output of a call that never ended is unknown.
+pub(super) fn view<M: Model + ?Sized>(call: &CallOf<M>) -> CallView<'_, M> {
     (&call.input, call.output.as_ref().filter(|_| call.ended.is_some()))
 }
 
-/// For each kind, of which one call is given, whether a call of it can matter that was never
-/// answered. Kinds that are answered are `false`, and nobody asks.
-fn is_noticed<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], kinds: &[usize]) -> Vec<bool> {
+/// Returns, for each kind, whether it is unanswered and can affect the output of any call. `kinds`
+/// has one call of each kind.
+fn is_relevant<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], kinds: &[usize]) -> Vec<bool> {
     let is_class = |kind: &&usize| calls[**kind].ended.is_none();
     let compared = kinds.iter().filter(is_class).count().saturating_mul(kinds.len());
     let explains = |kind: usize| {
-        let cause = asked::<M>(&calls[kind]);
+        let cause = view::<M>(&calls[kind]);
         let mut others = kinds.iter();
         compared > COMPARISONS_MAX
-            || others.any(|other| model.explains(cause, asked::<M>(&calls[*other])))
+            || others.any(|other| model.explains(cause, view::<M>(&calls[*other])))
     };
     kinds
         .iter()
         .map(|kind| {
-            // Whether it looked or not, nobody knows what it saw.
+            // An unanswered read constrains nothing.
             let changes = !model.is_read_only(&calls[*kind].input, None);
             calls[*kind].ended.is_none() && changes && explains(*kind)
         })
         .collect()
 }
 
-/// The states and steps of the model that have been met, by number.
-pub(super) struct Space<'c, M: Model + ?Sized> {
+/// The states and transitions that the search has met.
+pub(super) struct StateSpace<'c, M: Model + ?Sized> {
     pub(super) model: &'c M,
     calls: &'c [CallOf<M>],
     pub(super) states: Vec<M::State>,
@@ -53,12 +53,12 @@ pub(super) struct Space<'c, M: Model + ?Sized> {
     pub(super) kinds: Vec<usize>,
     /// The kind of each call of the part, by its index.
     kind_of: FxHashMap<usize, KindId>,
-    /// By kind, whether a never-answered call of it can matter.
-    pub(super) is_noticed: Vec<bool>,
+    /// For each kind, whether an unanswered call of it can matter.
+    pub(super) is_relevant: Vec<bool>,
     pub(super) steps: FxHashMap<(StateId, KindId), StateId>,
 }
 
-impl<'c, M: Model + ?Sized> Space<'c, M> {
+impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
     pub(super) fn new(model: &'c M, calls: &'c [CallOf<M>], part: &[usize]) -> Self {
         let mut numbers: FxHashMap<CallView<'_, M>, KindId> = FxHashMap::default();
         let mut kinds = Vec::new();
@@ -66,21 +66,21 @@ impl<'c, M: Model + ?Sized> Space<'c, M> {
         kind_of.reserve(part.len());
         for index in part {
             let call = &calls[*index];
-            let kind = *numbers.entry(asked::<M>(call)).or_insert_with(|| {
+            let kind = *numbers.entry(view::<M>(call)).or_insert_with(|| {
                 kinds.push(*index);
                 kinds.len() as KindId - 1
             });
             kind_of.insert(*index, kind);
         }
-        let is_noticed = is_noticed(model, calls, &kinds);
-        Space {
+        let is_relevant = is_relevant(model, calls, &kinds);
+        StateSpace {
             model,
             calls,
             states: Vec::new(),
             index: FxHashMap::default(),
             kinds,
             kind_of,
-            is_noticed,
+            is_relevant,
             steps: FxHashMap::default(),
         }
     }
@@ -99,12 +99,12 @@ impl<'c, M: Model + ?Sized> Space<'c, M> {
         id
     }
 
-    /// The state after a call of this kind, or [`NOT_ALLOWED`].
+    /// Returns the state after a call of this kind, or [`NOT_ALLOWED`].
     pub(super) fn step(&mut self, state: StateId, kind: KindId) -> StateId {
         if let Some(next) = self.steps.get(&(state, kind)) {
             return *next;
         }
-        let (input, output) = asked::<M>(&self.calls[self.kinds[kind as usize]]);
+        let (input, output) = view::<M>(&self.calls[self.kinds[kind as usize]]);
         let next = self.model.step(&self.states[state as usize], input, output);
         let next = next.map_or(NOT_ALLOWED, |next| self.state(next));
         self.steps.insert((state, kind), next);
@@ -115,7 +115,7 @@ impl<'c, M: Model + ?Sized> Space<'c, M> {
         self.model.show_state(&self.states[state as usize])
     }
 
-    /// Forgets all states but these, which are sorted, and numbers them anew in their order.
+    /// Keeps only these states, which must be sorted, and renumbers them in that order.
     pub(super) fn keep(&mut self, kept: &[StateId]) {
         self.states = kept.iter().map(|id| self.states[*id as usize].clone()).collect();
         let numbered = self.states.iter().cloned().zip(0..);

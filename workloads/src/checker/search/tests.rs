@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 
 use rand::RngExt;
 
-use super::{Budget, Decision, core, decide, witness};
+use super::{Budget, Decision, decide, minimize, witness};
 use crate::checker::recheck::replay::{replay, replay_calls};
 use crate::checker::testing::stays_proven;
 use crate::checker::testing::{self, file, random};
@@ -49,7 +49,7 @@ fn searched(history: History, case: usize) -> Result<bool, String> {
     let text = || file(&history);
     agrees_under_small_budget(&Register, &calls, is_possible, case)
         .map_err(|why| format!("{why}\n{}", text()))?;
-    let refusal = match decide(&Register, &calls, Budget::default()) {
+    let dead_end = match decide(&Register, &calls, Budget::default()) {
         Decision::Possible if is_possible => {
             let orders = witness(&Register, &calls, Budget::default());
             let orders =
@@ -61,15 +61,15 @@ fn searched(history: History, case: usize) -> Result<bool, String> {
                 Err(why) => Err(format!("{why} in {orders:?}\n{}", text())),
             };
         }
-        Decision::Impossible(refusal) if !is_possible => refusal,
+        Decision::Impossible(dead_end) if !is_possible => dead_end,
         other => return Err(format!("{other:?}, and {is_possible}\n{}", text())),
     };
-    let core = core(&Register, &calls, &refusal);
-    let kept: Vec<OperationId> = core.calls.iter().map(|index| ids[*index]).collect();
+    let counterexample = minimize(&Register, &calls, &dead_end);
+    let kept: Vec<OperationId> = counterexample.calls.iter().map(|index| ids[*index]).collect();
     let few = history.operations.iter().filter(|operation| kept.contains(&operation.id));
     let operations = Operations::new(few.cloned().collect()).expect("a part is in order");
     let small = History { operations, ..history.clone() };
-    if !core.is_minimal || testing::is_possible(&small, true, case)? {
+    if !counterexample.is_minimal || testing::is_possible(&small, true, case)? {
         return Err(format!("{}\nproves nothing of\n{}", file(&small), text()));
     }
     Ok(true)
@@ -216,7 +216,7 @@ where
     let is_possible = any_order(&calls);
     agrees_under_small_budget(model, &calls, is_possible, calls.len())
         .map_err(|why| format!("{why}: {calls:#?}"))?;
-    let refusal = match (decide(model, &calls, Budget::default()), is_possible) {
+    let dead_end = match (decide(model, &calls, Budget::default()), is_possible) {
         (Decision::Possible, true) => {
             let orders = witness(model, &calls, Budget::default());
             let orders = orders.map_err(|decision| format!("{decision:?} {calls:#?}"))?;
@@ -232,12 +232,13 @@ where
             }
             return Ok(false);
         }
-        (Decision::Impossible(refusal), false) => refusal,
+        (Decision::Impossible(dead_end), false) => dead_end,
         (decision, truth) => return Err(format!("{decision:?}, and {truth}: {calls:#?}")),
     };
-    let core = core(model, &calls, &refusal);
-    let few: Vec<CallOf<M>> = core.calls.iter().map(|index| calls[*index].clone()).collect();
-    match core.is_minimal && !any_order(&few) {
+    let counterexample = minimize(model, &calls, &dead_end);
+    let few: Vec<CallOf<M>> =
+        counterexample.calls.iter().map(|index| calls[*index].clone()).collect();
+    match counterexample.is_minimal && !any_order(&few) {
         true => Ok(true),
         false => Err(format!("{few:#?} proves nothing of {calls:#?}")),
     }
@@ -599,14 +600,14 @@ fn a_search_over_budget_reports_its_window() {
 fn a_violation_reports_the_call_and_the_states_that_refuse_it() {
     let calls =
         [write(0, 0, 0, Some(1)), read(1, 3, 2, 10), write(2, 4, 3, Some(11)), read(3, 4, 12, 13)];
-    let Decision::Impossible(refusal) = decide(&Register, &calls, Budget::default()) else {
+    let Decision::Impossible(dead_end) = decide(&Register, &calls, Budget::default()) else {
         panic!("3 was never written");
     };
-    assert_eq!(refusal.refused, 1);
-    assert_eq!(refusal.since, Some((1, "0".to_string())));
+    assert_eq!(dead_end.refused, 1);
+    assert_eq!(dead_end.since, Some((1, "0".to_string())));
     let last: Vec<(&str, &[usize])> =
-        refusal.last.iter().map(|last| (last.state.as_str(), last.refuses.as_slice())).collect();
+        dead_end.last.iter().map(|last| (last.state.as_str(), last.refuses.as_slice())).collect();
     assert_eq!(last, [("0", &[1][..]), ("4", &[1][..])]);
-    let core = core(&Register, &calls, &refusal);
-    assert_eq!(core.calls, [1], "nobody wrote what was read, whatever else happened");
+    let counterexample = minimize(&Register, &calls, &dead_end);
+    assert_eq!(counterexample.calls, [1], "nobody wrote what was read, whatever else happened");
 }

@@ -7,47 +7,47 @@ pub(crate) enum Bug {
     /// The fast path ignores when reads began.
     ReadsBeginEarly,
     /// The fast path allows a backward zone inside a forward zone.
-    LetsInside,
+    AllowsNestedZone,
     /// The fast path allows two forward zones to overlap.
-    LetsOverlap,
+    AllowsZoneOverlap,
     /// The fast path allows two compare-and-sets from one value.
-    LetsSwapTwice,
+    AllowsTwoSwaps,
     /// The fast path ignores the value that a refused compare-and-set saw.
     SkipsRefusals,
     /// The fast path ignores reads that found a key absent.
-    LetsVanish,
+    IgnoresAbsentReads,
     /// A chain of compare-and-sets is not compared with real time.
-    AnyChain,
+    IgnoresChainOrder,
     /// Conflicts of backward zones are not reported.
     OneSidedZones,
     /// Of two comparable configurations the search keeps the dominated one.
-    KeepsTheWorse,
+    KeepsDominated,
     /// Two identical calls wait for each other.
     TwinsWait,
     /// The search allows a read in any state.
-    LooksAway,
+    AllowsAnyRead,
     /// An unanswered call may take effect twice.
-    HappensAgain,
+    AppliesTwice,
     /// At a completion the search forgets which open calls took effect.
     ForgetsOpen,
     /// Look-ahead ignores that a pending write can reset the state.
-    NoExcuse,
+    IgnoresResets,
     /// A state is kept for its pending readers even if it can recur.
-    HoldsForGood,
+    PinsRecurringState,
     /// The search skips a state although a call that must avoid it is pending.
-    PassesUnmissed,
+    IgnoresHazards,
     /// An unanswered call never takes effect if no read needs its state.
-    NeverIdle,
+    SkipsUnreadWrites,
     /// A released lock counts as held until its time to live ends.
     ForgetsReleases,
     /// Tenures of a lock are only compared in pairs.
-    AnySuccession,
+    IgnoresSuccession,
     /// Every refusal of a fenced write counts as explained.
-    RefusesAnyway,
+    AllowsAnyRefusal,
     /// Sets are judged element by element, without their order.
     SetsUnordered,
     /// An element may be read before its add begins.
-    SetsForesee,
+    AllowsFutureElements,
     /// The order of the elements of a list does not order their commits.
     IgnoresListOrder,
     /// A read must see the transactions that its own transaction reads from later.
@@ -71,27 +71,27 @@ impl Bug {
     #[cfg(test)]
     pub(crate) const ALL: [Bug; 22] = [
         Bug::ReadsBeginEarly,
-        Bug::LetsInside,
-        Bug::LetsOverlap,
-        Bug::LetsSwapTwice,
+        Bug::AllowsNestedZone,
+        Bug::AllowsZoneOverlap,
+        Bug::AllowsTwoSwaps,
         Bug::SkipsRefusals,
-        Bug::LetsVanish,
-        Bug::AnyChain,
+        Bug::IgnoresAbsentReads,
+        Bug::IgnoresChainOrder,
         Bug::OneSidedZones,
-        Bug::KeepsTheWorse,
+        Bug::KeepsDominated,
         Bug::TwinsWait,
-        Bug::LooksAway,
-        Bug::HappensAgain,
+        Bug::AllowsAnyRead,
+        Bug::AppliesTwice,
         Bug::ForgetsOpen,
-        Bug::NoExcuse,
-        Bug::HoldsForGood,
-        Bug::PassesUnmissed,
-        Bug::NeverIdle,
+        Bug::IgnoresResets,
+        Bug::PinsRecurringState,
+        Bug::IgnoresHazards,
+        Bug::SkipsUnreadWrites,
         Bug::ForgetsReleases,
-        Bug::AnySuccession,
-        Bug::RefusesAnyway,
+        Bug::IgnoresSuccession,
+        Bug::AllowsAnyRefusal,
         Bug::SetsUnordered,
-        Bug::SetsForesee,
+        Bug::AllowsFutureElements,
     ];
 
     /// The bugs of the transaction checker, which only the weaker levels reveal.

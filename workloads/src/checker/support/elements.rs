@@ -36,7 +36,7 @@ impl<'h> Prefixes<'h> {
     }
 
     /// Returns the index of the set with this prefix.
-    pub(crate) fn place(&self, prefix: &Key) -> usize {
+    pub(crate) fn index(&self, prefix: &Key) -> usize {
         self.indices[prefix.as_str()]
     }
 
@@ -68,7 +68,7 @@ pub(crate) fn as_registers(
     }
     for operation in &history.operations {
         let Op::List { prefix, .. } = &operation.op else { continue };
-        let set = &mut sets[prefixes.place(prefix)];
+        let set = &mut sets[prefixes.index(prefix)];
         set.reads += 1;
         // A phantom element needs a register too.
         let Some(Reply::Listed(seen)) = operation.reply() else { continue };
@@ -90,16 +90,16 @@ pub(crate) fn as_registers(
     let mut operations = history.operations.iter().cloned().collect::<Vec<_>>();
     for operation in &mut operations {
         let Op::List { prefix, .. } = &operation.op else { continue };
-        let set = &sets[prefixes.place(prefix)];
+        let set = &sets[prefixes.index(prefix)];
         if operation.op.is_local() {
             operation.outcome = Outcome::Info(Reason::new("local"));
         }
         if let Outcome::Ok(Reply::Listed(seen)) = &operation.outcome {
             let mut results = vec![StepReply::Read(None); set.steps.len()];
-            for (value, place) in
+            for (value, index) in
                 seen.iter().filter_map(|value| Some((value, set.indices.get(value)?)))
             {
-                results[*place] = StepReply::Read(Some(*value));
+                results[*index] = StepReply::Read(Some(*value));
             }
             operation.outcome = Outcome::Ok(Reply::Transacted { succeeded: true, results });
         }
@@ -143,6 +143,6 @@ impl Elements {
         let mut sorted: Vec<(&Value, &Key)> = self.keys.iter().collect();
         sorted.sort_unstable_by_key(|(_, key)| *key);
         self.steps = sorted.iter().map(|(_, key)| Step::Read((*key).clone())).collect();
-        self.indices = sorted.iter().zip(0..).map(|((value, _), place)| (**value, place)).collect();
+        self.indices = sorted.iter().zip(0..).map(|((value, _), index)| (**value, index)).collect();
     }
 }

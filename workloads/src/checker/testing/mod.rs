@@ -9,7 +9,7 @@ use std::cell::RefCell;
 pub(crate) use notation::{complete, file, history};
 pub(crate) use random::{Model, move_end, random, three_clients};
 
-use super::recheck::brute_force::{self, Recorded};
+use super::recheck::brute_force::{self, ParsedOperation};
 use super::run_all as judge;
 use crate::history::{Header, History, Operation, Operations};
 use crate::operation::{Key, Outcome, Reason};
@@ -26,7 +26,7 @@ const FILE_EVERY: usize = 16;
 /// Returns whether the brute force finds a legal order. `is_part` says that the history is an
 /// excerpt. Fails if it is undecided, or if the history's file gets another result.
 pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> Result<bool, String> {
-    let judged = brute_force::judge_recorded(recorded(history), is_part)?;
+    let judged = brute_force::judge_parsed(recorded(history), is_part)?;
     if case.is_multiple_of(FILE_EVERY) {
         let contents = file(history);
         let read = match is_part {
@@ -41,8 +41,8 @@ pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> Resu
 }
 
 /// Converts the operations to the form that the brute force parses from a file.
-fn recorded(history: &History) -> Vec<Recorded> {
-    let recorded = |operation: &Operation| Recorded {
+fn recorded(history: &History) -> Vec<ParsedOperation> {
+    let recorded = |operation: &Operation| ParsedOperation {
         client: operation.client,
         op: operation.op.clone(),
         node: operation.node,

@@ -134,7 +134,7 @@ fn every_bug_seeded_in_a_checker_is_found() {
     for bug in Bug::ALL {
         // Two bugs appear so rarely that only the model that reveals them is run.
         let only = match bug {
-            Bug::PassesUnmissed => Some("residue"),
+            Bug::IgnoresHazards => Some("residue"),
             Bug::ForgetsReleases => Some("lock"),
             _ => None,
         };

@@ -3,7 +3,7 @@
 use crate::checker::consistency;
 use crate::checker::final_state::{agreement, lost_write};
 use crate::checker::linearizable::{
-    self, Screen, decide_registers, witness_registers, witness_set,
+    self, FastPath, decide_registers, witness_registers, witness_set,
 };
 use crate::checker::search::{self, Budget, Decision};
 use crate::checker::testing::history;
@@ -80,9 +80,9 @@ fn the_fast_path_does_not_pass_malformed_operations() {
     let is_proven = |edit: &dyn Fn(&mut crate::history::Operation)| {
         let mut operations = whole.operations.clone().into_vec();
         operations.iter_mut().for_each(edit);
-        let mut screen = Screen::default();
-        operations.iter().for_each(|operation| screen.take(operation));
-        screen.finish().all(|(_, is_right)| is_right)
+        let mut fast_path = FastPath::default();
+        operations.iter().for_each(|operation| fast_path.record(operation));
+        fast_path.finish().all(|(_, is_right)| is_right)
     };
     assert!(is_proven(&|_| {}));
     // A completion before its invocation; then replies that do not fit the request.

@@ -21,7 +21,7 @@
 use std::cmp::Reverse;
 
 use super::{CounterHistory, CounterViolation, SumObservation};
-use crate::checker::search::{self, Budget, Decision, Refusal};
+use crate::checker::search::{self, Budget, DeadEnd, Decision};
 use crate::checker::support::findings::{Candidate, Findings};
 use crate::checker::support::time::{Interval, LogicalTime, NEVER};
 use crate::history::OperationId;
@@ -41,16 +41,16 @@ pub fn decide(model: &Counter, calls: &[Call], budget: Budget) -> Decision {
         match UniformCounter::of(model, calls, &part) {
             None => match find_unreachable_sum(model, calls, &part) {
                 Some(UnreachableSum { read, .. }) => {
-                    let refusal =
-                        Refusal { refused: read, since: None, last: Vec::new(), states: 0 };
-                    return Decision::Impossible(refusal);
+                    let dead_end =
+                        DeadEnd { refused: read, since: None, last: Vec::new(), states: 0 };
+                    return Decision::Impossible(dead_end);
                 }
                 None => searched.extend(part),
             },
             Some(part) => {
                 if let Some(refused) = part.refused() {
-                    let refusal = Refusal { refused, since: None, last: Vec::new(), states: 0 };
-                    return Decision::Impossible(refusal);
+                    let dead_end = DeadEnd { refused, since: None, last: Vec::new(), states: 0 };
+                    return Decision::Impossible(dead_end);
                 }
             }
         }
@@ -58,7 +58,7 @@ pub fn decide(model: &Counter, calls: &[Call], budget: Budget) -> Decision {
     searched.sort_unstable();
     let remaining: Vec<Call> = searched.iter().map(|index| calls[*index].clone()).collect();
     match search::decide(model, &remaining, budget) {
-        Decision::Impossible(refusal) => Decision::Impossible(refusal.of(&searched)),
+        Decision::Impossible(dead_end) => Decision::Impossible(dead_end.of(&searched)),
         decision => decision,
     }
 }
@@ -74,8 +74,8 @@ pub struct Contradiction {
 }
 
 /// Explains a violation that [`decide`] found. Returns `None` if the general search found it.
-pub fn explain(model: &Counter, calls: &[Call], refusal: &Refusal) -> Option<Contradiction> {
-    let key = model.partition(&calls[refusal.refused].input);
+pub fn explain(model: &Counter, calls: &[Call], dead_end: &DeadEnd) -> Option<Contradiction> {
+    let key = model.partition(&calls[dead_end.refused].input);
     let of_it = |index: &usize| model.partition(&calls[*index].input) == key;
     let part: Vec<usize> = (0..calls.len()).filter(of_it).collect();
     let Some(part) = UniformCounter::of(model, calls, &part) else {

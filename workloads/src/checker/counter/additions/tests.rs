@@ -54,13 +54,13 @@ pub(in crate::checker) fn additions_case(stream: &mut Stream, case: usize) -> Re
             }
         }
     }
-    let refusal = match (decide(&model, &calls, Budget::default()), is_possible(initial, &calls)) {
+    let dead_end = match (decide(&model, &calls, Budget::default()), is_possible(initial, &calls)) {
         (Decision::Possible, true) => return Ok(false),
-        (Decision::Impossible(refusal), false) => refusal,
+        (Decision::Impossible(dead_end), false) => dead_end,
         (decision, truth) => return Err(format!("{decision:?}, and {truth}: {calls:#?}")),
     };
     let contradiction =
-        explain(&model, &calls, &refusal).ok_or(format!("no explanation of {calls:#?}"))?;
+        explain(&model, &calls, &dead_end).ok_or(format!("no explanation of {calls:#?}"))?;
     let counterexample: Vec<CallOf<Counter>> =
         contradiction.calls.iter().map(|index| calls[*index].clone()).collect();
     // A counterexample with two reads must not depend on the initial sum.

@@ -1,15 +1,15 @@
-//! The second judge: tries every order of the few operations of a minimal history.
+//! The second checker: tries every order of the few operations of a minimal history.
 //!
-//! It shares nothing with the checkers but the vocabulary, not even the reader of the file, so that
-//! a wrong proof needs two wrong programs. The model is a map from keys to values, to lists and to
-//! queues; every operation
-//! takes effect at one instant between its lines in the file; one that ended `info` may take effect
-//! at any later instant or never, one that failed never does, but a compare-and-set that failed by
-//! `mismatch` did not find what it expected. A read that may be so old may take effect so much before
-//! its line. Local reads are not ordered; two
-//! final ones of different nodes that differ are a contradiction by themselves.
+//! It shares only the types of operations with the other checkers, and has its own parser, so a
+//! wrong proof would need two wrong programs. Its model is a map from keys to values, lists, queues
+//! and locks.
 //!
-//! The harness calls [`judge_file`] with the text of a counterexample before it is printed.
+//! - An acknowledged operation takes effect at one instant between its two lines in the file.
+//! - An operation of unknown outcome may take effect at any time after its invocation, or never.
+//! - A failed operation has no effect, but a compare-and-set that failed with `mismatch` must find
+//!   another value than it expected.
+//! - A read with a staleness bound may take effect that much before its invocation.
+//! - Local reads are not ordered, but final local reads of different nodes must agree.
 
 pub mod levels;
 
@@ -24,57 +24,52 @@ use crate::operation::{
     StepReply, Token, Value,
 };
 
-/// More operations than this are not tried. A set of operations is one machine word, and orders
-/// grow exponentially beyond any patience long before.
+/// The largest history that is tried. A set of operations is one machine word, and the number of
+/// orders is too large long before that.
 pub const OPERATIONS_MAX: usize = 64;
 
-/// More states than this are not visited: about a second, as there may be many keys in each.
+/// The limit on visited states, about a second of work.
 const STATES_MAX: u64 = 50_000;
 
-/// What trying every order gave.
+/// The result of trying every order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BruteForce {
+pub struct BruteForceResult {
     /// Whether some order explains every answer.
     pub possible: bool,
-    /// How many steps of orders were tried.
+    /// The number of steps tried, over all orders.
     pub orders_tried: u64,
-    /// How many operations the file has.
+    /// The number of operations in the file.
     pub operations: usize,
 }
 
-/// Judges the text of a history file that is a part of a longer one.
+/// Judges the contents of a history file that is an excerpt of a longer history.
 ///
-/// What was left out leaves registers, sets and lists as they are, since every value has one write.
-/// Not so counters: somebody left out may have added to one at any time, so all that is asked of
-/// them is that they grow.
-///
-/// # Errors
-///
-/// One line: the file is no complete history, has more than [`OPERATIONS_MAX`] operations, or
-/// needs more states than are tried; nothing is then known.
-pub fn judge_file(text: &str) -> Result<BruteForce, String> {
-    judge(text, true)
-}
-
-/// Judges the text of a history file of which nothing was left out.
+/// Omitted operations do not affect registers, sets and lists, because every value has one write.
+/// They may have incremented a counter at any time, so counters only have to grow.
 ///
 /// # Errors
 ///
-/// As [`judge_file`].
-pub fn judge_whole_file(text: &str) -> Result<BruteForce, String> {
-    judge(text, false)
+/// The result is unknown: the file is not a complete history, has more than [`OPERATIONS_MAX`]
+/// operations, or needs too many states.
+pub fn judge_file(contents: &str) -> Result<BruteForceResult, String> {
+    judge(contents, true)
 }
 
-fn judge(text: &str, is_part: bool) -> Result<BruteForce, String> {
-    judge_recorded(parse(text)?, is_part)
+/// Like [`judge_file`], but for a history from which nothing was omitted.
+pub fn judge_whole_file(contents: &str) -> Result<BruteForceResult, String> {
+    judge(contents, false)
 }
 
-/// The same of operations that were read already. The fuzzers hand in what they made, as writing and
-/// reading a file takes longer than all the rest.
-pub(crate) fn judge_recorded(
-    operations: Vec<Recorded>,
+fn judge(contents: &str, is_part: bool) -> Result<BruteForceResult, String> {
+    judge_parsed(parse(contents)?, is_part)
+}
+
+/// Judges parsed operations. The random tests call this directly, because writing and parsing a
+/// file would dominate their time.
+pub(crate) fn judge_parsed(
+    operations: Vec<ParsedOperation>,
     is_part: bool,
-) -> Result<BruteForce, String> {
+) -> Result<BruteForceResult, String> {
     if operations.len() > OPERATIONS_MAX {
         return Err(format!(
             "undecided: expected at most {OPERATIONS_MAX} operations to try in every order, got {}",
@@ -83,43 +78,45 @@ pub(crate) fn judge_recorded(
     }
     let count = operations.len();
     if nodes_differ(&operations) {
-        return Ok(BruteForce { possible: false, orders_tried: 0, operations: count });
+        return Ok(BruteForceResult { possible: false, orders_tried: 0, operations: count });
     }
-    let ordered: Vec<Recorded> = operations
+    let ordered: Vec<ParsedOperation> = operations
         .into_iter()
         .filter(|operation| !is_local(&operation.op))
-        .filter(|it| it.is_mismatch() || !matches!(it.outcome, Some(Outcome::Fail(_))))
+        .filter(|operation| {
+            operation.is_mismatch() || !matches!(operation.outcome, Some(Outcome::Fail(_)))
+        })
         .collect();
-    let certain = ordered.iter().map(Recorded::is_certain).collect();
-    let counter = |it: &Recorded| match &it.op {
+    let certain = ordered.iter().map(ParsedOperation::is_certain).collect();
+    let counter = |operation: &ParsedOperation| match &operation.op {
         Op::Increment { key, .. } if is_part => Some(key.clone()),
         _ => None,
     };
     let growing: BTreeSet<Key> = ordered.iter().filter_map(counter).collect();
-    let growing = ordered.iter().map(|it| growing.contains(it.op.key())).collect();
+    let growing = ordered.iter().map(|operation| growing.contains(operation.op.key())).collect();
     let mut search =
         Search { operations: &ordered, certain, growing, visited: FxHashSet::default(), tried: 0 };
     let possible = search.extend(0, &State::default())?;
-    Ok(BruteForce { possible, orders_tried: search.tried, operations: count })
+    Ok(BruteForceResult { possible, orders_tried: search.tried, operations: count })
 }
 
-/// One operation of a file, numbered by lines: an event is a line.
-pub(crate) struct Recorded {
+/// An operation of a file. `began` and `ended` are line numbers.
+pub(crate) struct ParsedOperation {
     pub(crate) client: ClientId,
     pub(crate) op: Op,
     pub(crate) node: Option<NodeId>,
     pub(crate) is_final: bool,
     pub(crate) began: usize,
-    /// When, in microseconds; locks have a time to live.
+    /// The clock time in microseconds, for locks and staleness bounds.
     pub(crate) began_at: u64,
-    /// The line of its completion; of one that is still open, none.
+    /// `None` if the operation is still open at the end.
     pub(crate) ended: Option<usize>,
     pub(crate) ended_at: u64,
     pub(crate) outcome: Option<Outcome>,
 }
 
-impl Recorded {
-    /// The answer of one that certainly happened.
+impl ParsedOperation {
+    /// Returns the reply of an acknowledged operation.
     fn reply(&self) -> Option<&Reply> {
         match &self.outcome {
             Some(Outcome::Ok(reply)) => Some(reply),
@@ -127,8 +124,8 @@ impl Recorded {
         }
     }
 
-    /// Lets a read that may be so old begin so much earlier: with the first line at that time or
-    /// later. `times` has the time of every line.
+    /// Moves the invocation of a read with a staleness bound back to the first line within the
+    /// bound. `times` has the clock time of every line.
     fn look_back(&mut self, times: &[u64]) {
         let Op::Read { consistency: Consistency::Bounded(ms), .. } = self.op else { return };
         let since = self.began_at.saturating_sub(u64::from(ms) * 1000);
@@ -136,36 +133,36 @@ impl Recorded {
         self.began = early.unwrap_or(self.began);
     }
 
-    /// Whether it was refused without saying what the key held.
+    /// Returns whether this is a compare-and-set that was refused without reporting what it saw.
     fn is_mismatch(&self) -> bool {
         matches!(self.op, Op::CompareAndSet { .. })
             && matches!(&self.outcome, Some(Outcome::Fail(reason)) if &*reason.0 == "mismatch")
     }
 
-    /// Whether it must have its place in the order.
+    /// Returns whether every legal order must include this operation.
     fn is_certain(&self) -> bool {
         self.reply().is_some() || self.is_mismatch()
     }
 }
 
-/// A map that states share until one of them changes it.
+/// A copy-on-write map.
 type Shared<T> = Rc<BTreeMap<Key, T>>;
 
-/// What the store holds.
+/// The state of the store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct State {
     values: Shared<Value>,
     lists: Shared<Vec<Value>>,
     queues: Shared<VecDeque<Value>>,
-    /// The requests that were done under an idempotency key.
+    /// The idempotency keys of the requests that have been applied.
     done: Rc<BTreeSet<RequestKey>>,
     locks: Shared<Lease>,
     /// The greatest token of each lock that is known to have been granted.
     granted: Shared<Token>,
     /// The greatest token that each resource has seen.
     guarded: Shared<Token>,
-    /// When the last operation on a lock took effect: as early as the order allows, which is never
-    /// worse than later. It stays 0 without locks.
+    /// The clock time at which the last lock operation took effect. It is as early as the order
+    /// allows, which is never worse than later.
     now: u64,
 }
 
@@ -173,31 +170,32 @@ struct State {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Lease {
     holder: ClientId,
-    /// Unknown until an answer tells it.
+    /// `None` until an answer reveals it.
     token: Option<Token>,
     ttl: u64,
-    /// When it may have run out.
+    /// The earliest time at which it can expire.
     until: u64,
-    /// Tokens that it was said not to have, while its own was unknown.
+    /// Tokens that answers have ruled out while `token` was unknown.
     others: BTreeSet<Token>,
 }
 
 struct Search<'o> {
-    operations: &'o [Recorded],
-    /// Of each operation, whether it must have its place in the order.
+    operations: &'o [ParsedOperation],
+    /// For each operation, whether the order must include it.
     certain: Vec<bool>,
-    /// Of each operation, whether it is on a counter to which somebody left out may have added.
+    /// For each operation, whether it is on a counter that omitted operations may have incremented.
     growing: Vec<bool>,
     visited: FxHashSet<(u64, State)>,
     tried: u64,
 }
 
 impl Search<'_> {
-    /// Whether the operations in `done`, which led to `state`, can be extended to a whole order.
+    /// Returns whether the operations in `done`, which led to `state`, can be extended to a full
+    /// order.
     fn extend(&mut self, done: u64, state: &State) -> Result<bool, String> {
         let count = self.operations.len();
         let is_left = |index: &usize| done & (1 << index) == 0;
-        // Whatever is left must begin before the first of those that must come has ended.
+        // The next operation must have begun before the first remaining mandatory one ended.
         let must = (0..count).filter(is_left).filter(|index| self.certain[*index]);
         let deadline = must.filter_map(|index| self.operations[index].ended).min();
         let Some(deadline) = deadline else { return Ok(true) };
@@ -207,7 +205,7 @@ impl Search<'_> {
         if self.visited.len() as u64 > STATES_MAX {
             return Err(format!("undecided: more than {STATES_MAX} states"));
         }
-        if self.run_out(done, state)? {
+        if self.try_expiry(done, state)? {
             return Ok(true);
         }
         for index in (0..count).filter(is_left) {
@@ -225,8 +223,8 @@ impl Search<'_> {
         Ok(false)
     }
 
-    /// Whether a whole order exists if the time of some lock that is held is over now.
-    fn run_out(&mut self, done: u64, state: &State) -> Result<bool, String> {
+    /// Returns whether a full order exists if one of the held locks expires now.
+    fn try_expiry(&mut self, done: u64, state: &State) -> Result<bool, String> {
         if state.locks.is_empty() {
             return Ok(false);
         }
@@ -250,9 +248,9 @@ impl Search<'_> {
     }
 }
 
-/// Does one operation on a lock or on what it protects; `None` if it is on something else, `false` if
-/// a lock service would not have answered so.
-fn guarded(operation: &Recorded, state: &mut State) -> Option<bool> {
+/// Applies an operation on a lock or a fenced write, and returns whether its reply is correct.
+/// Returns `None` for other operations.
+fn apply_to_lock(operation: &ParsedOperation, state: &mut State) -> Option<bool> {
     let reply = operation.reply();
     if matches!(operation.op, Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. }) {
         state.now = state.now.max(operation.began_at);
@@ -260,7 +258,7 @@ fn guarded(operation: &Recorded, state: &mut State) -> Option<bool> {
             return Some(false);
         }
     }
-    // A holder can rely on no more than the time since it asked.
+    // The time to live counts from when the request was sent.
     let sent = operation.began_at;
     let said = match reply {
         Some(Reply::WasHeld(held)) => Some(*held),
@@ -325,21 +323,22 @@ fn guarded(operation: &Recorded, state: &mut State) -> Option<bool> {
     })
 }
 
-/// Does one operation on a counter that others may add to; `false` if it would have shrunk.
-fn grow(operation: &Recorded, state: &mut State) -> bool {
+/// Applies an operation on a counter that omitted operations may increment. Returns false if the
+/// counter would have shrunk.
+fn grow(operation: &ParsedOperation, state: &mut State) -> bool {
     let held = state.values.get(operation.op.key()).copied().unwrap_or(Value(0));
     let (seen, least) = match operation.reply() {
         Some(Reply::Incremented(sum)) => (*sum, held.0.saturating_add(1)),
         Some(Reply::Read(value)) => (value.unwrap_or(Value(0)), held.0),
-        // Whatever it added, others may have added as well.
+        // An unanswered increment is no different from an omitted one.
         _ => return true,
     };
     Rc::make_mut(&mut state.values).insert(operation.op.key().clone(), seen);
     seen.0 >= least
 }
 
-/// Does one operation; `false` if its answer is not what the map answers.
-fn apply(operation: &Recorded, state: &mut State) -> bool {
+/// Applies an operation, and returns whether its reply is correct.
+fn apply(operation: &ParsedOperation, state: &mut State) -> bool {
     if let (Op::CompareAndSet { key, expect, .. }, true) = (&operation.op, operation.is_mismatch())
     {
         return state.values.get(key) != expect.as_ref();
@@ -347,27 +346,27 @@ fn apply(operation: &Recorded, state: &mut State) -> bool {
     if is_missed(operation) {
         return true;
     }
-    if let Some(fits) = guarded(operation, state) {
+    if let Some(fits) = apply_to_lock(operation, state) {
         return fits;
     }
     let answer = answer(&operation.op, state);
     operation.reply().is_none_or(|reply| answer.as_ref().is_none_or(|answer| answer == reply))
 }
 
-/// Whether it was answered that nothing was done, since somebody else was first. The place that it
-/// asked for is not part of the model of a queue, so this is always right.
-fn is_missed(operation: &Recorded) -> bool {
+/// Returns whether a queue operation lost a race and had no effect. The model has no queue
+/// positions, so that is always legal.
+fn is_missed(operation: &ParsedOperation) -> bool {
     matches!(operation.reply(), Some(Reply::Missed { .. }))
 }
 
-/// Does what was asked and says what the map answers; `None` for what may be answered anyhow: a
-/// request that was done before.
+/// Applies a request and returns the correct reply, or `None` if any reply is legal, as for a
+/// repeated request.
 fn answer(op: &Op, state: &mut State) -> Option<Reply> {
     Some(match op {
         Op::Read { key, .. } | Op::ReadGuarded { resource: key, .. } => {
             Reply::Read(state.values.get(key).copied())
         }
-        // Of these `guarded` says it.
+        // `apply_to_lock` handles these.
         Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. } | Op::WriteGuarded { .. } => {
             return None;
         }
@@ -425,8 +424,8 @@ fn answer(op: &Op, state: &mut State) -> Option<Reply> {
 }
 
 impl State {
-    /// Whether a lock that is held has this token, which becomes known if it was not: then it must be
-    /// greater than all that are known.
+    /// Returns whether a held lock can have this token. If its token was unknown, this one is
+    /// adopted, and must exceed all earlier ones.
     fn is_token(&mut self, lock: &Key, token: Token) -> bool {
         let Some(lease) = Rc::make_mut(&mut self.locks).get_mut(lock) else { return false };
         if let Some(known) = lease.token {
@@ -440,8 +439,8 @@ impl State {
         before.is_none_or(|before| before < token)
     }
 
-    /// Whether a lock is held by this client under this token, as somebody was answered or, without
-    /// an answer, as it may be.
+    /// Returns whether `holder` holds the lock with `token`. If the lock's token is unknown, the
+    /// recorded reply `said` decides, and without a reply the token counts as matching.
     fn is_held(&mut self, lock: &Key, holder: ClientId, token: Token, said: Option<bool>) -> bool {
         let leases = Rc::make_mut(&mut self.locks);
         let Some(lease) = leases.get_mut(lock).filter(|lease| lease.holder == holder) else {
@@ -449,7 +448,7 @@ impl State {
         };
         match (lease.token, said) {
             (Some(known), _) => known == token,
-            // Who is told that it is not held is told that the token is another one.
+            // The reply rules this token out.
             (None, Some(false)) => {
                 lease.others.insert(token);
                 false
@@ -493,11 +492,16 @@ impl State {
     }
 }
 
-/// Whether two final local reads of one thing at different nodes differ.
-fn nodes_differ(operations: &[Recorded]) -> bool {
-    let local: Vec<&Recorded> = operations
+/// Returns whether two nodes gave different answers to the same final local read.
+fn nodes_differ(operations: &[ParsedOperation]) -> bool {
+    let local: Vec<&ParsedOperation> = operations
         .iter()
-        .filter(|it| it.is_final && is_local(&it.op) && it.reply().is_some() && it.node.is_some())
+        .filter(|operation| {
+            operation.is_final
+                && is_local(&operation.op)
+                && operation.reply().is_some()
+                && operation.node.is_some()
+        })
         .collect();
     local.iter().any(|one| {
         local
@@ -517,7 +521,7 @@ fn is_local(op: &Op) -> bool {
     )
 }
 
-/// A line of the file: only what is needed here.
+/// The fields of a line that this checker needs.
 #[derive(Deserialize)]
 struct Event {
     seq: Option<u64>,
@@ -538,12 +542,12 @@ struct End {
     events: usize,
 }
 
-fn parse(text: &str) -> Result<Vec<Recorded>, String> {
-    let mut lines = text.lines();
+fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
+    let mut lines = contents.lines();
     if !lines.next().unwrap_or_default().starts_with("{\"history\":1,") {
         return Err("undecided: the file does not begin with a header of version 1".to_string());
     }
-    let mut operations: Vec<Recorded> = Vec::new();
+    let mut operations: Vec<ParsedOperation> = Vec::new();
     let mut open: HashMap<ClientId, usize> = HashMap::new();
     let (mut events, mut last_seq) = (0, None);
     let mut times = vec![0];
@@ -577,7 +581,7 @@ fn parse(text: &str) -> Result<Vec<Recorded>, String> {
                 let (node, is_final) = (event.node, event.is_final);
                 let (began, ended, outcome) = (events, None, None);
                 let (began_at, ended_at) = (event.us.unwrap_or(0), u64::MAX);
-                operations.push(Recorded {
+                operations.push(ParsedOperation {
                     client,
                     op,
                     node,
