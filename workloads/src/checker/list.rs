@@ -4,7 +4,7 @@
 //! That forces the order of all operations, except among reads with the same result:
 //!
 //! ```text
-//!   reads of []   append 7   reads of [7]   append 3   reads of [7 3]   ...   appends nobody saw
+//!   reads of []   append 7   reads of [7]   append 3   reads of [7 3]   ...   unread appends
 //! ```
 //!
 //! A key is therefore linearizable exactly if no operation ended before one at an earlier position
@@ -39,20 +39,21 @@ pub fn check(history: &History) -> Judgement {
     let is_acknowledged = |append: &&Append| append.is_acknowledged();
     let appends = judged().map(|list| list.appends.values().filter(is_acknowledged).count() as u64);
     let reads = judged().map(|list| list.reads.len() as u64);
-    let counts = Counts { appends: appends.sum(), reads: reads.sum(), lists: lists.len() as u64 };
+    let counts =
+        ListCounts { appends: appends.sum(), reads: reads.sum(), lists: lists.len() as u64 };
     counts.judge(history, &lists)
 }
 
 /// The size of a history of lists, for the summary.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Counts {
+pub(super) struct ListCounts {
     /// The number of acknowledged appends.
     pub(super) appends: u64,
     pub(super) reads: u64,
     pub(super) lists: u64,
 }
 
-impl Counts {
+impl ListCounts {
     /// Judges only the lists in `open`; the caller has proven the others linearizable. `nodes` are
     /// the IDs of all operations on these lists, in order of invocation.
     pub(super) fn judge_some(
@@ -79,7 +80,7 @@ impl Counts {
         }
         let explain =
             |found: &Candidate<KeyedViolation>| explain(history, &lists[found.proof.0], found);
-        let Counts { appends, reads, lists } = self;
+        let ListCounts { appends, reads, lists } = self;
         let (verdict, summary) = match reads {
             0 => (Verdict::Unknown, "no list was read, so nothing can be checked".to_string()),
             _ => {

@@ -4,12 +4,12 @@
 //! all violations (A. Bouajjani and others, "On Reducing Linearizability to State Reachability",
 //! 2015):
 //!
-//! | | |
+//! | violation | anomalies |
 //! |---|---|
-//! | what is taken was not added, or is taken twice | `phantom`, `future-read`, `duplicate` |
-//! | of two added one after the other the later one is taken first | `out-of-order` |
-//! | it is found empty, and at every moment there was an element in it | `stale-read` |
-//! | what was added is never taken, and is not there at the end | `lost-write` |
+//! | a dequeue has no enqueue of its own | `phantom`, `future-read`, `duplicate` |
+//! | of two elements enqueued in sequence, the later one is dequeued first | `out-of-order` |
+//! | a dequeue finds the queue empty, but it held an element throughout | `stale-read` |
+//! | an element is neither dequeued nor left at the end | `lost-write` |
 //!
 //! The final read counts as dequeuing the remaining elements in order.
 //!

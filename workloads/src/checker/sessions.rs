@@ -1,7 +1,7 @@
 //! Session guarantees (D. Terry and others, "Session guarantees for weakly consistent replicated
 //! data", 1994).
 //!
-//! | promise | broken when a session |
+//! | guarantee | violated when a session |
 //! |---|---|
 //! | read your writes | reads something older than its own acknowledged write |
 //! | monotonic reads | reads something older than it has read before |

@@ -3,7 +3,7 @@
 //! A truncated history never passes, because the missing part could contain a violation. But a
 //! violation in the prefix stays one however the run continued, since operations that are open at
 //! the cut may still take effect. This requires that no event before the cut is missing
-//! ([`History::is_beginning`]).
+//! ([`History::is_prefix`]).
 //!
 //! Checkers that need the final reads give no verdict. The others name an anomaly by what the
 //! prefix shows: an apparent lost write may later turn out to be a stale read.
@@ -11,8 +11,7 @@
 //! The harness judges the history of a run in progress in the same way.
 
 use super::support::findings::summarize;
-use crate::checker::needs_final_reads;
-use crate::checker::unjudged;
+use crate::checker::{needs_final_reads, unjudged};
 use crate::history::History;
 use crate::verdict::{Judgement, Verdict};
 
@@ -62,7 +61,7 @@ pub(crate) fn of_beginning(mut judgement: Judgement) -> Judgement {
 
 #[cfg(test)]
 mod tests {
-    use crate::checker::run_all as judge;
+    use crate::checker::run_all;
     use crate::checker::testing::{file, history};
     use crate::history::{History, jsonl};
 
@@ -76,7 +75,7 @@ mod tests {
     }
 
     fn summaries(history: &History) -> String {
-        judge(history)
+        run_all(history)
             .iter()
             .map(|judgement| {
                 format!("{}: {}: {}\n", judgement.checker, judgement.verdict, judgement.summary)

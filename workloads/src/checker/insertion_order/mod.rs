@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 
 use super::support::findings;
 use super::{consistency, unjudged};
-use crate::history::Kind;
 use crate::history::level::CONSISTENT_PREFIX;
-use crate::history::{History, Operation, OperationId};
+use crate::history::{History, Kind, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{Key, Op};
 use crate::verdict::{Judgement, Verdict};

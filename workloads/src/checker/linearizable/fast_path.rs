@@ -31,7 +31,7 @@ pub struct FastPath {
     last: usize,
     /// The number of answered reads of a prefix, which belong to no key and are not judged here.
     pub(super) lists: u64,
-    /// What the clients observed, without local reads.
+    /// The observations of the clients, without local reads.
     pub(super) observed: ObservationCheck,
     /// The number of client operations, without local and final reads.
     pub(super) asked: u64,

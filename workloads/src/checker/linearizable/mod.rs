@@ -168,7 +168,7 @@ pub fn witness_registers(
 /// Returns the reason, if any, why deciding each key would not decide the history.
 fn beyond(history: &History, lists: u64) -> Option<String> {
     if !history.complete {
-        return Some("the history cut off: its trailer is missing".into());
+        return Some("the history is cut off: its trailer is missing".into());
     }
     if lists > 0 {
         return Some(format!("{} over registers, which no key decides", counted(lists, "list")));

@@ -4,7 +4,7 @@
 //! chain by inclusion, which forces the order of all operations except within these groups:
 //!
 //! ```text
-//! adds of S1 | lists of S1 | adds of S2 minus S1 | lists of S2 | ... | adds that nobody listed
+//! adds of S1 | lists of S1 | adds of S2 minus S1 | lists of S2 | ... | unlisted adds
 //! ```
 //!
 //! An add of unknown outcome whose element was never listed is ignored. The history is linearizable

@@ -5,13 +5,12 @@ use std::sync::LazyLock;
 
 use super::decide_registers;
 use crate::checker::recheck::{brute_force, minimal};
-use crate::checker::run_all as judge;
 use crate::checker::search::{Budget, Decision};
 use crate::checker::testing::{self, Model, file, random};
-use crate::checker::{Checker, run};
-use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp, jsonl};
+use crate::checker::{Checker, run, run_all};
+use crate::history::{History, Micros, Operation, Operations, Stamp, jsonl};
 use crate::long_tests::cases;
-use crate::operation::{Outcome, Reason};
+use crate::operation::{ClientId, Op, Outcome, Reply, Value};
 use crate::seed::Seed;
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 use crate::workload::WorkloadSpec;
@@ -56,7 +55,7 @@ fn agrees_with_brute_force(name: &str, model: impl Fn(usize) -> Model) {
         let history = random(&mut stream, model(case));
         let contents = file(&history);
         let truth = brute_force::judge_file(&contents).unwrap();
-        let judgements = judge(&history);
+        let judgements = run_all(&history);
         let linearizable = &judgements[0];
         let agreed = match linearizable.verdict {
             Verdict::Pass => truth.possible,
@@ -101,7 +100,6 @@ fn sets_agree_with_the_brute_force() {
 
 /// Generates a history of a correct store with overlapping operations.
 fn correct_history(count: usize) -> History {
-    use crate::operation::{ClientId, NodeId, Op, Outcome, Reply};
     let spec = WorkloadSpec::Register(Default::default());
     let mut generator = spec.generator(Seed(5));
     let mut store = BTreeMap::new();
@@ -142,26 +140,19 @@ fn correct_history(count: usize) -> History {
         let outcome = Outcome::Ok(reply);
         generator.completed(client, &op, &outcome);
         operations.push(Operation {
-            id: OperationId(i as u32),
-            client,
-            node: Some(NodeId(1 + (i % 3) as u16)),
-            op,
             is_final,
-            waited: Micros(0),
-            invoked: at(middle - spread, false),
             completed: Some(at(middle + spread, true)),
             outcome,
+            ..testing::invoked(client.0, op, at(middle - spread, false))
         });
     }
-    let operations = Operations::new(operations).unwrap();
-    History { header: testing::header("register"), operations, complete: true }
+    testing::complete("register", operations)
 }
 
 #[test]
 fn any_single_altered_read_is_the_culprit() {
-    use crate::operation::{Op, Outcome, Reply, Value};
     let history = correct_history(600);
-    let correct = judge(&history);
+    let correct = run_all(&history);
     assert_eq!(correct[0].verdict, Verdict::Pass, "{:?}", correct[0]);
     assert_eq!(correct[1].verdict, Verdict::Pass, "{:?}", correct[1]);
     let mut stale = 0;
@@ -189,7 +180,7 @@ fn any_single_altered_read_is_the_culprit() {
             operations[read].outcome = Outcome::Ok(Reply::Read(Some(value)));
             let altered =
                 History { operations: Operations::new(operations).unwrap(), ..history.clone() };
-            judge(&altered).remove(0)
+            run_all(&altered).remove(0)
         };
         let phantom = altered(Value(1 << 40));
         assert_eq!(phantom.verdict, Verdict::Fail);
@@ -252,7 +243,7 @@ fn a_search_over_budget_is_undecided_and_reports_where() {
         lines += &format!("c{} n1 {begin}-{end} cas r1 {old}>{new}\n", 10 + client);
     }
     lines += "c200 n1 2000-3000 read r1=5\n";
-    let judgement = &judge(&testing::history("register", &lines))[0];
+    let judgement = &run_all(&testing::history("register", &lines))[0];
     assert_eq!(judgement.verdict, Verdict::Unknown);
     insta::assert_snapshot!(
         judgement.summary,
@@ -262,11 +253,8 @@ fn a_search_over_budget_is_undecided_and_reports_where() {
 
 #[test]
 fn a_refusal_without_an_observed_value_is_checked() {
-    let mut history =
-        testing::history("register", "c1 n1 10-20 write r=1\nc1 n1 30-40 cas r 1>2 saw 3");
-    let mut operations = std::mem::take(&mut history.operations).into_vec();
-    operations[1].outcome = Outcome::Fail(Reason::new(Reason::MISMATCH));
-    history.operations = Operations::new(operations).unwrap();
+    let history =
+        testing::history("register", "c1 n1 10-20 write r=1\nc1 n1 30-40 cas r 1>2 mismatch");
     let decision = decide_registers(&history, Budget::default());
     assert!(matches!(decision, Decision::Impossible(_)), "{decision:?}");
 }

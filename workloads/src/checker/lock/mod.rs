@@ -1,14 +1,14 @@
 //! Checks locks with a time to live: mutual exclusion, increasing fencing tokens, and resources
 //! that honor the tokens.
 //!
-//! | question | named |
+//! | question | anomalies |
 //! |---|---|
 //! | did two clients certainly hold one lock at the same time? | `two-holders` |
-//! | was a lock gone before its time to live was over? | `lock-lost` |
-//! | has a later grant a smaller token, or two grants the same one? | `token-order`, `duplicate` |
+//! | was a lock lost before it expired? | `lock-lost` |
+//! | does a later grant have a smaller token, or the same one? | `token-order`, `duplicate` |
 //! | did a write under an older token take effect after one under a newer? | `stale-token` |
-//! | does an answer name a holder who never asked, or one who had given the lock back? | `phantom`, `future-read`, `stale-read`, `resurrected` |
-//! | was somebody refused for nothing? | `spurious-mismatch` |
+//! | does an answer name a holder that never asked, or that had released the lock? | `phantom`, `future-read`, `stale-read`, `resurrected` |
+//! | was a request refused without cause? | `spurious-mismatch` |
 //!
 //! All of this is decided exactly, within the budget of the search where one is needed. [`tenure`]
 //! compares grants in pairs, [`succession`] orders all of them, and [`fencing`] checks the

@@ -4,14 +4,12 @@ use std::sync::LazyLock;
 
 use rand::RngExt;
 
-use crate::checker::run_all as judge;
-use crate::checker::testing::stays_proven;
-use crate::checker::testing::{file, header, history, is_possible};
-use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
+use crate::checker::run_all;
+
+use crate::checker::testing::{complete, file, history, invoked, is_possible, stamp, stays_proven};
+use crate::history::{History, Operation, OperationId, Stamp};
 use crate::long_tests::cases;
-use crate::operation::{
-    ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Token, Value,
-};
+use crate::operation::{ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Token, Value};
 use crate::seed::{Seed, Stream};
 use crate::verdict::{Judgement, Verdict};
 
@@ -142,25 +140,18 @@ fn random(random: &mut Stream) -> History {
                 outcome = Outcome::Ok(reply);
             }
         }
-        let stamp = |seq| Stamp { seq, at: Micros(seq * 1000) };
+
         operations.push(Operation {
-            id: OperationId(0),
-            client: ClientId(100 + number),
-            node: Some(NodeId(1)),
-            op,
-            is_final: false,
-            waited: Micros(0),
-            invoked: stamp(begin),
             completed: Some(stamp(end)),
             outcome,
+            ..invoked(100 + number, op, stamp(begin))
         });
     }
     if random.random_range(0..12) > 0 {
         // Try again if the chosen alteration changes nothing.
         (0..4).any(|_| alter(random, &mut operations));
     }
-    let operations = Operations::new(operations).unwrap();
-    History { header: header("lock"), operations, complete: true }
+    complete("lock", operations)
 }
 
 /// Moves one event or alters one answer. Returns whether the history changed.
@@ -214,7 +205,7 @@ fn locks_agree_with_the_brute_force() {
         stays_proven(&history, case).unwrap_or_else(|why| panic!("case {case}: {why}"));
         let judged = judged(&history, case).unwrap_or_else(|why| panic!("case {case}: {why}"));
         impossible += usize::from(judged);
-        for judgement in &judge(&history)[..2] {
+        for judgement in &run_all(&history)[..2] {
             for (kind, count) in &judgement.found {
                 *kinds.entry(*kind).or_insert(0) += count;
             }
@@ -232,7 +223,7 @@ pub(in crate::checker) fn lock_case(stream: &mut Stream, case: usize) -> Result<
 
 fn judged(history: &History, case: usize) -> Result<bool, String> {
     let is_impossible = !is_possible(history, false, case)?;
-    let judgements = judge(history);
+    let judgements = run_all(history);
     // These histories have no final reads, so skip the checkers that need them.
     let judgements = &judgements[..2];
     let fails = judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail);
@@ -264,7 +255,7 @@ fn every_culprit_is_named_although_only_a_hundred_are_listed() {
         let at = number * 10;
         lines += &format!("c{number} n1 {at}-{} acquire l0 100000 under {number}\n", at + 5);
     }
-    let judgement = &judge(&history("lock", &lines))[0];
+    let judgement = &run_all(&history("lock", &lines))[0];
     let kind = crate::verdict::AnomalyKind::TwoHolders;
     assert_eq!((judgement.found[&kind], judgement.anomalies.len()), (149, 100));
     assert_eq!(judgement.culprits[&kind].last(), Some(&OperationId(149)));

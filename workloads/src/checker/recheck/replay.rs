@@ -33,21 +33,21 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
             let wrong =
                 |what: &str| Err(format!("operation {index}, \"{}\", {what}", operation.op));
             if std::mem::replace(&mut is_done[index], true) {
-                return wrong("stands in the order twice");
+                return wrong("is in the order twice");
             }
             if *order_of.entry(operation.op.key()).or_insert(number) != number {
-                return wrong("stands in another order than the others of its key");
+                return wrong("is in another order than the other operations on its key");
             }
             let ended = match operation.outcome {
                 Outcome::Info(_) => None,
                 _ => operation.completed.map(|stamp| stamp.seq),
             };
             if ended.is_some_and(|ended| last_begin.is_some_and(|begin| ended < begin)) {
-                return wrong("stands behind one that began after it had ended");
+                return wrong("comes after one that began after it had ended");
             }
             last_begin = last_begin.max(Some(operation.invoked.seq));
             if !answers(&mut state, &operation.op, &operation.outcome) {
-                return wrong("was answered otherwise there");
+                return wrong("has another answer at this position");
             }
         }
     }
@@ -61,7 +61,7 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
         None => Ok(()),
         Some(index) => {
             let op = &history.operations[index].op;
-            Err(format!("operation {index}, \"{op}\", was answered and stands in no order"))
+            Err(format!("operation {index}, \"{op}\", was answered and is in no order"))
         }
     }
 }
@@ -117,19 +117,19 @@ pub fn replay_calls<M: Model + ?Sized>(
             Err(format!("call {index}, \"{}\", {what}", model.show_call(&call.input, output)))
         };
         if std::mem::replace(&mut is_done[*index], true) {
-            return wrong("stands in the order twice");
+            return wrong("is in the order twice");
         }
         if call.ended.is_some_and(|ended| last_begin.is_some_and(|begin| ended < begin)) {
-            return wrong("stands behind one that began after it had ended");
+            return wrong("comes after one that began after it had ended");
         }
         last_begin = last_begin.max(Some(call.began));
         match model.step(&state, &call.input, output) {
             Some(next) => state = next,
-            None => return wrong("was answered otherwise there"),
+            None => return wrong("has another answer at this position"),
         }
     }
     match (0..calls.len()).find(|index| calls[*index].ended.is_some() && !is_done[*index]) {
         None => Ok(()),
-        Some(index) => Err(format!("call {index} ended and stands in no order")),
+        Some(index) => Err(format!("call {index} ended and is in no order")),
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of the brute-force checker and of minimal histories.
 
 use super::brute_force;
-use crate::checker::run_all as judge;
+use crate::checker::run_all;
 use crate::checker::testing::{self, file, history};
 
 /// A read of a value that two compare-and-sets have replaced, one after the other.
@@ -15,7 +15,7 @@ const SUPERSEDED: &str = "
 #[test]
 fn a_minimal_history_omits_operations_that_only_the_explanation_needs() {
     let history = history("register", SUPERSEDED);
-    let judgement = &judge(&history)[0];
+    let judgement = &run_all(&history)[0];
     let stale = &judgement.anomalies[0];
     let minimal = crate::judge::minimal(&history, judgement, stale).unwrap();
     assert_eq!((stale.operations.len(), minimal.operations.len()), (4, 3));

@@ -100,10 +100,15 @@ impl Frontier {
     }
 
     /// Inserts a configuration unless another dominates it. Returns whether it was inserted.
-    pub(super) fn insert(&mut self, entry: &Configuration) -> bool {
-        let variants = self.best.entry((entry.state, entry.done & !self.reads)).or_default();
-        let completed_reads = entry.done & self.reads;
-        let new = Variant { completed_reads, used: entry.used.clone(), trail: entry.trail };
+    pub(super) fn insert(&mut self, configuration: &Configuration) -> bool {
+        let variants =
+            self.best.entry((configuration.state, configuration.done & !self.reads)).or_default();
+        let completed_reads = configuration.done & self.reads;
+        let new = Variant {
+            completed_reads,
+            used: configuration.used.clone(),
+            trail: configuration.trail,
+        };
         if variants.iter().any(|old| old.dominates(&new)) {
             return false;
         }
@@ -115,11 +120,12 @@ impl Frontier {
     }
 
     /// Returns whether a configuration is present, and has not been replaced by a better one.
-    pub(super) fn contains(&self, entry: &Configuration) -> bool {
-        let variants = self.best.get(&(entry.state, entry.done & !self.reads));
-        let completed_reads = entry.done & self.reads;
+    pub(super) fn contains(&self, configuration: &Configuration) -> bool {
+        let variants = self.best.get(&(configuration.state, configuration.done & !self.reads));
+        let completed_reads = configuration.done & self.reads;
         variants.is_some_and(|all| {
-            all.iter().any(|one| one.completed_reads == completed_reads && one.used == entry.used)
+            all.iter()
+                .any(|one| one.completed_reads == completed_reads && one.used == configuration.used)
         })
     }
 
@@ -138,16 +144,16 @@ impl Frontier {
     pub(super) fn into_configurations(self) -> Vec<Configuration> {
         let mut all = Vec::with_capacity(self.len);
         for ((state, done), variants) in self.best {
-            all.extend(variants.into_iter().map(|entry| Configuration {
+            all.extend(variants.into_iter().map(|variant| Configuration {
                 state,
-                done: done | entry.completed_reads,
-                used: entry.used,
-                trail: entry.trail,
+                done: done | variant.completed_reads,
+                used: variant.used,
+                trail: variant.trail,
             }));
         }
         // Sort, so that the verdict does not depend on the order of the hash map.
         all.sort_unstable_by(|a, b| {
-            let key = |entry: &Configuration| (entry.used.len(), entry.state, entry.done);
+            let key = |one: &Configuration| (one.used.len(), one.state, one.done);
             (key(a), &a.used).cmp(&(key(b), &b.used))
         });
         all

@@ -147,7 +147,7 @@ fn anchors<M: Model + ?Sized>(context: &Context<'_, M>, until: u64) -> Vec<usize
         context.part.iter().filter_map(|index| Some((context.calls[*index].ended?, *index)));
     let mut ended: Vec<(u64, usize)> =
         ended.filter(|(end, index)| *end < until && is_anchor(index)).collect();
-    ended.sort_unstable_by_key(|entry| Reverse(*entry));
+    ended.sort_unstable_by_key(|pair| Reverse(*pair));
     let is_tried = |at: &usize| *at < NEAREST || at.is_power_of_two();
     (0..ended.len()).filter(is_tried).map(|at| ended[at].1).collect()
 }
@@ -172,16 +172,16 @@ fn between<M: Model + ?Sized>(
     };
     // Calls that began by the anchor's completion may have taken effect before it.
     let begins_before = |index: &usize| {
-        time.is_some_and(|(_, end)| end.is_some_and(|entry| context.calls[*index].began <= entry))
+        time.is_some_and(|(_, end)| end.is_some_and(|end| context.calls[*index].began <= end))
     };
     let changes =
-        context.part.iter().copied().filter(begins_before).filter(|entry| !is_read_only(*entry));
+        context.part.iter().copied().filter(begins_before).filter(|index| !is_read_only(*index));
     let changed = changes.map(|index| context.calls[index].ended.unwrap_or(u64::MAX)).max();
     let (mut calls, mut indices) = (Vec::new(), Vec::new());
     for index in context.part.iter().copied().filter(|index| Some(*index) != anchor) {
         let call = &context.calls[index];
         let is_before =
-            time.is_some_and(|(began, _)| call.ended.is_some_and(|entry| entry < began));
+            time.is_some_and(|(began, _)| call.ended.is_some_and(|ended| ended < began));
         if is_before || call.began > until {
             continue;
         }
@@ -301,7 +301,7 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
         sort_by_invocation(&mut kept, calls);
         let mut few: Vec<CallOf<M>> = kept.iter().map(|index| calls[*index].clone()).collect();
         few.iter_mut()
-            .for_each(|call| call.ended = call.ended.filter(|entry| *entry <= self.until));
+            .for_each(|call| call.ended = call.ended.filter(|ended| *ended <= self.until));
         Refutation::of(self.context, few, kept, None, self.until).unwrap_or(self)
     }
 
@@ -329,14 +329,14 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
         let mut size = self.kept.len();
         while size > 0 {
             let reads: Vec<usize> =
-                self.kept.iter().copied().filter(|entry| self.is_read(*entry)).collect();
+                self.kept.iter().copied().filter(|index| self.is_read(*index)).collect();
             for chunk in reads.chunks(size) {
                 if is_spent(self.context.effort) {
                     return false;
                 }
                 let gone: FxHashSet<usize> = chunk.iter().copied().collect();
                 let rest: Vec<usize> =
-                    self.kept.iter().copied().filter(|entry| !gone.contains(entry)).collect();
+                    self.kept.iter().copied().filter(|index| !gone.contains(index)).collect();
                 if self.is_impossible(&rest) {
                     self.kept = rest;
                 }
@@ -412,7 +412,7 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
             refute_unpruned(model, &self.calls, &self.kept, self.initial(), MINIMIZE_BUDGET);
         let dead_end = unpruned.unwrap_or(self.dead_end).of(&self.indices);
         let anchor = self.since.as_ref().map(|(anchor, _)| *anchor);
-        let kept = self.kept.iter().map(|entry| self.indices[*entry]);
+        let kept = self.kept.iter().map(|index| self.indices[*index]);
         let mut kept: Vec<usize> = kept.chain(anchor).collect();
         sort_by_invocation(&mut kept, calls);
         let since = self.since.map(|(anchor, state)| (anchor, model.show_state(&state)));

@@ -119,7 +119,7 @@ impl<M: Model + ?Sized> StateFacts<M> {
         let mut zones: Vec<(u64, u64, &M::State)> = Vec::new();
         for (state, info) in self.states.iter().filter(|(_, info)| info.times == 1) {
             zones.extend(
-                info.zone.filter(|zone| zone.0 < zone.1).map(|span| (span.0, span.1, state)),
+                info.zone.filter(|zone| zone.0 < zone.1).map(|zone| (zone.0, zone.1, state)),
             );
         }
         zones.sort_unstable_by_key(|zone| zone.0);
@@ -134,13 +134,13 @@ impl<M: Model + ?Sized> StateFacts<M> {
             let earlier = zones.partition_point(|zone| zone.0 < end);
             let mut near = zones[..earlier].iter().rev().take(NEARBY_MAX);
             let is_safe = near.any(|zone| *zone.2 != state && zone.0.max(began) < zone.1.min(end))
-                || writes[writes.partition_point(|span| span.0 < began)..]
+                || writes[writes.partition_point(|write| write.0 < began)..]
                     .iter()
-                    .take_while(|span| span.0 <= end)
+                    .take_while(|write| write.0 <= end)
                     .take(NEARBY_MAX)
-                    .filter(|span| span.1 <= end)
-                    .any(|span| {
-                        let (input, output) = view::<M>(&calls[span.2]);
+                    .filter(|write| write.1 <= end)
+                    .any(|write| {
+                        let (input, output) = view::<M>(&calls[write.2]);
                         model.written_state(input, output).is_some_and(|made| made != state)
                     });
             if !is_safe {

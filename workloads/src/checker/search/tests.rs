@@ -8,8 +8,7 @@ use rand::RngExt;
 
 use super::{Budget, Decision, decide, minimize, witness};
 use crate::checker::recheck::replay::{replay, replay_calls};
-use crate::checker::testing::stays_proven;
-use crate::checker::testing::{self, file, random};
+use crate::checker::testing::{self, file, random, stays_proven};
 use crate::checker::tests::fuzz::agree;
 use crate::history::{History, OperationId, Operations};
 use crate::long_tests::cases;

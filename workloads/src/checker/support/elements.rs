@@ -131,7 +131,7 @@ pub(crate) fn multiset_difference(one: &[Value], other: &[Value]) -> Vec<Value> 
 #[derive(Default)]
 struct Elements {
     keys: FxHashMap<Value, Key>,
-    /// How often the set was read.
+    /// The number of reads of the set.
     reads: usize,
     /// A read of each element, sorted by key, and the index of each value's read.
     steps: Vec<Step>,

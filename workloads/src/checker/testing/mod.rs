@@ -10,13 +10,25 @@ pub(crate) use notation::{complete, file, history};
 pub(crate) use random::{Model, move_end, random, three_clients};
 
 use super::recheck::brute_force::{self, ParsedOperation};
-use super::run_all as judge;
-use crate::history::{Header, History, Operation, Operations};
-use crate::operation::{Key, Outcome, Reason};
+use super::run_all;
+use crate::history::{Header, History, Micros, Operation, OperationId, Operations, Stamp};
+use crate::operation::{ClientId, Key, NodeId, Op, Outcome, Reason};
 use crate::verdict::Verdict;
 
 pub(crate) fn header(workload: &str) -> Header {
     Header::new(workload, 3)
+}
+
+/// Returns the stamp of an event in a history whose events are a millisecond apart.
+pub(crate) fn stamp(seq: u64) -> Stamp {
+    Stamp { seq, at: Micros(seq * 1000) }
+}
+
+/// Returns an operation at `n1` that has not completed. [`complete`] gives it its ID.
+pub(crate) fn invoked(client: u32, op: Op, invoked: Stamp) -> Operation {
+    let (id, client, node) = (OperationId(0), ClientId(client), Some(NodeId(1)));
+    let (waited, outcome) = (Micros(0), Outcome::Info(Reason::new("open")));
+    Operation { id, client, node, op, is_final: false, waited, invoked, completed: None, outcome }
 }
 
 /// Every `FILE_EVERY`th history also goes to the brute force as a file, as a counterexample does,
@@ -87,7 +99,7 @@ pub(crate) fn compare_verdict(
 /// Checks that a history fails if one of its prefixes does. `case` chooses the prefix.
 pub(crate) fn stays_proven(history: &History, case: usize) -> Result<(), String> {
     let fails = |history: &History| {
-        judge(history).iter().any(|judgement| judgement.verdict == Verdict::Fail)
+        run_all(history).iter().any(|judgement| judgement.verdict == Verdict::Fail)
     };
     let prefix = prefix(history, case % (2 * history.operations.len()));
     match fails(&prefix) && !fails(history) {

@@ -2,9 +2,9 @@
 
 use rand::RngExt;
 
-use super::{header, key};
-use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
-use crate::operation::{ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Value};
+use super::{complete, invoked, key, stamp};
+use crate::history::{History, Micros, Operation, Stamp};
+use crate::operation::{Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Value};
 use crate::seed::Stream;
 
 /// The kind of operations in a random history.
@@ -29,7 +29,7 @@ pub(crate) enum Model {
 pub(crate) fn random(random: &mut Stream, model: Model) -> History {
     let count = random.random_range(3..=10);
     let mut store = Store::new(random.random_range(0..3) == 0, random.random_range(3..10));
-    let mut pending: Vec<Pending> = Vec::new();
+    let mut pending: Vec<PendingCall> = Vec::new();
     let mut operations: Vec<Operation> = Vec::new();
     let mut seq = 0;
     let width = random.random_range(2..=4);
@@ -39,21 +39,11 @@ pub(crate) fn random(random: &mut Stream, model: Model) -> History {
         if may_open && (open.is_empty() || random.random_range(0..3) == 0) {
             let op = store.operation(random, model);
             let unknown = !op.is_read() && random.random_range(0..6) == 0;
-            let invoked = Stamp { seq, at: Micros(seq * 1000) };
+            let client = operations.len() as u32;
+            pending.push(PendingCall { reply: None, done: false, unknown });
+            let node = Some(NodeId(1 + (client % 3) as u16));
+            operations.push(Operation { node, ..invoked(client, op, stamp(seq)) });
             seq += 1;
-            let id = OperationId(operations.len() as u32);
-            pending.push(Pending { reply: None, done: false, unknown });
-            operations.push(Operation {
-                id,
-                client: ClientId(id.0),
-                node: Some(NodeId(1 + (id.0 % 3) as u16)),
-                op,
-                is_final: false,
-                waited: Micros(0),
-                invoked,
-                completed: None,
-                outcome: Outcome::Info(Reason::new("open")),
-            });
             continue;
         }
         let index = open[random.random_range(0..open.len())];
@@ -65,7 +55,7 @@ pub(crate) fn random(random: &mut Stream, model: Model) -> History {
             Some(reply) => {
                 call.done = true;
                 if !call.unknown {
-                    operations[index].completed = Some(Stamp { seq, at: Micros(seq * 1000) });
+                    operations[index].completed = Some(stamp(seq));
                     operations[index].outcome = Outcome::Ok(reply);
                     seq += 1;
                 }
@@ -91,8 +81,7 @@ pub(crate) fn random(random: &mut Stream, model: Model) -> History {
     if is_silent {
         silence_refusals(random, &mut operations);
     }
-    let operations = Operations::in_order(operations);
-    History { header: header(workload), operations, complete: true }
+    complete(workload, operations)
 }
 
 /// Removes the observed value from some refused compare-and-sets.
@@ -114,7 +103,7 @@ const ELEMENTS: [&str; 11] = [
     "s/010",
 ];
 
-struct Pending {
+struct PendingCall {
     reply: Option<Reply>,
     done: bool,
     unknown: bool,
@@ -238,19 +227,10 @@ fn append_final_reads(
         }
     };
     for op in ops {
-        let id = OperationId(operations.len() as u32);
-        let reply = store.answer(random, &op);
-        operations.push(Operation {
-            id,
-            client: ClientId(id.0),
-            node: None,
-            op,
-            is_final: true,
-            waited: Micros(0),
-            invoked: Stamp { seq, at: Micros(seq * 1000) },
-            completed: Some(Stamp { seq: seq + 1, at: Micros(seq * 1000 + 1000) }),
-            outcome: Outcome::Ok(reply),
-        });
+        let outcome = Outcome::Ok(store.answer(random, &op));
+        let read = invoked(operations.len() as u32, op, stamp(seq));
+        let completed = Some(stamp(seq + 1));
+        operations.push(Operation { node: None, is_final: true, completed, outcome, ..read });
         seq += 2;
     }
 }
@@ -276,7 +256,7 @@ fn move_event(random: &mut Stream, operations: &mut [Operation]) {
     };
     events.insert(random.random_range(low..=high), event);
     for (seq, (index, is_end)) in events.into_iter().enumerate() {
-        let stamp = Stamp { seq: seq as u64, at: Micros(seq as u64 * 1000) };
+        let stamp = stamp(seq as u64);
         if is_end {
             operations[index].completed = Some(stamp);
         } else {
@@ -284,9 +264,6 @@ fn move_event(random: &mut Stream, operations: &mut [Operation]) {
         }
     }
     operations.sort_by_key(|operation| operation.invoked.seq);
-    for (index, operation) in operations.iter_mut().enumerate() {
-        operation.id = OperationId(index as u32);
-    }
 }
 
 /// Alters the outcome of one operation.
@@ -354,7 +331,7 @@ pub(crate) fn three_clients(
     let mut seq = 0;
     while operations.len() < count || open.iter().any(Option::is_some) {
         let client = stream.random_range(0..open.len());
-        let stamp = Stamp { seq, at: Micros(seq * 1000) };
+        let stamp = stamp(seq);
         match open[client].take() {
             Some(index) => {
                 let operation: &mut Operation = &mut operations[index];
@@ -363,17 +340,7 @@ pub(crate) fn three_clients(
             None if operations.len() < count => {
                 let (op, outcome) = next(stream, client as u32);
                 open[client] = Some(operations.len());
-                operations.push(Operation {
-                    id: OperationId(operations.len() as u32),
-                    client: ClientId(client as u32),
-                    node: Some(NodeId(1)),
-                    op,
-                    is_final: false,
-                    waited: Micros(0),
-                    invoked: stamp,
-                    completed: None,
-                    outcome,
-                });
+                operations.push(Operation { outcome, ..invoked(client as u32, op, stamp) });
             }
             None => continue,
         }

@@ -7,14 +7,15 @@ use rand::RngExt;
 
 use super::fuzz::agree;
 use crate::checker;
-use crate::checker::run_all as judge;
-use crate::checker::testing::stays_proven;
-use crate::checker::testing::{self, file, header, is_possible, move_end};
-use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
+use crate::checker::run_all;
+
+use crate::checker::testing::{
+    self, complete, file, invoked, is_possible, move_end, stamp, stays_proven,
+};
+use crate::history::{History, Operation};
 use crate::long_tests::cases;
 use crate::operation::{
-    ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, RequestKey, Step, StepReply,
-    Transaction, Value,
+    Consistency, Key, Op, Outcome, Reason, Reply, RequestKey, Step, StepReply, Transaction, Value,
 };
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
@@ -46,17 +47,14 @@ fn random(random: &mut Stream, model: Model) -> History {
         .map(|index| {
             let mut at: Vec<u64> = times[3 * index..3 * index + 3].to_vec();
             at.sort_unstable();
-            let stamp = |seq| Stamp { seq, at: Micros(seq * 1000) };
+
             let operation = Operation {
-                id: OperationId(0),
-                client: ClientId(index as u32),
-                node: Some(NodeId(1)),
-                op: random_request(random, model, index as i64 + 1),
-                is_final: false,
-                waited: Micros(0),
-                invoked: stamp(at[0]),
                 completed: Some(stamp(at[2])),
-                outcome: Outcome::Info(Reason::new("timeout")),
+                ..invoked(
+                    index as u32,
+                    random_request(random, model, index as i64 + 1),
+                    stamp(at[0]),
+                )
             };
             (at[1], operation)
         })
@@ -91,23 +89,17 @@ fn random(random: &mut Stream, model: Model) -> History {
         Model::Retries => "idempotent-retry",
         Model::List | Model::Transactions => "append",
     };
-    let operations = Operations::new(operations).unwrap();
-    History { header: header(workload), operations, complete: true }
+    complete(workload, operations)
 }
 
 /// Returns the final read of the queue.
 fn final_read(count: usize, values: Vec<Value>) -> Operation {
-    let stamp = |seq| Stamp { seq, at: Micros(seq * 1000) };
+    let op = Op::ReadQueue { queue: key(0), consistency: Consistency::Linearizable };
     Operation {
-        id: OperationId(0),
-        client: ClientId(count as u32),
-        node: Some(NodeId(1)),
-        op: Op::ReadQueue { queue: key(0), consistency: Consistency::Linearizable },
         is_final: true,
-        waited: Micros(0),
-        invoked: stamp(3 * count as u64),
         completed: Some(stamp(3 * count as u64 + 1)),
         outcome: Outcome::Ok(Reply::Listed(values)),
+        ..invoked(count as u32, op, stamp(3 * count as u64))
     }
 }
 
@@ -305,7 +297,7 @@ fn the_search_decides_queues_with_unanswered_dequeues() {
     let mut stream = Seed(20_261_121).stream("undecided");
     let mut searched = 0;
     for _ in 0..*CASES {
-        let judgement = judge(&random(&mut stream, Model::Queue)).swap_remove(0);
+        let judgement = run_all(&random(&mut stream, Model::Queue)).swap_remove(0);
         assert!(!judgement.summary.contains("undecided"), "{judgement:#?}");
         searched += usize::from(judgement.counts.contains_key("searched"));
     }

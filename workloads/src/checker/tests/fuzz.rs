@@ -22,8 +22,7 @@ use crate::checker::search::tests::{
 };
 use crate::checker::staleness::bounded::tests::old_reads_case;
 use crate::checker::support::bugs::{Bug, seed_bug};
-use crate::checker::testing::stays_proven;
-use crate::checker::testing::{Model, file, is_possible, random};
+use crate::checker::testing::{Model, file, is_possible, random, stays_proven};
 use crate::import::tests::fuzz::parser_case;
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
@@ -151,13 +150,13 @@ fn every_bug_seeded_in_a_checker_is_found() {
             missed.push(bug);
         }
     }
-    assert!(missed.is_empty(), "nobody noticed {missed:?}");
+    assert!(missed.is_empty(), "no test found {missed:?}");
 }
 
 /// Reads `SPLITBRAIN_FUZZ="MODEL SEED CASES"`, and appends a line to the file
 /// `SPLITBRAIN_FUZZ_RECORD`.
 #[test]
-#[ignore = "runs as long as it is told to; see scripts/dev/fuzz-checker.sh"]
+#[ignore = "runs the batch in SPLITBRAIN_FUZZ; see scripts/dev/fuzz-checker.sh"]
 fn a_batch_of_random_histories_is_judged_as_every_order_judges_it() {
     let batch = std::env::var("SPLITBRAIN_FUZZ").expect("SPLITBRAIN_FUZZ=\"MODEL SEED CASES\"");
     let record = std::env::var("SPLITBRAIN_FUZZ_RECORD").expect("SPLITBRAIN_FUZZ_RECORD=FILE");

@@ -1,13 +1,14 @@
 //! Checks that no public entry point of a checker passes invalid or unsupported input.
 
-use crate::checker::consistency;
 use crate::checker::final_state::{agreement, lost_write};
 use crate::checker::linearizable::{
     self, FastPath, decide_registers, witness_registers, witness_set,
 };
 use crate::checker::search::{self, Budget, Decision};
 use crate::checker::testing::history;
-use crate::checker::{bank, counter, list, lock, queue, sessions, transactions, unique_ids};
+use crate::checker::{
+    bank, consistency, counter, list, lock, queue, sessions, transactions, unique_ids,
+};
 use crate::history::level::Level;
 use crate::history::{History, Stamp};
 use crate::model::register::{Action, Input, Output, Register};
@@ -62,7 +63,7 @@ fn registers_with_other_operations_are_undecided() {
     let listed = history("register", "c1 n1 10-20 write r=1\nc1 n1 30-40 list r 1");
     let appended = history("register", "c1 n1 10-20 write r=1\nc1 n1 30-40 append r=1");
     insta::assert_snapshot!([&cut, &listed, &appended].map(decided).join("\n"), @r#"
-    the history cut off: its trailer is missing
+    the history is cut off: its trailer is missing
     1 list over registers, which no key decides
     registers with "append 1 to r" are undecided
     "#);

@@ -11,13 +11,11 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 
 use crate::checker::consistency::judge;
-use crate::checker::testing::{self, file, header};
+use crate::checker::testing::{self, complete, file, invoked, stamp};
 use crate::history::level::Level;
-use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
+use crate::history::{History, Operation};
 use crate::long_tests::cases;
-use crate::operation::{
-    ClientId, Key, NodeId, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value,
-};
+use crate::operation::{Key, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value};
 use crate::seed::{Seed, Stream};
 use crate::verdict::{AnomalyKind, Verdict};
 
@@ -126,9 +124,8 @@ fn random(stream: &mut Stream, is_list: bool, most: usize) -> Vec<TestTransactio
 }
 
 fn history(all: &[TestTransaction], is_list: bool) -> History {
-    let stamp = |seq: u64| Stamp { seq, at: Micros(seq * 1000) };
     let key = |step: &TestStep| testing::key(["x", "y"][step.key]);
-    let operation = |(id, txn): (u32, &TestTransaction)| {
+    let operation = |txn: &TestTransaction| {
         let translate = |step: &TestStep| -> (Step, StepReply) {
             let key: Key = key(step);
             match (step.wrote, is_list) {
@@ -146,23 +143,15 @@ fn history(all: &[TestTransaction], is_list: bool) -> History {
         let (then, results) = txn.steps.iter().map(translate).unzip();
         let transaction = Transaction { then, ..Transaction::default() };
         Operation {
-            id: OperationId(id),
-            client: ClientId(txn.client),
-            node: Some(NodeId(1)),
-            op: Op::Transaction(Box::new(transaction)),
-            is_final: false,
-            waited: Micros(0),
-            invoked: stamp(txn.begin),
             completed: txn.end.map(stamp),
             outcome: match txn.end {
                 Some(_) => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
                 None => Outcome::Info(Reason::new("timeout")),
             },
+            ..invoked(txn.client, Op::Transaction(Box::new(transaction)), stamp(txn.begin))
         }
     };
-    let operations = Operations::in_order((0..).zip(all).map(operation).collect());
-    let workload = if is_list { "append" } else { "rw-register" };
-    History { header: header(workload), operations, complete: true }
+    complete(if is_list { "append" } else { "rw-register" }, all.iter().map(operation).collect())
 }
 
 /// Generates a history of at most `most` transactions.

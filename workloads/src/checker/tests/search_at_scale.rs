@@ -7,10 +7,10 @@ use rand::RngExt;
 use crate::checker::linearizable::{check_registers, witness_registers};
 use crate::checker::recheck::replay;
 use crate::checker::search::Budget;
-use crate::checker::testing::{header, key};
-use crate::history::{History, Micros, Operation, OperationId, Operations, Stamp};
+use crate::checker::testing::{complete, invoked, key};
+use crate::history::{Micros, Operation, OperationId, Stamp};
 use crate::long_tests::cases;
-use crate::operation::{ClientId, Consistency, NodeId, Op, Outcome, Reason, Reply, Value};
+use crate::operation::{Consistency, Op, Outcome, Reason, Reply, Value};
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
 
@@ -81,17 +81,7 @@ fn random_operation(
         40..60 => Op::CompareAndSet { key, expect, value },
         _ => Op::Read { key, consistency: Consistency::Linearizable },
     };
-    Operation {
-        id: OperationId(index as u32),
-        client: ClientId(index as u32),
-        node: Some(NodeId(1)),
-        op,
-        is_final: false,
-        waited: Micros(0),
-        invoked: at,
-        completed: None,
-        outcome: Outcome::Info(Reason::new("open")),
-    }
+    invoked(index as u32, op, at)
 }
 
 /// Returns a register's reply and its new value.
@@ -107,16 +97,11 @@ fn answer(op: &Op, held: Option<Value>) -> (Reply, Option<Value>) {
     }
 }
 
-fn history(operations: Vec<Operation>) -> History {
-    let operations = Operations::new(operations).unwrap();
-    History { header: header("register"), operations, complete: true }
-}
-
 #[test]
 fn long_histories_with_deletes_are_decided_window_by_window() {
     for clients in [5, 20] {
         let operations = busy(clients, 1);
-        let whole = history(operations.clone());
+        let whole = complete("register", operations.clone());
         let judgement = check_registers(&whole);
         assert_eq!(judgement.verdict, Verdict::Pass, "{clients}: {}", judgement.summary);
         assert_eq!(judgement.counts["searched-keys"], 1);
@@ -137,7 +122,7 @@ fn long_histories_with_deletes_are_decided_window_by_window() {
         let (middle, _) = reads.find(|read| read.0 > *OPERATIONS / 2).unwrap();
         let mut wrong = operations;
         wrong[middle].outcome = Outcome::Ok(Reply::Read(Some(old)));
-        let judgement = check_registers(&history(wrong));
+        let judgement = check_registers(&complete("register", wrong));
         assert_eq!(judgement.verdict, Verdict::Fail, "{clients}: {}", judgement.summary);
         let anomaly = &judgement.anomalies[0];
         assert_eq!(anomaly.culprit.0 as usize, middle, "{anomaly:#?}");

@@ -229,7 +229,7 @@ impl<'h> Analysis<'h> {
         let is_acknowledged = |written: &&VersionInfo| {
             written.by != NO_TRANSACTION && txns.ends[written.by as usize] != NEVER
         };
-        let counts = list::Counts {
+        let counts = list::ListCounts {
             appends: txns.versions.iter().filter(is_acknowledged).count() as u64,
             reads: txns.answers,
             lists: txns.objects.len() as u64,

@@ -14,9 +14,9 @@
 //!          add 1 |------------------- ...
 //! ```
 //!
-//! Such a pair exists for every violation (P. Hall, "On representatives of subsets", 1935): `super` fails
-//! when several neighbouring sums have too few additions to choose from, or several additions too few
-//! sums, and the reads at the borders of these sums are the pair.
+//! Such a pair exists for every violation (P. Hall, "On representatives of subsets", 1935): the check
+//! fails if a range of sums has too few candidate additions, or a set of additions too few sums, and
+//! the reads at the ends of that range are the pair.
 
 use std::cmp::Reverse;
 

@@ -534,11 +534,11 @@ struct Event {
     ok: Option<Reply>,
     fail: Option<Reason>,
     info: Option<Reason>,
-    end: Option<End>,
+    end: Option<Trailer>,
 }
 
 #[derive(Deserialize)]
-struct End {
+struct Trailer {
     events: usize,
 }
 

@@ -1,6 +1,6 @@
 //! Keeps a sweep within its limits of memory and time.
 
-use super::{Search, Stop, SweepPoint};
+use super::{Search, SweepPoint, SweepStop};
 use crate::checker::search::UndecidedReason;
 use crate::checker::search::progress::{Progress, is_time_over, may_go_on};
 use crate::checker::search::space::StateId;
@@ -41,7 +41,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
     }
 
     /// Asks the observer whether to continue. Without an observer the budget decides.
-    pub(super) fn may_go_on(&self) -> Result<(), Stop> {
+    pub(super) fn may_go_on(&self) -> Result<(), SweepStop> {
         let progress = Progress { explained: self.explained.1, of: self.ends.len() };
         let asked = match self.is_helper {
             // A helper search keeps its own small budget, but also stops at the time limit.
@@ -54,7 +54,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
             None if self.visited - self.window_start < self.budget.in_all => return Ok(()),
             None => format!("more than {} configurations in all", self.budget.in_all),
         };
-        Err(Stop::Overrun(self.overrun(why)))
+        Err(SweepStop::Overrun(self.overrun(why)))
     }
 
     pub(super) fn full(&self) -> UndecidedReason {

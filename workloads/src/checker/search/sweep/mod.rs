@@ -16,7 +16,7 @@
 //! - **Piggybacking.** Right before an unconditional write, any other open write can take effect
 //!   together with its readers, if they have all begun: a later position can be moved here, because
 //!   no call in between requires its state. That fails if a nearby call excludes a state that would
-//!   then last longer ([`StateFacts::may_pass`]). Such writes need no branch of their own.
+//!   then last longer ([`StateFacts::may_piggyback`]). Such writes need no branch of their own.
 //! - **Unread writes.** An unanswered write whose state no call requires takes effect only to help
 //!   an open call that excludes the current state. Among the unconditional ones whose states no
 //!   call excludes, the first is enough.
@@ -82,7 +82,7 @@ pub(super) fn search<M: Model + ?Sized>(
 ) -> Decision {
     let mut search = Search::new(model, calls, part, model.initial(), budget, PathLog::default());
     search.precompute(part);
-    search.judge().err().map_or(Decision::Possible, |entry| *entry)
+    search.judge().err().map_or(Decision::Possible, |decision| *decision)
 }
 
 /// Like [`search`], but returns a linearization, or any other decision as the error.
@@ -233,7 +233,7 @@ struct Search<'c, M: Model + ?Sized> {
 }
 
 /// The reason why a sweep stopped before the last event.
-enum Stop {
+enum SweepStop {
     /// No configuration can continue.
     Refused(DeadEnd),
     Overrun(UndecidedReason),
@@ -289,7 +289,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         self.is_helper = true;
         self.beam = Beam { held: self.budget.at_once, until: usize::MAX, is_all: true };
         match self.walk() {
-            Err(Stop::Refused(dead_end)) if self.at.is_exact => Some(dead_end),
+            Err(SweepStop::Refused(dead_end)) if self.at.is_exact => Some(dead_end),
             _ => None,
         }
     }
@@ -304,8 +304,8 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         loop {
             let dead_end = match self.walk() {
                 Ok(()) => return Ok(()),
-                Err(Stop::Refused(dead_end)) => dead_end,
-                Err(Stop::Overrun(overrun)) => {
+                Err(SweepStop::Refused(dead_end)) => dead_end,
+                Err(SweepStop::Overrun(overrun)) => {
                     return Err(Box::new(Decision::Undecided(overrun)));
                 }
             };
@@ -348,7 +348,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         held.min(self.budget.at_once)
     }
 
-    fn walk(&mut self) -> Result<(), Stop> {
+    fn walk(&mut self) -> Result<(), SweepStop> {
         while let Some((end, index)) = self.ends.get(self.at.ended).copied() {
             // At equal times invocations come first, so the calls overlap.
             while let Some(next) = self.begins.get(self.at.begun).copied()
@@ -374,7 +374,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         Ok(())
     }
 
-    fn begin(&mut self, index: usize) -> Result<(), Stop> {
+    fn begin(&mut self, index: usize) -> Result<(), SweepStop> {
         let call = &self.calls[index];
         let kind = self.space.kind_of(index);
         let at = &mut self.at;
@@ -399,13 +399,12 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         let slot = at.open.iter().position(Option::is_none).unwrap_or(at.open.len());
         if slot == OPEN_MAX {
             let why = format!("more than {OPEN_MAX} calls are open at once");
-            return Err(Stop::Overrun(self.overrun(why)));
+            return Err(SweepStop::Overrun(self.overrun(why)));
         }
         let mut new =
             OpenCall { call: index, kind, end, is_read_only, is_hazard, earlier_twins: 0 };
-        for (other, entry) in at.open.iter_mut().enumerate() {
-            let Some(twin) = entry.as_mut().filter(|entry| entry.kind == kind && !is_read_only)
-            else {
+        for (other, open) in at.open.iter_mut().enumerate() {
+            let Some(twin) = open.as_mut().filter(|open| open.kind == kind && !is_read_only) else {
                 continue;
             };
             if (twin.end, other) < (end, slot) || is_seeded(Bug::TwinsWait) {
@@ -424,7 +423,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
 
     /// Processes a completion: keeps the configurations in which the call has taken effect, and
     /// frees its slot.
-    fn end(&mut self, index: usize, time: u64) -> Result<(), Stop> {
+    fn end(&mut self, index: usize, time: u64) -> Result<(), SweepStop> {
         let is_ending = |open: &Option<OpenCall>| open.is_some_and(|open| open.call == index);
         let slot = self.at.open.iter().position(is_ending).expect("a call begins before it ends");
         self.next.clear();
@@ -436,7 +435,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
             let mut states = seen.states();
             states.extend(&self.pruned);
             self.pruned.clear();
-            return Err(Stop::Refused(self.dead_end(refused, &states)));
+            return Err(SweepStop::Refused(self.dead_end(refused, &states)));
         }
         self.pruned.clear();
         let at = &mut self.at;
@@ -477,7 +476,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
     ///
     /// Unanswered calls are tried only after the open ones, so that configurations that use the
     /// fewest come first.
-    fn expand(&mut self, slot: usize, time: u64) -> Result<(Frontier, Frontier), Stop> {
+    fn expand(&mut self, slot: usize, time: u64) -> Result<(Frontier, Frontier), SweepStop> {
         let target: Slots = 1 << slot;
         let open = self.at.open.iter().enumerate();
         let reads = open.filter(|(_, open)| open.is_some_and(|open| open.is_read_only));
@@ -491,7 +490,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         loop {
             if self.at.is_exact && seen.len() + found.len() > self.room() {
                 if self.beam.is_all && self.at.ended <= self.beam.until {
-                    return Err(Stop::Overrun(self.full()));
+                    return Err(SweepStop::Overrun(self.full()));
                 }
                 self.saved = vec![SweepPoint { frontier: starts.clone(), ..self.at.clone() }];
                 self.at.is_exact = false;
@@ -507,7 +506,8 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
                 if visited.is_empty() {
                     break;
                 }
-                for configuration in visited.drain(..).filter(|entry| seen.contains(entry)) {
+                for configuration in visited.drain(..).filter(|candidate| seen.contains(candidate))
+                {
                     self.follow_unanswered(&configuration, time, &mut reached);
                 }
                 self.enqueue(&mut reached, target, &mut seen, &mut found, &mut queue);
@@ -645,7 +645,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
                 continue;
             }
             let piggybacks =
-                |entry: &Piggyback| entry.slot == slot && entry.reads & (1 << target) == 0;
+                |write: &Piggyback| write.slot == slot && write.reads & (1 << target) == 0;
             if slot != target && self.piggyback.iter().any(piggybacks) {
                 continue;
             }

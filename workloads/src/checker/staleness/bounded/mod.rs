@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use crate::checker::support::findings::restore_ids;
 use crate::checker::{linearizable, unjudged};
-use crate::history::Kind;
-use crate::history::{History, Micros, Operation, OperationId, Operations};
+use crate::history::{History, Kind, Micros, Operation, OperationId, Operations};
 use crate::operation::{Consistency, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
 

@@ -55,7 +55,7 @@ pub(super) fn check(
                 let proof = LogViolation::FutureRead { at: *at, sender, since: since_sender };
                 push(findings, AnomalyKind::FutureRead, *by, proof);
             }
-            // Ids are given in the order of beginning.
+            // IDs are in order of invocation.
             since[reader] = since[reader].max(since_sender);
             in_degree[reader] -= 1;
             if in_degree[reader] == 0 {

@@ -15,7 +15,7 @@ use crate::verdict::AnomalyKind;
 
 /// Counts of observations that prove neither a violation nor its absence.
 #[derive(Debug, Default)]
-pub(super) struct Undecided {
+pub(super) struct UndecidedCounts {
     /// Acknowledged messages that no consumer got or skipped.
     pub(super) unread: u64,
     /// Repeated deliveries that an unrecorded rebalance may explain.
@@ -27,7 +27,7 @@ pub(super) fn check(
     history: &History,
     offsets: &OffsetIndex,
     findings: &mut Findings<LogViolation>,
-) -> Undecided {
+) -> UndecidedCounts {
     let mut checker = ConsumerChecker {
         offsets,
         next_read: next_read(offsets),
@@ -66,7 +66,7 @@ pub(super) fn check(
     }
     let unread =
         find_lost(history, offsets, furthest(checker.skips), furthest(checker.starts), findings);
-    Undecided { unread, repeated: checker.repeated }
+    UndecidedCounts { unread, repeated: checker.repeated }
 }
 
 /// Returns whether a poll may have consumed messages that the history does not record.

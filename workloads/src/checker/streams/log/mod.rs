@@ -1,14 +1,14 @@
 //! Checks the guarantees that Kafka, Redpanda and NATS give to the producers and consumers of a
 //! log.
 //!
-//! | promise | broken |
+//! | guarantee | anomalies |
 //! |---|---|
-//! | an acknowledged message stays | `lost-write`: consumers passed over it, and nobody ever got it |
+//! | an acknowledged message stays | `lost-write`: it was skipped and never polled |
 //! | an offset has one message | `inconsistent-offsets` |
-//! | a message is stored once | `duplicate`: it stands at two offsets |
+//! | a message is stored once | `duplicate`: it has two offsets |
 //! | messages are stored in the order of their sends | `out-of-order` |
 //! | a consumer gets every message, once, in the order of offsets | `poll-skip`, `nonmonotonic-poll` |
-//! | it gets committed messages only | `phantom`, `aborted-read`, `future-read`, `g1c` |
+//! | a consumer gets committed messages only | `phantom`, `aborted-read`, `future-read`, `g1c` |
 //!
 //! The first five are the guarantees of Kafka's manual (Introduction, "Guarantees"; KafkaConsumer).
 //! The last is `isolation.level=read_committed`. The checker assumes:

@@ -218,7 +218,7 @@ fn check_against_writes(
                 let proof = WatchViolation::OutOfOrder { value, write, after, later };
                 push(findings, AnomalyKind::OutOfOrder, by, proof);
             }
-            // Ids are given in the order of beginning.
+            // IDs are in order of invocation.
             Some((_, later)) if later > write => {}
             _ => latest = Some((event, write)),
         }
