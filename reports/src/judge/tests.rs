@@ -109,11 +109,11 @@ fn a_crash_before_the_load_is_a_problem_of_the_environment() {
 #[test]
 fn a_known_bug_fails_the_run_when_it_is_overdue_or_absent() {
     let next_day = (r#""day":"2026-11-21""#, r#""day":"2026-11-22""#);
-    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"");
+    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"fail: the known bug stale-read (#7) was to be fixed by 2026-11-21");
     let known =
         (r#""expectation""#, r##""known":[{"anomaly":"stale-read","issue":"#7"}],"expectation""##);
-    insta::assert_snapshot!(decision("pass", &[known], &[]), @"");
-    insta::assert_snapshot!(decision("lost-write", &[known], &[]), @"");
+    insta::assert_snapshot!(decision("pass", &[known], &[]), @"fail: the known bug stale-read (#7) did not show; if it is fixed, remove `known`");
+    insta::assert_snapshot!(decision("lost-write", &[known], &[]), @"fail: 1 of 17 acknowledged writes lost, sent at 2.850 s, 151 ms before fault 1 (kill of n2)");
 }
 
 #[test]
@@ -131,7 +131,16 @@ fn a_canary_must_show_its_anomaly_after_a_fault_took_effect() {
         decision("canary", &[(r#""metric":"lost-writes""#, r#""metric":"lag""#)], &[]),
         decision("lost-write", &[CANARY_OF_STALE], &[]),
     ];
-    insta::assert_snapshot!(decisions.join("\n"), @"");
+    insta::assert_snapshot!(decisions.join("\n"), @"
+    pass: found stale-read, as predicted
+    fail: every stale-read began before the first fault took effect
+    pass: found stale-read, as predicted
+    undecided: found lost-write, but no fault took effect
+    pass: found lost-write, as predicted
+    fail: found lost-write, as predicted, but gate lost-writes: required <= 0, measured 1
+    undecided: found lost-write, as predicted, but gate lag was not measured: not every node reported its position
+    fail: expected stale-read, found 1 of 17 acknowledged writes lost, sent at 2.850 s, 151 ms before fault 1 (kill of n2)
+    ");
 }
 
 #[test]
@@ -146,7 +155,13 @@ fn a_canary_without_its_anomaly_fails_only_if_every_fault_worked() {
         decision("pass", &[CANARY_OF_LOSS, NO_EFFECT, BY_ITSELF], &[]),
         decision("pass", &[CANARY_OF_LOSS, hangs], &[]),
     ];
-    insta::assert_snapshot!(decisions.join("\n"), @"");
+    insta::assert_snapshot!(decisions.join("\n"), @"
+    fail: no lost-write was found although every fault took effect
+    fail: no lost-write was found although every fault took effect; fault 1 (switch): process 102 of n2 ended, process 104 replaced it
+    undecided: no lost-write was found, but fault 1 had no proven effect
+    undecided: no lost-write was found, but fault 1 had no proven effect
+    undecided: no lost-write was found, but after fault 1 n2 hangs
+    ");
 }
 
 #[test]
@@ -154,12 +169,12 @@ fn a_canary_passes_only_if_its_control_passes() {
     let with_control = |case| {
         let purpose = Purpose::Control { of: "case".to_string() };
         let control =
-            RunRecord { name: "control".to_string(), purpose, ..judge_case(case, &[], &[]) };
+            RunRecord { name: "case-control".to_string(), purpose, ..judge_case(case, &[], &[]) };
         let canary = with_controls(vec![judge_case("canary", &[], &[]), control]).remove(0);
         format!("{}: {}", canary.result, canary.why)
     };
-    insta::assert_snapshot!(with_control("pass"), @"");
-    insta::assert_snapshot!(with_control("lost-write"), @"");
+    insta::assert_snapshot!(with_control("pass"), @"pass: found lost-write, as predicted; control passed");
+    insta::assert_snapshot!(with_control("lost-write"), @"undecided: found lost-write, as predicted, but its control case-control did not pass");
 }
 
 #[test]
@@ -171,7 +186,12 @@ fn a_run_that_stopped_early_needs_the_violation_in_its_whole_history() {
         decision("lost-write", &[CANARY_OF_LOSS], &stop),
         decision("lost-write", &[CANARY_OF_STALE], &stop),
     ];
-    insta::assert_snapshot!(decisions.join("\n"), @"");
+    insta::assert_snapshot!(decisions.join("\n"), @"
+    harness-bug: stopped at 6.900 s because of stale-read, but the checkers do not find it in the whole history
+    fail: 1 of 17 acknowledged writes lost, sent at 2.850 s, 151 ms before fault 1 (kill of n2); stopped early at 6.900 s
+    pass: found lost-write, as predicted; stopped early at 6.900 s
+    undecided: stopped at 6.900 s because of stale-read; the checkers found 1 of 17 acknowledged writes lost, sent at 2.850 s, 151 ms before fault 1 (kill of n2) in the end
+    ");
 }
 
 #[test]
