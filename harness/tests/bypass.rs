@@ -1,7 +1,7 @@
-//! A fault of links counts only if it meets all traffic that it is meant for.
+//! A network fault counts only if no traffic bypasses it.
 //!
-//! The toy store replicates through the proxies, so every cut here holds some bytes. `side_channel.py`
-//! adds traffic that goes another way.
+//! The toy store replicates through the proxies, so every cut here holds back some bytes.
+//! `side_channel.py` adds traffic that takes another path.
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
 
@@ -19,7 +19,7 @@ fn with_side_channel(way: &str, address: &str) -> Toy {
 }
 
 #[test]
-fn a_lasting_connection_past_the_proxies_is_named() {
+fn a_long_lived_connection_past_the_proxies_is_reported() {
     with_side_channel("lasting", "{n1.peer}")
         .run(CUT)
         .ends(UNDECIDED, &["NO EFFECT: n2 talked to n1 directly (TCP, 127.", "{NODE.dial}"]);
@@ -41,7 +41,7 @@ fn udp_past_the_proxies_is_found() {
 }
 
 #[test]
-fn udp_to_a_proxy_is_named_in_place_of_other_advice() {
+fn udp_to_a_proxy_is_reported_instead_of_other_advice() {
     let report = with_side_channel("udp", "{n1.dial}")
         .run("rate: 2")
         .ends(UNDECIDED, &["n2 sent UDP to n1, which was dropped"]);
@@ -54,14 +54,14 @@ fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
     let idle = format!("python3 \"{SCRIPT}\" idle {{node}} {{n1.client}}");
     pair()
         .target(&format!("sidecars: {{ own: '{own}', idle: '{idle}' }}"))
-        // The set-up lasts until that connection has been used.
+        // The cluster is ready only after that connection has been used.
         .target("after: [{ command: 'test -e {n2.folder}/../idle-2/joined' }]")
         .run(CUT)
         .ends(PASS, &[]);
 }
 
 #[test]
-fn a_bypass_does_not_matter_to_a_run_that_leaves_links_alone() {
+fn a_bypass_is_irrelevant_without_network_faults() {
     with_side_channel("lasting", "{n1.peer}")
         .run("faults: [{ pause: { node: n2, at: 1s, for: 300ms } }]")
         .ends(PASS, &[]);
@@ -76,10 +76,10 @@ fn a_driver_that_calls_a_node_directly_evades_a_cut_of_clients() {
 }
 
 #[test]
-fn a_fault_on_several_nodes_must_meet_each() {
+fn a_fault_on_several_nodes_must_affect_each() {
     Toy::new()
         .nodes(3)
-        // n3 takes itself for n1, and talks to no other node.
+        // n3 believes that it is n1, so it talks to no other node.
         .command("sh {folder}/start.sh {client} {peer} [{others.node}={others.dial}...]")
         .target(r#"files: { start.sh: 'exec python3 ../../../../../toy_store.py $(echo {node} | tr 3 1) "$@"' }"#)
         .run("faults: [{ delay: { node: all, by: 5ms, at: 500ms, for: 1s } }]")

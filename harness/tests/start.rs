@@ -1,5 +1,5 @@
-//! A cluster that does not start leaves nothing, and says at once why; a node that does not come back
-//! after a fault is a finding about the store.
+//! A cluster that fails to start leaves no process and reports the cause at once. A node that does
+//! not come back after a fault fails the run.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -24,12 +24,12 @@ use splitbrain_workloads::seed::Seed;
 use tokio::sync::watch::{self, Receiver};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_of_which_one_node_cannot_start_leaves_no_process() {
+async fn a_failed_start_of_one_node_leaves_no_process() {
     let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
-    let folder = tempfile::tempdir().unwrap();
-    let directory = SuiteDirectory::at(folder.path()).run("it");
-    // The third node has no folder to work in.
+    let scratch = tempfile::tempdir().unwrap();
+    let directory = SuiteDirectory::at(scratch.path()).run("it");
+    // The directory of the third node is missing.
     directory.create(2).unwrap();
     let events = EventLog::create(&directory.events(), Clock::start()).unwrap();
     let mut subscription = events.subscribe();
@@ -46,7 +46,7 @@ async fn a_cluster_of_which_one_node_cannot_start_leaves_no_process() {
         interrupt,
     )
     .await;
-    let error = cluster.err().expect("a node without a folder does not start");
+    let error = cluster.err().expect("a node without a directory does not start");
     assert!(format!("{error:#}").contains("n3: start: open "), "{error:#}");
     let started = std::iter::from_fn(|| subscription.try_recv().ok()).filter_map(|record| {
         match record.event {
@@ -76,16 +76,20 @@ runs: [{{ name: it, workload: register }}]"
     plan::expand(&suite, &[], Seed(1), None).unwrap().remove(0)
 }
 
-/// Tries to carry out a run on nodes with such a script.
-async fn tried(script: &'static str, listener: Listener, interrupt: Receiver<bool>) -> RunRecord {
+/// Executes and judges a run whose nodes run this script.
+async fn run_and_judge(
+    script: &'static str,
+    listener: Listener,
+    interrupt: Receiver<bool>,
+) -> RunRecord {
     let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
-    let folder = tempfile::tempdir().unwrap();
+    let scratch = tempfile::tempdir().unwrap();
     let plan = planned(script);
     let context = RunContext {
         target: store::open(&plan.target).unwrap(),
         processes: processes.clone(),
-        directory: SuiteDirectory::at(folder.path()).run("it"),
+        directory: SuiteDirectory::at(scratch.path()).run("it"),
         listener,
         interrupt,
     };
@@ -97,11 +101,11 @@ async fn tried(script: &'static str, listener: Listener, interrupt: Receiver<boo
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_ends_while_the_cluster_starts_ends_the_run_at_once_with_its_last_words() {
+async fn a_node_that_exits_during_the_start_aborts_the_run_with_its_log_tail() {
     let (_stop, interrupt) = watch::channel(false);
     let script = "echo unknown flag --frob >&2; exit 64";
-    let record = tried(script, Box::new(|_, _, _| {}), interrupt).await;
-    // A cluster whose nodes do not join is given up with other words, a minute later.
+    let record = run_and_judge(script, Box::new(|_, _, _| {}), interrupt).await;
+    // The timeout for joining would give another message, a minute later.
     assert_eq!(record.result, RunResult::Environment);
     let why = record.why;
     let mut lines = why.lines();
@@ -120,11 +124,11 @@ async fn an_interrupt_ends_a_run_whose_nodes_do_not_join() {
             stop.send_replace(true);
         }
     };
-    let record = tried("sleep 1000", Box::new(stops_at_the_last), interrupt).await;
+    let record = run_and_judge("sleep 1000", Box::new(stops_at_the_last), interrupt).await;
     assert_eq!((record.result, record.why.as_str()), (RunResult::Undecided, "interrupted"));
 }
 
-/// A program that is the store the first time it is started in a folder, and from then on hangs.
+/// A program that runs the store on its first start in a directory, and hangs on every later one.
 const STARTS_ONCE: &str = "\
 #!/bin/sh
 [ -e started ] && exec sleep 1000
@@ -133,9 +137,9 @@ exec \"$SPLITBRAIN\" \"$@\"
 ";
 
 #[test]
-fn a_store_that_hangs_after_a_restart_has_not_met_its_expectation_and_every_fault_is_recorded() {
-    let folder = tempfile::tempdir().unwrap();
-    let program = folder.path().join("starts-once");
+fn a_hang_after_a_restart_fails_the_run_and_every_fault_is_recorded() {
+    let scratch = tempfile::tempdir().unwrap();
+    let program = scratch.path().join("starts-once");
     std::fs::write(&program, STARTS_ONCE).unwrap();
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     let suite = "\
@@ -149,23 +153,23 @@ runs:
       - upgrade: { node: n2, to: ./starts-once, back: false, at: 500ms, for: 1s }
       - kill: { node: n2, at: 3s, for: 200ms }
 ";
-    std::fs::write(folder.path().join("hangs.yaml"), suite).unwrap();
+    std::fs::write(scratch.path().join("hangs.yaml"), suite).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
         .args(["run", "hangs.yaml", "--quiet"])
-        .current_dir(folder.path())
+        .current_dir(scratch.path())
         .env("SPLITBRAIN", env!("CARGO_BIN_EXE_splitbrain"))
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    let summary = std::fs::read(folder.path().join("runs/latest/summary.json")).unwrap();
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{report}");
+    let summary = std::fs::read(scratch.path().join("runs/latest/summary.json")).unwrap();
     let summary: serde_json::Value = serde_json::from_slice(&summary).unwrap();
     let run = &summary["runs"][0];
-    assert_eq!(run["result"], "fail", "{said}");
+    assert_eq!(run["result"], "fail", "{report}");
     let why = run["why"].as_str().unwrap();
     assert!(why.contains("n2 did not answer for 15 s"), "{why}");
     let faults = run["faults"].as_array().unwrap();
-    assert_eq!(faults.len(), 2, "{said}");
-    assert!(faults[0]["healed"].is_u64(), "{said}");
-    assert!(faults[1]["in_force"].is_u64() && faults[1]["healed"].is_null(), "{said}");
+    assert_eq!(faults.len(), 2, "{report}");
+    assert!(faults[0]["healed"].is_u64(), "{report}");
+    assert!(faults[1]["in_force"].is_u64() && faults[1]["healed"].is_null(), "{report}");
 }

@@ -1,4 +1,4 @@
-//! Notices when Splitbrain itself does not get to run, by how late a timer fires.
+//! Detects that the harness gets no CPU, by measuring how late a timer fires.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -10,10 +10,10 @@ use crate::testbed::events::EventLog;
 
 const TICK: Duration = Duration::from_millis(20);
 
-/// A shorter delay is an ordinary turn of the scheduler on a busy machine.
+/// A shorter delay is normal scheduling on a busy machine.
 const LATE: Duration = Duration::from_millis(50);
 
-/// Reports an [`Event::Starved`] whenever a timer is late.
+/// Emits an [`Event::Starved`] whenever the timer is late.
 pub(super) async fn watch(events: &EventLog) -> Infallible {
     let mut last = Instant::now();
     loop {

@@ -419,9 +419,7 @@ mod tests {
             let mut suite = noisy(0, 1.0);
             suite.runs.truncate(3);
             for (run, time) in suite.runs.iter_mut().zip(milliseconds) {
-                run.faults
-                    .iter_mut()
-                    .for_each(|fault| fault.unavailable = Some(Micros(time * 1000)));
+                run.unavailability = Some(Micros(time * 1000));
             }
             suite
         };
@@ -438,9 +436,7 @@ mod tests {
             let mut suite = noisy(0, 1.0);
             suite.runs.truncate(milliseconds.len());
             for (run, time) in suite.runs.iter_mut().zip(milliseconds) {
-                run.faults
-                    .iter_mut()
-                    .for_each(|fault| fault.unavailable = Some(Micros(time * 1000)));
+                run.unavailability = Some(Micros(time * 1000));
             }
             suite
         };

@@ -104,7 +104,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
                 path.display()
             )));
         }
-        return runs::check_suite(&suite);
+        return runs::check_suite(&suite, args);
     }
     if let Some((run, detail)) = runs::rejudge_run(path, args)? {
         return Ok(runs::print_run(&run, &detail, args));
@@ -260,8 +260,7 @@ fn several(args: &Args) -> CommandResult {
     let (mut text, mut operations, mut codes) = (String::new(), 0, Vec::new());
     for path in &args.paths {
         let mut check = || {
-            if let Some((run, detail)) = runs::rejudge_run(path, args)? {
-                operations += detail.history.operations.len();
+            if let Some((run, _)) = runs::rejudge_run(path, args)? {
                 let line = runs::line(&run, &path.display().to_string(), &run.why);
                 return Ok((line, ExitCode::of(run.result)));
             }

@@ -2,26 +2,31 @@
 //! and compares them with the recorded ones.
 
 use std::path::Path;
+use std::time::Instant;
 
 use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::{RunRecord, RunResult};
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_workloads::verdict::Verdict;
 
-use super::Args;
+use super::{Args, Took};
 use crate::cli::{CommandResult, Failure, print, style};
 use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::run::evaluate::{read_events, read_history};
 
 /// Judges the files of a run. Returns `None` if it has no history, or no events with a setup.
-fn rejudge(path: &Path) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
+fn rejudge(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
     let Some(directory) = RunDirectory::open(path).filter(|run| run.events().is_file()) else {
         return Ok(None);
     };
     let unreadable = |error| Failure::usage(format!("{error:#}"));
+    let began = Instant::now();
     let history = read_history(&directory.history()).map_err(unreadable)?;
     let events = read_events(&directory.events()).map_err(unreadable)?;
+    let read = began.elapsed();
     let evaluation = judge::evaluate(&events, &history).ok();
+    let judged = began.elapsed().saturating_sub(read);
+    Took { read, judged, ..Took::new(args) }.tell(args, history.operations.len());
     Ok(evaluation.map(|evaluation| (evaluation.record, RunDetail { history, events })))
 }
 
@@ -34,7 +39,7 @@ pub(super) fn rejudge_run(
     if args.consistency.is_some() || args.witness.is_some() || args.export.is_some() {
         return Ok(None);
     }
-    let Some((run, detail)) = rejudge(path)? else { return Ok(None) };
+    let Some((run, detail)) = rejudge(path, args)? else { return Ok(None) };
     let suite = SuiteDirectory::open(&path.join(".."));
     let mut runs =
         suite.map(|suite| suite.read_summary()).transpose()?.map_or(Vec::new(), |suite| suite.runs);
@@ -56,11 +61,11 @@ pub(super) fn line(run: &RunRecord, name: &str, note: &str) -> String {
 }
 
 /// Judges every run of a suite, and prints one line for each.
-pub(super) fn check_suite(suite: &SuiteDirectory) -> CommandResult {
+pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult {
     let summary = suite.read_summary()?;
     let (mut runs, mut has_files) = (Vec::new(), Vec::new());
     for recorded in &summary.runs {
-        let run = rejudge(suite.run(&recorded.directory).path())?.map(|(run, _)| run);
+        let run = rejudge(suite.run(&recorded.directory).path(), args)?.map(|(run, _)| run);
         has_files.push(run.is_some());
         runs.push(run.unwrap_or_else(|| {
             let never_started = recorded.result == RunResult::Environment;
