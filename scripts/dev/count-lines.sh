@@ -14,7 +14,7 @@ if [ -n "${1:-}" ]; then
 fi
 
 count() { # folder or file
-  find "$1" -name '*.rs' | grep -vE '/(samples|scenarios|simulation|model_check|differential|snapshots)/|tests?(_[a-z]+)?\.rs$|/tests/|golden|long_tests' |
+  find "$1" -name '*.rs' | grep -vE '/(samples|scenarios|simulation|model_check|differential|snapshots)/|tests?(_[a-z]+)?\.rs$|/tests/|/testing/|golden|long_tests' |
     xargs -r awk 'FNR == 1 { test = 0 } /^#\[cfg\(test\)\]/ { pending = FNR } /^mod [a-z_]+ \{/ && pending == FNR - 1 { test = 1 }
       !test && !/^[ \t]*($|\/\/)/ { lines++ } END { print lines + 0 }'
 }
