@@ -655,7 +655,7 @@ fn translate(operation: &Operation) -> Option<(Input, Option<Output>)> {
         (Op::ReadQueue { .. }, Outcome::Ok(Reply::Listed(values))) => {
             (Input::Read, Some(Output::Held(values.iter().map(element).collect())))
         }
-        // A read that was never answered says nothing; nothing else is done to a queue.
+        // An unanswered read constrains nothing.
         _ => return None,
     })
 }

@@ -51,7 +51,7 @@ pub(super) struct StateSpace<'c, M: Model + ?Sized> {
     index: FxHashMap<M::State, StateId>,
     /// One call of each kind.
     pub(super) kinds: Vec<usize>,
-    /// The kind of each call of the part, by its index.
+    /// The kind of each call of the partition, by index.
     kind_of: FxHashMap<usize, KindId>,
     /// For each kind, whether an unanswered call of it can matter.
     pub(super) is_relevant: Vec<bool>,

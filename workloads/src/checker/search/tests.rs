@@ -219,7 +219,7 @@ where
         (Decision::Possible, true) => {
             let orders = witness(model, &calls, Budget::default());
             let orders = orders.map_err(|decision| format!("{decision:?} {calls:#?}"))?;
-            // Each part has an order of its own.
+            // Each partition has its own order.
             for (part, order) in super::parts(model, &calls).into_iter().zip(orders) {
                 let alone: Vec<CallOf<M>> =
                     part.iter().map(|index| calls[*index].clone()).collect();

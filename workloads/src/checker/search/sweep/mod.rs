@@ -636,7 +636,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         (target, time): (usize, u64),
         reached: &mut Vec<Configuration>,
     ) {
-        // Put back below.
+        // Reinserted at the end of this function.
         let next = self.next.remove(&from.state).unwrap_or_default();
         for (slot, state) in next.open.iter().copied() {
             let Some(open) = self.at.open[slot] else { continue };
