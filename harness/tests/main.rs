@@ -11,7 +11,6 @@ mod cluster;
 mod command;
 mod crashes;
 mod descriptions;
-mod disk_and_clock;
 mod docs;
 mod etcd;
 mod faketime;

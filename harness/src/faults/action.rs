@@ -40,8 +40,8 @@ impl ResolvedFault {
         &'a mut self,
         testbed: &'a dyn Testbed,
     ) -> (&'a mut dyn Action, FaultContext<'a>) {
-        let site = FaultContext { testbed, victims: &self.victims, links: &self.links };
-        (&mut *self.action, site)
+        let ctx = FaultContext { testbed, victims: &self.victims, links: &self.links };
+        (&mut *self.action, ctx)
     }
 }
 
@@ -82,16 +82,16 @@ pub type Evidence = Result<String, String>;
 #[async_trait]
 pub trait Action: Send {
     /// Injects the fault, and returns once it is active.
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()>;
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()>;
 
     /// Runs while the fault is active. Returning before `period` ends makes the injector heal the
     /// fault early.
     async fn sustain(
         &mut self,
-        _site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        _ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
-        force.end().await;
+        period.end().await;
         Ok(())
     }
 
@@ -101,12 +101,12 @@ pub trait Action: Send {
     ///
     /// [`TargetFailure`](splitbrain_reports::record::TargetFailure) if the target does not recover; the run
     /// continues and fails. Any other error ends the run as `environment`.
-    async fn undo(&mut self, _site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, _ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         Ok(())
     }
 
     /// Returns the evidence that the fault took effect. Called once, after the heal.
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence;
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence;
 }
 
 /// The period during which a fault is active.
@@ -127,7 +127,7 @@ impl ActivePeriod {
     }
 
     /// Sleeps for `time` or until the period ends. Returns whether the fault is still active.
-    pub async fn lasts(&mut self, time: Duration) -> bool {
+    pub async fn continues_after(&mut self, time: Duration) -> bool {
         tokio::time::timeout(time, self.end()).await.is_err()
     }
 }

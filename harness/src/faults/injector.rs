@@ -346,12 +346,12 @@ impl FaultTask {
         self.shared.reserve(fault.needs().resource(), |view| {
             let resolved = match (fault.resolve(view, rng), otherwise) {
                 (Err(skip), Some(node)) if skip.wait => {
-                    fault.resolve(&view.clone().with_stand_in(*node), rng)
+                    fault.resolve(&view.clone().with_fallback(*node), rng)
                 }
                 (resolved, _) => resolved,
             }?;
             match keep {
-                Some(keep) if !keep.leaves(view, &resolved) => Err(Skip::wait(format!(
+                Some(keep) if !keep.allows(view, &resolved) => Err(Skip::wait(format!(
                     "with {} under faults no majority is left",
                     view.faulted.len()
                 ))),
@@ -393,8 +393,8 @@ impl FaultTask {
             }
             // Heal after an error too: the fault may be partly active on nodes that outlive the
             // run.
-            let (action, site) = fault.on(testbed);
-            let undone = action.undo(&site).await;
+            let (action, ctx) = fault.on(testbed);
+            let undone = action.heal(&ctx).await;
             if let Err(error) = &failed
                 && !error.is::<TargetFailure>()
             {
@@ -403,7 +403,7 @@ impl FaultTask {
                 self.finish_record(record, vec![Err(why)], undone).ok();
                 return failed;
             }
-            effects.push(action.effect(&site).await);
+            effects.push(action.evidence(&ctx).await);
             if !moved || undone.is_err() {
                 return self.finish_record(record, effects, undone).and(failed);
             }
@@ -435,14 +435,14 @@ impl FaultTask {
         activation: &mut Activation,
     ) -> anyhow::Result<EndReason> {
         let Injector { testbed, clock, .. } = &self.shared.injector;
-        let (action, site) = fault.on(&**testbed);
-        action.inject(&site).await?;
+        let (action, ctx) = fault.on(&**testbed);
+        action.inject(&ctx).await?;
         if record.in_force.is_none() {
             record.in_force = Some(clock.now());
             self.report(FaultStep::InForce);
             activation.instant = tokio::time::Instant::now();
         }
-        self.hold(action, &site, activation).await
+        self.hold(action, &ctx, activation).await
     }
 
     /// Adds the victims and links of `fault` to its record.
@@ -464,18 +464,18 @@ impl FaultTask {
     async fn hold(
         &self,
         action: &mut dyn Action,
-        site: &FaultContext<'_>,
+        ctx: &FaultContext<'_>,
         activation: &Activation,
     ) -> anyhow::Result<EndReason> {
         let (end, is_over) = watch::channel(false);
-        let mut force = ActivePeriod::until(is_over);
+        let mut period = ActivePeriod::until(is_over);
         let limit = self.limit();
-        let mut work = action.sustain(site, &mut force);
+        let mut work = action.sustain(ctx, &mut period);
         let (ended, done) = tokio::select! {
             done = &mut work => (EndReason::Over, Some(done)),
-            () = self.wait_for_end(site.victims, activation) => (EndReason::Over, None),
+            () = self.wait_for_end(ctx.victims, activation) => (EndReason::Over, None),
             () = until(limit) => (EndReason::Over, None),
-            () = self.leader_moved(site.victims) => (EndReason::LeaderChanged, None),
+            () = self.leader_moved(ctx.victims) => (EndReason::LeaderChanged, None),
         };
         end.send_replace(true);
         match done {

@@ -1,8 +1,9 @@
-//! Tests of resolution: exactly which links a partition cuts, and who is never hit.
+//! Tests of validation, and of the victims and links to which faults resolve.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
+use serde_json::{Value, json};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
@@ -23,16 +24,16 @@ fn view(nodes: u16, leader: Option<u16>) -> ClusterView {
     }
 }
 
-fn partition(yaml_like: serde_json::Value) -> AnyFault {
-    any("partition", yaml_like)
+fn partition(parameters: Value) -> AnyFault {
+    fault_of("partition", parameters)
 }
 
-fn any(kind: &str, yaml_like: serde_json::Value) -> AnyFault {
-    AnyFault::read(kind, yaml_like).unwrap().unwrap()
+fn fault_of(kind: &str, parameters: Value) -> AnyFault {
+    AnyFault::read(kind, parameters).unwrap().unwrap()
 }
 
-/// The links of a partition led by n1, and its victims, as text.
-fn cut(nodes: u16, parameters: serde_json::Value) -> (String, String) {
+/// Resolves a partition in a cluster that `n1` leads. Returns its links and its victims.
+fn cut(nodes: u16, parameters: Value) -> (String, String) {
     let mut rng = Seed(1).stream("test");
     let action = partition(parameters).resolve(&view(nodes, Some(1)), &mut rng).unwrap();
     let links: Vec<String> = action.links.iter().map(ToString::to_string).collect();
@@ -42,19 +43,19 @@ fn cut(nodes: u16, parameters: serde_json::Value) -> (String, String) {
 
 #[test]
 fn isolating_a_node_cuts_both_ways_to_every_peer() {
-    let isolate = serde_json::json!({ "isolate": "leader" });
+    let isolate = json!({ "isolate": "leader" });
     assert_eq!(cut(3, isolate.clone()), ("n1->n2 n1->n3 n2->n1 n3->n1".into(), "n1".into()));
     assert_eq!(cut(4, isolate.clone()).0, "n1->n2 n1->n3 n1->n4 n2->n1 n3->n1 n4->n1");
     assert_eq!(cut(5, isolate).0, "n1->n2 n1->n3 n1->n4 n1->n5 n2->n1 n3->n1 n4->n1 n5->n1");
-    let with_clients = serde_json::json!({ "isolate": "n2", "scope": "peers+clients" });
+    let with_clients = json!({ "isolate": "n2", "scope": "peers+clients" });
     assert_eq!(cut(3, with_clients).0, "n1->n2 n2->n1 n2->n3 n2->client n3->n2 client->n2");
-    let shared_by_three = serde_json::json!({ "isolate": "n4" });
+    let shared_by_three = json!({ "isolate": "n4" });
     assert_eq!(cut(3, shared_by_three).0, "n1->n4 n2->n4 n3->n4 n4->n1 n4->n2 n4->n3");
 }
 
 #[test]
 fn isolating_all_nodes_cuts_every_link_between_them() {
-    let (links, victims) = cut(3, serde_json::json!({ "isolate": "all" }));
+    let (links, victims) = cut(3, json!({ "isolate": "all" }));
     assert_eq!(links, "n1->n2 n1->n3 n2->n1 n2->n3 n3->n1 n3->n2");
     assert_eq!(victims, "n1 n2 n3");
 }
@@ -62,8 +63,8 @@ fn isolating_all_nodes_cuts_every_link_between_them() {
 #[test]
 fn a_one_way_cut_holds_one_direction_only() {
     let one_way = |direction: &str, scope: &str| {
-        let one_way = serde_json::json!({ "node": "leader", "direction": direction });
-        serde_json::json!({ "one-way": one_way, "scope": scope })
+        let one_way = json!({ "node": "leader", "direction": direction });
+        json!({ "one-way": one_way, "scope": scope })
     };
     assert_eq!(cut(3, one_way("outbound", "peers")).0, "n1->n2 n1->n3");
     assert_eq!(cut(3, one_way("inbound", "peers")).0, "n2->n1 n3->n1");
@@ -76,17 +77,17 @@ fn a_one_way_cut_holds_one_direction_only() {
 }
 
 #[test]
-fn halves_are_cut_from_each_other_and_stay_whole() {
+fn halves_are_cut_from_each_other_and_stay_connected() {
     assert_eq!(
-        cut(3, serde_json::json!({ "halves": ["n2"] })),
+        cut(3, json!({ "halves": ["n2"] })),
         ("n1->n2 n2->n1 n2->n3 n3->n2".into(), "n2".into())
     );
     assert_eq!(
-        cut(4, serde_json::json!({ "halves": ["n3", "n1"] })),
+        cut(4, json!({ "halves": ["n3", "n1"] })),
         ("n1->n2 n1->n4 n2->n1 n2->n3 n3->n2 n3->n4 n4->n1 n4->n3".into(), "n1 n3".into())
     );
     assert_eq!(
-        cut(5, serde_json::json!({ "halves": ["n4", "n5"], "scope": "peers+clients" })).0,
+        cut(5, json!({ "halves": ["n4", "n5"], "scope": "peers+clients" })).0,
         "n1->n4 n1->n5 n2->n4 n2->n5 n3->n4 n3->n5 n4->n1 n4->n2 n4->n3 n4->client \
          n5->n1 n5->n2 n5->n3 n5->client client->n4 client->n5"
     );
@@ -94,7 +95,7 @@ fn halves_are_cut_from_each_other_and_stay_whole() {
 
 #[test]
 fn in_a_majorities_ring_every_node_hears_a_majority_and_no_two_the_same() {
-    let ring = |nodes: &[&str]| serde_json::json!({ "majorities-ring": nodes });
+    let ring = |nodes: &[&str]| json!({ "majorities-ring": nodes });
     let links = |nodes: u16, order: &[&str]| cut(nodes, ring(order)).0;
     assert_eq!(links(3, &["n1", "n2", "n3"]), "n1->n3 n2->n1 n3->n2");
     assert_eq!(links(3, &["n1", "n3", "n2"]), "n1->n2 n2->n3 n3->n1");
@@ -105,7 +106,7 @@ fn in_a_majorities_ring_every_node_hears_a_majority_and_no_two_the_same() {
     );
     for nodes in 3..=9_u16 {
         let mut rng = Seed(u64::from(nodes)).stream("test");
-        let random = partition(serde_json::json!({ "majorities-ring": "random" }));
+        let random = partition(json!({ "majorities-ring": "random" }));
         let action =
             random.randomized(nodes, &mut rng).resolve(&view(nodes, None), &mut rng).unwrap();
         let mut heard = BTreeSet::new();
@@ -113,7 +114,7 @@ fn in_a_majorities_ring_every_node_hears_a_majority_and_no_two_the_same() {
             let hears = |from: &NodeId| !action.links.contains(&Link::peers(*from, to));
             let set: Vec<NodeId> = NodeId::first(nodes).filter(hears).collect();
             assert_eq!(set.len(), usize::from(nodes) / 2 + 1, "{to} of {nodes} hears {set:?}");
-            assert!(set.contains(&to) && heard.insert(set), "twice the same majority");
+            assert!(set.contains(&to) && heard.insert(set), "two nodes have the same majority");
         }
     }
 }
@@ -121,7 +122,7 @@ fn in_a_majorities_ring_every_node_hears_a_majority_and_no_two_the_same() {
 #[test]
 fn a_bridge_reaches_both_sides_which_do_not_reach_each_other() {
     for nodes in 3..=5_u16 {
-        let (links, victims) = cut(nodes, serde_json::json!({ "bridge": "leader" }));
+        let (links, victims) = cut(nodes, json!({ "bridge": "leader" }));
         let near: Vec<&str> = victims.split(' ').collect();
         assert_eq!(near.len(), usize::from(nodes - 1) / 2);
         let names: Vec<String> = (2..=nodes).map(|node| format!("n{node}")).collect();
@@ -135,15 +136,15 @@ fn a_bridge_reaches_both_sides_which_do_not_reach_each_other() {
         assert_eq!(links.split(' ').map(str::to_string).collect::<BTreeSet<_>>(), expected);
         assert!(!victims.contains("n1"));
     }
-    assert!(["n2->n3 n3->n2"].contains(&cut(3, serde_json::json!({ "bridge": "n1" })).0.as_str()));
+    assert!(["n2->n3 n3->n2"].contains(&cut(3, json!({ "bridge": "n1" })).0.as_str()));
 }
 
 #[test]
 fn groups_are_cut_from_each_other_and_the_largest_one_has_no_victim() {
-    let groups = |groups: serde_json::Value| serde_json::json!({ "groups": groups });
-    let three = groups(serde_json::json!([["n1"], ["n2"], ["n3"]]));
+    let groups = |groups: Value| json!({ "groups": groups });
+    let three = groups(json!([["n1"], ["n2"], ["n3"]]));
     assert_eq!(cut(3, three).0, "n1->n2 n1->n3 n2->n1 n2->n3 n3->n1 n3->n2");
-    let pairs = groups(serde_json::json!([["n4", "n1"], ["n2", "n3"], ["n5"]]));
+    let pairs = groups(json!([["n4", "n1"], ["n2", "n3"], ["n5"]]));
     let (links, victims) = cut(5, pairs);
     assert!(!links.contains("n1->n4") && !links.contains("n2->n3"), "{links}");
     assert_eq!(links.split(' ').count(), 20 - 4);
@@ -151,90 +152,93 @@ fn groups_are_cut_from_each_other_and_the_largest_one_has_no_victim() {
     for nodes in 2..=9_u16 {
         for seed in 0..50 {
             let mut rng = Seed(seed).stream("test");
-            let random = partition(serde_json::json!({ "groups": "random" }));
-            let drawn = random.randomized(nodes, &mut rng);
-            assert_eq!(drawn.problems(nodes), []);
-            let action = drawn.resolve(&view(nodes, None), &mut rng).unwrap();
+            let random = partition(json!({ "groups": "random" }));
+            let random_fault = random.randomized(nodes, &mut rng);
+            assert_eq!(random_fault.problems(nodes), []);
+            let action = random_fault.resolve(&view(nodes, None), &mut rng).unwrap();
             assert!(!action.links.is_empty() && !action.victims.is_empty());
-            assert_eq!(drawn.randomized(nodes, &mut rng), drawn, "drawing twice changes nothing");
+            assert_eq!(
+                random_fault.randomized(nodes, &mut rng),
+                random_fault,
+                "randomizing is idempotent"
+            );
         }
     }
 }
 
 #[test]
 fn listed_links_are_cut_and_no_others() {
-    let links = serde_json::json!({ "links": ["n3->n1", "client->n2"] });
+    let links = json!({ "links": ["n3->n1", "client->n2"] });
     assert_eq!(cut(3, links), ("n3->n1 client->n2".into(), "n1 n2 n3".into()));
-    let clients_alone = serde_json::json!({ "links": ["n1->client"] });
+    let clients_alone = json!({ "links": ["n1->client"] });
     assert_eq!(cut(1, clients_alone), ("n1->client".into(), "n1".into()));
     let mut sizes = BTreeSet::new();
     for seed in 0..200 {
         let mut rng = Seed(seed).stream("test");
-        let random = partition(serde_json::json!({ "links": "random" }));
-        let drawn = random.randomized(3, &mut rng);
-        assert_eq!(drawn.problems(3), []);
-        let action = drawn.resolve(&view(3, None), &mut rng).unwrap();
+        let random = partition(json!({ "links": "random" }));
+        let random_fault = random.randomized(3, &mut rng);
+        assert_eq!(random_fault.problems(3), []);
+        let action = random_fault.resolve(&view(3, None), &mut rng).unwrap();
         assert!(action.links.iter().all(|link| !link.to_string().contains("client")));
         sizes.insert(action.links.len());
     }
     assert_eq!(sizes, (1..=6).collect());
-    for nonsense in ["n1-n2", "n1->", "client->client", "n1->n1", "n0->n1"] {
-        let read = AnyFault::read("partition", serde_json::json!({ "links": [nonsense] }));
+    for invalid in ["n1-n2", "n1->", "client->client", "n1->n1", "n0->n1"] {
+        let read = AnyFault::read("partition", json!({ "links": [invalid] }));
         let error = read.unwrap().unwrap_err().to_string();
         assert!(error.contains("expected a link such as `n1->n2`"), "{error}");
     }
 }
 
 #[test]
-fn a_direction_is_half_of_a_cut_of_any_form() {
-    let one_way = |form: &str, value: serde_json::Value, direction: &str| {
-        let mut keys = serde_json::json!({ "direction": direction });
+fn direction_restricts_a_partition_of_any_form() {
+    let one_way = |form: &str, value: Value, direction: &str| {
+        let mut keys = json!({ "direction": direction });
         keys[form] = value;
         keys
     };
-    let halves = serde_json::json!(["n1", "n2"]);
+    let halves = json!(["n1", "n2"]);
     let out = one_way("halves", halves.clone(), "outbound");
     assert_eq!(cut(3, out.clone()).0, "n1->n3 n2->n3");
     assert_eq!(cut(4, out.clone()).0, "n1->n3 n1->n4 n2->n3 n2->n4");
     assert_eq!(cut(5, out).0, "n1->n3 n1->n4 n1->n5 n2->n3 n2->n4 n2->n5");
     let inbound = one_way("halves", halves, "inbound");
     assert_eq!(cut(4, inbound).0, "n3->n1 n3->n2 n4->n1 n4->n2");
-    let isolate = one_way("isolate", serde_json::json!("leader"), "inbound");
+    let isolate = one_way("isolate", json!("leader"), "inbound");
     assert_eq!(cut(3, isolate).0, "n2->n1 n3->n1");
-    let minority = one_way("leader-side", serde_json::json!("minority"), "outbound");
+    let minority = one_way("leader-side", json!("minority"), "outbound");
     assert_eq!(cut(3, minority).0, "n1->n2 n1->n3");
-    let (bridge, victim) = cut(3, one_way("bridge", serde_json::json!("n1"), "outbound"));
+    let (bridge, victim) = cut(3, one_way("bridge", json!("n1"), "outbound"));
     let other = if victim == "n2" { "n3" } else { "n2" };
     assert_eq!(bridge, format!("{victim}->{other}"));
 }
 
 #[test]
 fn the_scope_clients_cuts_links_of_clients_alone() {
-    let isolate = serde_json::json!({ "isolate": "n2", "scope": "clients" });
+    let isolate = json!({ "isolate": "n2", "scope": "clients" });
     for nodes in 3..=5 {
         assert_eq!(cut(nodes, isolate.clone()).0, "n2->client client->n2");
     }
-    let inbound =
-        serde_json::json!({ "isolate": "n2", "scope": "clients", "direction": "inbound" });
+    let inbound = json!({ "isolate": "n2", "scope": "clients", "direction": "inbound" });
     assert_eq!(cut(3, inbound).0, "client->n2");
 }
 
 #[test]
 fn a_delay_a_bandwidth_and_a_reset_reach_the_links_of_their_nodes() {
-    let links = |nodes: u16, kind: &str, keys: serde_json::Value| {
+    let links = |nodes: u16, kind: &str, keys: Value| {
         let mut rng = Seed(1).stream("test");
-        let action = any(kind, keys).resolve(&view(nodes, Some(1)), &mut rng).unwrap();
+        let action = fault_of(kind, keys).resolve(&view(nodes, Some(1)), &mut rng).unwrap();
         action.links.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
     };
-    let delay = serde_json::json!({ "node": "leader", "by": "5ms" });
+    let delay = json!({ "node": "leader", "by": "5ms" });
     assert_eq!(links(3, "delay", delay.clone()), "n1->n2 n1->n3 n2->n1 n3->n1");
     assert_eq!(links(4, "delay", delay.clone()), "n1->n2 n1->n3 n1->n4 n2->n1 n3->n1 n4->n1");
     assert_eq!(links(5, "delay", delay), "n1->n2 n1->n3 n1->n4 n1->n5 n2->n1 n3->n1 n4->n1 n5->n1");
-    let outbound = serde_json::json!({ "node": "n2", "limit": "8kB", "direction": "outbound" });
+    let outbound = json!({ "node": "n2", "limit": "8kB", "direction": "outbound" });
     assert_eq!(links(3, "bandwidth", outbound), "n2->n1 n2->n3");
-    let clients = serde_json::json!({ "node": "n3", "scope": "clients" });
+    let clients = json!({ "node": "n3", "scope": "clients" });
     assert_eq!(links(3, "reset", clients), "n3->client client->n3");
-    let all = serde_json::json!({ "node": "all" });
+    let all = json!({ "node": "all" });
     assert_eq!(links(3, "reset", all), "n1->n2 n1->n3 n2->n1 n2->n3 n3->n1 n3->n2");
 }
 
@@ -243,8 +247,8 @@ fn a_minority_leaves_a_majority_and_a_majority_leaves_none() {
     for nodes in 3..=9_u16 {
         for seed in 0..20 {
             let mut rng = Seed(seed).stream("test");
-            let mut hit = |who: &str| {
-                let kill = any("kill", serde_json::json!({ "node": who }));
+            let mut hit = |selector: &str| {
+                let kill = fault_of("kill", json!({ "node": selector }));
                 kill.resolve(&view(nodes, Some(1)), &mut rng).unwrap().victims.len()
             };
             let all = usize::from(nodes);
@@ -256,9 +260,9 @@ fn a_minority_leaves_a_majority_and_a_majority_leaves_none() {
 }
 
 #[test]
-fn a_wipe_stays_alone_and_keeps_all_others_away() {
+fn a_wipe_waits_for_all_other_faults_and_reserves_all_nodes() {
     let mut rng = Seed(1).stream("test");
-    let wipe = any("wipe", serde_json::json!({ "node": "n2" }));
+    let wipe = fault_of("wipe", json!({ "node": "n2" }));
     let action = wipe.resolve(&view(3, Some(1)), &mut rng).unwrap();
     assert_eq!(action.victims, [NodeId(2)]);
     assert_eq!(action.reserves, [NodeId(1), NodeId(2), NodeId(3)]);
@@ -269,77 +273,57 @@ fn a_wipe_stays_alone_and_keeps_all_others_away() {
         skip,
         Skip::wait("a fault is active on n3, so losing another disk could cost the majority")
     );
-    for (nodes, who) in [(2, "n1"), (3, "all"), (3, "majority"), (5, "minority")] {
-        let wipe = any("wipe", serde_json::json!({ "node": who }));
-        assert!(!wipe.problems(nodes).is_empty(), "{who} of {nodes}");
+    for (nodes, selector) in [(2, "n1"), (3, "all"), (3, "majority"), (5, "minority")] {
+        let wipe = fault_of("wipe", json!({ "node": selector }));
+        assert!(!wipe.problems(nodes).is_empty(), "{selector} of {nodes}");
     }
 }
 
 #[test]
-fn nonsense_is_refused_with_the_key_where_it_stands() {
+fn invalid_parameters_are_reported_at_their_key() {
     let cases = [
-        ("partition", serde_json::json!({ "halves": "redrawn" }), "halves"),
-        ("partition", serde_json::json!({ "majorities-ring": ["n1", "n2"] }), "majorities-ring"),
-        ("partition", serde_json::json!({ "bridge": "all" }), "bridge"),
-        (
-            "partition",
-            serde_json::json!({ "majorities-ring": "random", "direction": "inbound" }),
-            "direction",
-        ),
-        (
-            "partition",
-            serde_json::json!({ "majorities-ring": "random", "scope": "clients" }),
-            "scope",
-        ),
-        (
-            "partition",
-            serde_json::json!({ "isolate": "n1", "flap": { "cut": "1ms", "healed": "1s" } }),
-            "flap",
-        ),
-        ("partition", serde_json::json!({ "groups": [["n1", "n2", "n3"]] }), "groups"),
-        ("partition", serde_json::json!({ "groups": [["n1", "n2"], []] }), "groups"),
-        ("partition", serde_json::json!({ "groups": [["n1"], ["n2"]] }), "groups"),
-        ("partition", serde_json::json!({ "groups": [["n1"], ["n2", "n1", "n3"]] }), "groups"),
-        ("partition", serde_json::json!({ "groups": "redrawn" }), "groups"),
-        ("partition", serde_json::json!({ "links": [] }), "links"),
-        ("partition", serde_json::json!({ "links": ["n1->n2", "n1->n2"] }), "links"),
-        ("partition", serde_json::json!({ "links": ["n1->n4"] }), "links"),
-        ("partition", serde_json::json!({ "links": "random", "scope": "clients" }), "scope"),
-        (
-            "partition",
-            serde_json::json!({ "links": "random", "direction": "inbound" }),
-            "direction",
-        ),
-        ("half-open", serde_json::json!({ "node": "n4" }), "node"),
-        ("slow-close", serde_json::json!({ "node": "n1", "by": "0s" }), "by"),
-        ("upgrade", serde_json::json!({ "node": "n4", "to": "copy" }), "node"),
-        ("upgrade", serde_json::json!({ "node": "n1", "to": "" }), "to"),
-        ("upgrade", serde_json::json!({ "node": "all", "to": "copy", "apart": "4s" }), "apart"),
-        ("slow", serde_json::json!({ "node": "n1", "stopped": "1ms", "running": "1s" }), "stopped"),
-        ("delay", serde_json::json!({ "node": "n1", "by": "0ms" }), "by"),
-        ("delay", serde_json::json!({ "node": "n1", "by": "5ms", "spread": "6ms" }), "spread"),
-        ("delay", serde_json::json!({ "node": "n4", "by": "5ms" }), "node"),
-        ("reset", serde_json::json!({ "node": "n1", "again": "1ms" }), "again"),
+        ("partition", json!({ "halves": "redrawn" }), "halves"),
+        ("partition", json!({ "majorities-ring": ["n1", "n2"] }), "majorities-ring"),
+        ("partition", json!({ "bridge": "all" }), "bridge"),
+        ("partition", json!({ "majorities-ring": "random", "direction": "inbound" }), "direction"),
+        ("partition", json!({ "majorities-ring": "random", "scope": "clients" }), "scope"),
+        ("partition", json!({ "isolate": "n1", "flap": { "cut": "1ms", "healed": "1s" } }), "flap"),
+        ("partition", json!({ "groups": [["n1", "n2", "n3"]] }), "groups"),
+        ("partition", json!({ "groups": [["n1", "n2"], []] }), "groups"),
+        ("partition", json!({ "groups": [["n1"], ["n2"]] }), "groups"),
+        ("partition", json!({ "groups": [["n1"], ["n2", "n1", "n3"]] }), "groups"),
+        ("partition", json!({ "groups": "redrawn" }), "groups"),
+        ("partition", json!({ "links": [] }), "links"),
+        ("partition", json!({ "links": ["n1->n2", "n1->n2"] }), "links"),
+        ("partition", json!({ "links": ["n1->n4"] }), "links"),
+        ("partition", json!({ "links": "random", "scope": "clients" }), "scope"),
+        ("partition", json!({ "links": "random", "direction": "inbound" }), "direction"),
+        ("half-open", json!({ "node": "n4" }), "node"),
+        ("slow-close", json!({ "node": "n1", "by": "0s" }), "by"),
+        ("upgrade", json!({ "node": "n4", "to": "copy" }), "node"),
+        ("upgrade", json!({ "node": "n1", "to": "" }), "to"),
+        ("upgrade", json!({ "node": "all", "to": "copy", "apart": "4s" }), "apart"),
+        ("slow", json!({ "node": "n1", "stopped": "1ms", "running": "1s" }), "stopped"),
+        ("delay", json!({ "node": "n1", "by": "0ms" }), "by"),
+        ("delay", json!({ "node": "n1", "by": "5ms", "spread": "6ms" }), "spread"),
+        ("delay", json!({ "node": "n4", "by": "5ms" }), "node"),
+        ("reset", json!({ "node": "n1", "again": "1ms" }), "again"),
     ];
-    for (kind, keys, place) in cases {
-        let problems = any(kind, keys.clone()).problems(3);
+    for (kind, keys, key) in cases {
+        let problems = fault_of(kind, keys.clone()).problems(3);
         assert_eq!(problems.len(), 1, "{kind} {keys}: {problems:?}");
-        assert_eq!(
-            problems[0].path[0],
-            crate::config::Step::Key(place.to_string()),
-            "{kind} {keys}"
-        );
+        assert_eq!(problems[0].path[0], crate::config::Step::Key(key.to_string()), "{kind} {keys}");
     }
-    let limit = AnyFault::read("bandwidth", serde_json::json!({ "node": "n1", "limit": "3" }));
+    let limit = AnyFault::read("bandwidth", json!({ "node": "n1", "limit": "3" }));
     assert!(limit.unwrap().unwrap_err().to_string().contains("`1kB` to `1000MB`"));
 }
 
 #[test]
-fn random_halves_are_halves() {
+fn random_halves_have_the_right_size() {
     for nodes in [2, 3, 4, 5, 9] {
         for seed in 0..50 {
             let mut rng = Seed(seed).stream("test");
-            let fault = partition(serde_json::json!({ "halves": "random" }));
+            let fault = partition(json!({ "halves": "random" }));
             for fault in [fault.randomized(nodes, &mut rng), fault] {
                 assert_eq!(fault.problems(nodes), []);
                 let action = fault.resolve(&view(nodes, None), &mut rng).unwrap();
@@ -358,7 +342,7 @@ fn the_leader_is_on_the_side_that_was_chosen() {
             let minority = usize::from(nodes - 1) / 2;
             for side in ["minority", "majority"] {
                 let mut rng = Seed(seed).stream("test");
-                let fault = partition(serde_json::json!({ "leader-side": side }));
+                let fault = partition(json!({ "leader-side": side }));
                 let action = fault.resolve(&view(nodes, Some(2)), &mut rng).unwrap();
                 assert_eq!(action.victims.len(), minority, "{nodes} nodes, {side}");
                 assert_eq!(action.victims.contains(&NodeId(2)), side == "minority");
@@ -367,14 +351,14 @@ fn the_leader_is_on_the_side_that_was_chosen() {
             }
         }
     }
-    let minority = serde_json::json!({ "leader-side": "minority" });
+    let minority = json!({ "leader-side": "minority" });
     assert_eq!(cut(3, minority.clone()), ("n1->n2 n1->n3 n2->n1 n3->n1".into(), "n1".into()));
     assert_eq!(cut(4, minority).1, "n1");
 }
 
 #[test]
-fn a_leader_in_a_minority_of_two_takes_one_follower_along() {
-    let (links, victims) = cut(5, serde_json::json!({ "leader-side": "minority" }));
+fn a_minority_of_two_holds_the_leader_and_one_follower() {
+    let (links, victims) = cut(5, json!({ "leader-side": "minority" }));
     let other: u16 = victims.strip_prefix("n1 n").unwrap().parse().unwrap();
     let rest: Vec<u16> = (2..=5).filter(|node| *node != other).collect();
     let mut expected = BTreeSet::new();
@@ -388,19 +372,19 @@ fn a_leader_in_a_minority_of_two_takes_one_follower_along() {
 }
 
 #[test]
-fn a_fault_on_a_leader_waits_while_nobody_leads() {
+fn a_fault_on_the_leader_waits_while_there_is_none() {
     let mut rng = Seed(1).stream("test");
-    let nobody = view(3, None);
+    let leaderless = view(3, None);
     for fault in [
         AnyFault::Kill(Kill { node: Selector::Leader }),
         AnyFault::Pause(Pause { node: Selector::Leader }),
-        partition(serde_json::json!({ "isolate": "leader" })),
-        partition(serde_json::json!({ "leader-side": "majority" })),
-        partition(serde_json::json!({ "bridge": "leader" })),
-        any("stop", serde_json::json!({ "node": "leader" })),
-        any("delay", serde_json::json!({ "node": "leader", "by": "5ms" })),
+        partition(json!({ "isolate": "leader" })),
+        partition(json!({ "leader-side": "majority" })),
+        partition(json!({ "bridge": "leader" })),
+        fault_of("stop", json!({ "node": "leader" })),
+        fault_of("delay", json!({ "node": "leader", "by": "5ms" })),
     ] {
-        assert_eq!(fault.resolve(&nobody, &mut rng).unwrap_err(), Skip::wait("no node leads"));
+        assert_eq!(fault.resolve(&leaderless, &mut rng).unwrap_err(), Skip::wait("no node leads"));
     }
 }
 
@@ -416,20 +400,20 @@ fn a_fault_on_a_faulted_node_waits_for_its_heal() {
 }
 
 #[test]
-fn a_stand_in_plays_a_role_that_nobody_can_be_hit_in() {
+fn the_fallback_node_takes_a_role_that_is_vacant_or_reserved() {
     let mut rng = Seed(1).stream("test");
     let mut hit = |view: ClusterView, node| {
         Kill { node }.resolve(&view, &mut rng).map(|action| action.victims)
     };
     let n2 = NodeId(2);
-    assert_eq!(hit(view(3, None).with_stand_in(n2), Selector::Leader).unwrap(), [n2]);
+    assert_eq!(hit(view(3, None).with_fallback(n2), Selector::Leader).unwrap(), [n2]);
     let mut faulted = view(3, Some(1));
     faulted.faulted.insert(NodeId(1));
-    assert_eq!(hit(faulted.clone().with_stand_in(n2), Selector::Leader).unwrap(), [n2]);
+    assert_eq!(hit(faulted.clone().with_fallback(n2), Selector::Leader).unwrap(), [n2]);
     faulted.faulted.insert(n2);
-    let skip = hit(faulted.with_stand_in(n2), Selector::Leader).unwrap_err();
+    let skip = hit(faulted.with_fallback(n2), Selector::Leader).unwrap_err();
     assert_eq!(skip, Skip::wait("another fault is active on n2"));
-    assert_eq!(hit(view(3, Some(1)).with_stand_in(n2), Selector::Leader).unwrap(), [NodeId(1)]);
+    assert_eq!(hit(view(3, Some(1)).with_fallback(n2), Selector::Leader).unwrap(), [NodeId(1)]);
 }
 
 #[test]
@@ -442,27 +426,27 @@ fn no_fault_ever_hits_a_faulted_node() {
         let leader = rng.random_range(0..=nodes);
         let mut view = view(nodes, (leader > 0).then_some(leader));
         view.faulted = NodeId::first(nodes).filter(|_| rng.random_bool(0.3)).collect();
-        let who = selectors[rng.random_range(0..selectors.len())];
+        let selector = selectors[rng.random_range(0..selectors.len())];
         let fault = match rng.random_range(0..18) {
-            0 => AnyFault::Kill(Kill { node: who.parse().unwrap() }),
-            1 => AnyFault::Pause(Pause { node: who.parse().unwrap() }),
-            2 => partition(serde_json::json!({ "isolate": who })),
-            3 => partition(serde_json::json!({ "halves": "random" })),
-            4 => partition(serde_json::json!({ "leader-side": "minority" })),
-            5 => partition(serde_json::json!({ "majorities-ring": "random" })),
-            6 => partition(serde_json::json!({ "bridge": "leader" })),
-            7 => any("rolling-restart", serde_json::json!({ "down": "1s" })),
-            8 => any("reset", serde_json::json!({ "node": who })),
-            9 => any("delay", serde_json::json!({ "node": who, "by": "5ms" })),
-            10 => any("wipe", serde_json::json!({ "node": who })),
-            11 => any("promote", serde_json::json!({ "node": who })),
-            12 => any("half-open", serde_json::json!({ "node": who })),
-            13 => any("slow-close", serde_json::json!({ "node": who, "by": "5ms" })),
-            14 => any("upgrade", serde_json::json!({ "node": who, "to": "copy" })),
-            15 => partition(serde_json::json!({ "groups": "random" })),
-            16 => partition(serde_json::json!({ "links": "random" })),
-            _ => partition(serde_json::json!({
-                "one-way": { "node": who, "direction": "inbound" }
+            0 => AnyFault::Kill(Kill { node: selector.parse().unwrap() }),
+            1 => AnyFault::Pause(Pause { node: selector.parse().unwrap() }),
+            2 => partition(json!({ "isolate": selector })),
+            3 => partition(json!({ "halves": "random" })),
+            4 => partition(json!({ "leader-side": "minority" })),
+            5 => partition(json!({ "majorities-ring": "random" })),
+            6 => partition(json!({ "bridge": "leader" })),
+            7 => fault_of("rolling-restart", json!({ "down": "1s" })),
+            8 => fault_of("reset", json!({ "node": selector })),
+            9 => fault_of("delay", json!({ "node": selector, "by": "5ms" })),
+            10 => fault_of("wipe", json!({ "node": selector })),
+            11 => fault_of("promote", json!({ "node": selector })),
+            12 => fault_of("half-open", json!({ "node": selector })),
+            13 => fault_of("slow-close", json!({ "node": selector, "by": "5ms" })),
+            14 => fault_of("upgrade", json!({ "node": selector, "to": "copy" })),
+            15 => partition(json!({ "groups": "random" })),
+            16 => partition(json!({ "links": "random" })),
+            _ => partition(json!({
+                "one-way": { "node": selector, "direction": "inbound" }
             })),
         };
         let fault = if rng.random_bool(0.5) { fault.randomized(nodes, &mut rng) } else { fault };
@@ -470,14 +454,14 @@ fn no_fault_ever_hits_a_faulted_node() {
         resolved += 1;
         let hit = action.victims.iter().find(|victim| view.faulted.contains(victim));
         assert_eq!(hit, None, "{fault:?} on {view:?}");
-        assert!(action.links.is_sorted_by(|a, b| a < b), "twice or unsorted: {action:?}");
+        assert!(action.links.is_sorted_by(|a, b| a < b), "duplicate or unsorted links: {action:?}");
     }
     assert!(resolved > 1000, "only {resolved} of 5000 were resolved");
 }
 
 #[test]
-fn a_change_of_members_without_a_spare_or_without_sense_is_refused_before_anything_starts() {
-    for (fault, target, said) in [
+fn an_invalid_membership_change_is_refused_by_validation() {
+    for (fault, target, expected) in [
         ("{ change: add, at: 1s, for: 1s }", "store", "needs a spare node"),
         ("{ change: remove, at: 1s, for: 1s }", "store", "`remove` needs a `node`"),
         ("{ change: add, node: n1, at: 1s, for: 1s }", "store", "`add` adds a spare node"),
@@ -499,13 +483,13 @@ fn a_change_of_members_without_a_spare_or_without_sense_is_refused_before_anythi
         );
         let kinds = crate::suite::tests::kinds();
         let error = crate::suite::parse("suite.yaml", &suite, &kinds).expect_err(fault);
-        assert!(error.to_string().contains(said), "{fault}: {error}");
+        assert!(error.to_string().contains(expected), "{fault}: {error}");
     }
 }
 
 #[test]
-fn damage_needs_files_that_the_target_names_and_an_old_copy_within_the_run() {
-    for (target, fault, said) in [
+fn damage_needs_a_declared_file_role_and_a_rollback_must_fit_into_the_run() {
+    for (target, fault, expected) in [
         ("store", "disk-flip: { node: n1, files: data", "expected one of `log`, `snapshot`"),
         (
             "cache",
@@ -524,6 +508,6 @@ fn damage_needs_files_that_the_target_names_and_an_old_copy_within_the_run() {
         );
         let kinds = crate::suite::tests::kinds();
         let error = crate::suite::parse("suite.yaml", &suite, &kinds).expect_err(fault);
-        assert!(error.to_string().contains(said), "{fault}: {error}");
+        assert!(error.to_string().contains(expected), "{fault}: {error}");
     }
 }

@@ -1,5 +1,4 @@
-//! What a fault knows of the cluster when it is resolved, and what comes of it. Filled in and
-//! carried out by the injector.
+//! The state of the cluster against which a fault chooses its victims.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,26 +8,26 @@ use super::ResolvedFault;
 use super::selector::minority;
 use crate::faults::schedule::Keep;
 
-/// The cluster at the moment of injection, as the harness last saw it.
+/// The latest known state of the cluster at the time of an injection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterView {
-    /// Every node, in order.
+    /// All nodes, sorted.
     pub nodes: Vec<NodeId>,
-    /// Who leads, where that is known.
+    /// The leader, if it is known.
     pub leader: Option<NodeId>,
-    /// Who follows, in order.
+    /// The followers, sorted.
     pub followers: Vec<NodeId>,
-    /// Nodes that could be started and are no members at first, in order.
+    /// The spare nodes, which are not members at the start, sorted.
     pub spares: Vec<NodeId>,
-    /// The nodes that are under a fault which is not healed yet.
+    /// The nodes that an active fault has reserved.
     pub faulted: BTreeSet<NodeId>,
     /// The nodes of each region, if there are any.
     pub regions: BTreeMap<String, Vec<NodeId>>,
 }
 
 impl Keep {
-    /// Whether a fault, beside the faults that are in force, leaves what is to be kept.
-    pub(crate) fn leaves(self, view: &ClusterView, fault: &ResolvedFault) -> bool {
+    /// Returns whether this rule still holds if `fault` is added to the active faults.
+    pub(crate) fn allows(self, view: &ClusterView, fault: &ResolvedFault) -> bool {
         match self {
             Keep::Majority => {
                 let hit: BTreeSet<&NodeId> = view.faulted.iter().chain(&fault.victims).collect();
@@ -39,8 +38,8 @@ impl Keep {
 }
 
 impl ClusterView {
-    /// A cluster on paper: all nodes up, the first one leads, nothing is under a fault.
-    pub fn whole(nodes: u16) -> ClusterView {
+    /// Creates the view of a healthy cluster that `n1` leads, for validation.
+    pub fn healthy(nodes: u16) -> ClusterView {
         let nodes: Vec<NodeId> = NodeId::first(nodes).collect();
         ClusterView {
             leader: nodes.first().copied(),
@@ -52,8 +51,8 @@ impl ClusterView {
         }
     }
 
-    /// The same with this node in every role that nobody plays, or whose player is under a fault.
-    pub fn with_stand_in(mut self, node: NodeId) -> ClusterView {
+    /// Gives `node` every role that is vacant, or whose holders are all reserved.
+    pub fn with_fallback(mut self, node: NodeId) -> ClusterView {
         if self.leader.is_none_or(|leader| self.faulted.contains(&leader)) {
             self.leader = Some(node);
             self.followers.retain(|follower| *follower != node);
@@ -64,19 +63,15 @@ impl ClusterView {
         self
     }
 
-    /// These nodes, with the leader behind all others: whoever takes them in turn is led for as long
-    /// as possible.
+    /// Returns `nodes` with the leader moved to the end, so that restarting them in order keeps the
+    /// leader for as long as possible.
     pub(super) fn leader_last(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let mut nodes = nodes.to_vec();
         nodes.sort_by_key(|node| Some(*node) == self.leader);
         nodes
     }
 
-    /// A node that may be hit, or why it may not.
-    ///
-    /// # Errors
-    ///
-    /// [`Skip`] for a node under another fault: wait for its heal.
+    /// Returns `node`, unless another fault has reserved it.
     pub fn free(&self, node: NodeId) -> Result<NodeId, Skip> {
         if self.faulted.contains(&node) {
             return Err(Skip::wait(format!("another fault is active on {node}")));
@@ -84,53 +79,40 @@ impl ClusterView {
         Ok(node)
     }
 
-    /// These nodes, if all of them may be hit.
-    ///
-    /// # Errors
-    ///
-    /// As [`free`](View::free), of the first that may not.
+    /// Returns `nodes`, unless another fault has reserved one of them.
     pub fn all_free(&self, nodes: impl IntoIterator<Item = NodeId>) -> Result<Vec<NodeId>, Skip> {
         nodes.into_iter().map(|node| self.free(node)).collect()
     }
 
-    /// A spare that is under no fault, such as being a member for a while.
-    ///
-    /// # Errors
-    ///
-    /// [`Skip`] when there is none, or all are taken.
+    /// Returns a spare node that no other fault has reserved.
     pub fn free_spare(&self) -> Result<NodeId, Skip> {
         let free = self.spares.iter().find(|spare| !self.faulted.contains(spare));
         free.copied().ok_or_else(|| Skip::wait("no spare node is free"))
     }
 
-    /// The leader, if it may be hit.
-    ///
-    /// # Errors
-    ///
-    /// [`Skip`] without a leader (wait for one), or when the leader is under another fault.
+    /// Returns the leader, unless there is none or another fault has reserved it.
     pub fn free_leader(&self) -> Result<NodeId, Skip> {
         let leader = self.leader.ok_or_else(|| Skip::wait("no node leads"))?;
         self.free(leader)
     }
 }
 
-/// Why a fault is not injected.
+/// The reason why a fault cannot be injected now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Skip {
-    /// In words, for the report.
+    /// The explanation for the report.
     pub reason: String,
-    /// Whether waiting may help, as it does for a leader or for a heal; bounded by
-    /// [`MAX_WAIT`](super::MAX_WAIT).
+    /// Whether the injector should retry, for up to [`MAX_WAIT`](super::MAX_WAIT).
     pub wait: bool,
 }
 
 impl Skip {
-    /// Waiting does not help.
+    /// Skips the fault at once.
     pub fn now(reason: impl Into<String>) -> Skip {
         Skip { reason: reason.into(), wait: false }
     }
 
-    /// Waiting may help.
+    /// Makes the injector retry.
     pub fn wait(reason: impl Into<String>) -> Skip {
         Skip { reason: reason.into(), wait: true }
     }

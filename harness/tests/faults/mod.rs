@@ -1,24 +1,53 @@
-//! Faults on real processes: what they do is seen from outside, and an injection that was turned
-//! into a no-op is reported as "no effect".
+//! Faults on real processes: each one proves its effect, and reports "no effect" if the testbed
+//! ignores its changes.
 
+mod disk_and_clock;
 mod links;
 mod partitions;
 mod processes;
 mod schedule;
 mod sleepers;
 
-/// Every kind of fault stands in a test that turns it into a no-op, here or with the disks and clocks
-/// of `harness/tests/disk_and_clock.rs`: one that is added without is noticed.
-#[test]
-fn every_kind_of_fault_is_turned_into_a_no_op_by_a_test() {
-    let tests = [
-        include_str!("links.rs"),
-        include_str!("partitions.rs"),
-        include_str!("processes.rs"),
-        include_str!("../disk_and_clock.rs"),
-    ];
-    for kind in splitbrain::faults::KINDS {
-        let begins = format!("\"{}: {{", kind.name);
-        assert!(tests.iter().any(|test| test.contains(&begins)), "{} is in no test", kind.name);
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use splitbrain::faults::{ActivePeriod, ClusterView, KINDS};
+use splitbrain::store::spec::TargetKind;
+use splitbrain::suite::plan::{self, PlannedRun};
+use splitbrain_workloads::seed::Seed;
+
+use sleepers::{Sleepers, start_traffic};
+
+/// Plans `faults` for the built-in store, which supports all of them.
+fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
+    static TARGETS: LazyLock<Vec<TargetKind>> = LazyLock::new(crate::suites::kinds);
+    let text = format!(
+        "suite: faults\ntarget: {{ store: {{ {settings} }} }}\nruns:\n  - name: test\n    \
+         workload: set\n    duration: 5s\n    faults: [{faults}]\n"
+    );
+    let suite = splitbrain::suite::parse("faults.yaml", &text, &TARGETS).unwrap();
+    plan::expand(&suite, &TARGETS, Seed(1), None).unwrap().remove(0)
+}
+
+/// Covers every registered fault, including one that has no test of its own yet.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_example_of_any_fault_has_an_effect_as_a_no_op() {
+    let sleepers = Sleepers::start(false).await;
+    let _traffic = start_traffic(&sleepers).await;
+    for fault in KINDS.iter().flat_map(|kind| (kind.examples)()) {
+        let mut resolved =
+            fault.resolve(&ClusterView::healthy(3), &mut Seed(1).stream("test")).unwrap();
+        let (action, ctx) = resolved.on(&*sleepers);
+        action.inject(&ctx).await.unwrap();
+        let (end, has_ended) = tokio::sync::watch::channel(false);
+        tokio::spawn(async move {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            end.send_replace(true);
+        });
+        action.sustain(&ctx, &mut ActivePeriod::until(has_ended)).await.unwrap();
+        action.heal(&ctx).await.unwrap();
+        let evidence = action.evidence(&ctx).await;
+        assert!(evidence.is_err(), "{fault:?}: {evidence:?}");
     }
+    sleepers.processes.shutdown().await.unwrap();
 }

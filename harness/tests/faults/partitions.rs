@@ -4,7 +4,7 @@ use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 
-use super::sleepers::{Sleepers, everybody_talks, inject};
+use super::sleepers::{Sleepers, inject, start_traffic};
 
 /// Every form, combined with the keys that change which links are cut.
 const FORMS: [&str; 21] = [
@@ -38,7 +38,7 @@ fn partition(form: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_form_of_partition_is_proven_by_the_traffic_counters() {
     let sleepers = Sleepers::start(true).await;
-    let _talking = everybody_talks(&sleepers).await;
+    let _traffic = start_traffic(&sleepers).await;
     for form in FORMS {
         let record = inject(&sleepers, &partition(form)).await;
         let Effect::Seen(evidence) = &record.effect else { panic!("{form}: {record:?}") };
@@ -50,7 +50,7 @@ async fn every_form_of_partition_is_proven_by_the_traffic_counters() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_form_of_no_op_partition_is_exposed_by_the_bytes_that_pass() {
     let sleepers = Sleepers::start(false).await;
-    let _talking = everybody_talks(&sleepers).await;
+    let _traffic = start_traffic(&sleepers).await;
     for form in FORMS {
         let record = inject(&sleepers, &partition(form)).await;
         let Effect::None(why) = &record.effect else { panic!("{form}: {record:?}") };
@@ -66,8 +66,8 @@ const KINDS: [&str; 3] = ["kill: { ", "stop: { ", "pause: { "];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_selector_hits_its_victims_and_a_no_op_has_no_effect() {
-    for acts in [true, false] {
-        let sleepers = Sleepers::start(acts).await;
+    for applies_changes in [true, false] {
+        let sleepers = Sleepers::start(applies_changes).await;
         for kind in KINDS {
             for node in SELECTORS {
                 let fault = format!("{kind}node: {node}, at: 50ms, for: 50ms }}");
@@ -78,8 +78,16 @@ async fn every_selector_hits_its_victims_and_a_no_op_has_no_effect() {
                     _ => 1,
                 };
                 assert_eq!(record.victims.len(), hit, "{fault}: {record:?}");
-                assert_eq!(matches!(record.effect, Effect::Seen(_)), acts, "{fault}: {record:?}");
-                assert_eq!(matches!(record.effect, Effect::None(_)), !acts, "{fault}: {record:?}");
+                assert_eq!(
+                    matches!(record.effect, Effect::Seen(_)),
+                    applies_changes,
+                    "{fault}: {record:?}"
+                );
+                assert_eq!(
+                    matches!(record.effect, Effect::None(_)),
+                    !applies_changes,
+                    "{fault}: {record:?}"
+                );
                 for node in NodeId::first(3) {
                     let alive =
                         sleepers.process(node).await.is_some_and(|process| !process.is_stopped);

@@ -8,7 +8,7 @@ use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 
 use super::sleepers::{
-    Sleepers, inject, inject_all, inject_while, injected, planned, status, status_led_by,
+    Sleepers, inject, inject_all, inject_while, planned, run_plan, status, status_led_by,
 };
 
 /// How often the test of simultaneous faults is repeated.
@@ -65,7 +65,7 @@ async fn keep_majority_holds_for_simultaneous_faults() {
     let fault = "pause: { node: follower, keep: majority, at: 1ms, for: 1ms }";
     let plan = planned(&[fault; 12].join(", "));
     for round in 0..ROUNDS {
-        let (records, _) = injected(&sleepers, plan.clone(), |roles| async move {
+        let (records, _) = run_plan(&sleepers, plan.clone(), |roles| async move {
             let silent = NodeId::first(3).map(|node| (node, None)).collect();
             let led = roles.send_replace(silent);
             tokio::time::sleep(Duration::from_millis(30)).await;
@@ -92,7 +92,7 @@ async fn a_fault_on_a_reserved_node_waits_for_the_heal() {
                   kill: { node: n2, keep: majority, at: 1250ms, for: 100ms }";
     // Enforce the plan's order, however late a busy machine fires the timers.
     let plan = PlannedRun { in_order: true, ..planned(faults) };
-    let (records, events) = injected(&sleepers, plan, |_| async {}).await;
+    let (records, events) = run_plan(&sleepers, plan, |_| async {}).await;
     let healed = records[0].healed.unwrap();
     for waited in &records[1..] {
         assert!(matches!(&waited.effect, Effect::Seen(_)), "{waited:?}");
@@ -114,7 +114,7 @@ async fn simultaneous_faults_start_in_plan_order() {
     let began: Vec<_> = records.iter().map(|record| record.requested.unwrap()).collect();
     assert!(began.is_sorted(), "{began:?}");
     let plan = PlannedRun { in_order: true, ..planned(&faults.join(", ")) };
-    let (records, _) = injected(&sleepers, plan, |_| async {}).await;
+    let (records, _) = run_plan(&sleepers, plan, |_| async {}).await;
     let began: Vec<_> = records.iter().map(|record| record.requested.unwrap()).collect();
     assert!(began.is_sorted(), "{began:?}");
     sleepers.processes.shutdown().await.unwrap();
@@ -138,7 +138,7 @@ async fn without_a_leader_the_otherwise_node_is_hit() {
 async fn a_no_op_fault_that_follows_the_leader_has_no_effect() {
     let sleepers = Sleepers::start(false).await;
     let fault = "pause: { node: leader, follow: leader, at: 1s, for: 1s }";
-    let events = sleepers.folder.path().join("events.jsonl");
+    let events = sleepers.directory.path().join("events.jsonl");
     let (record, notes) = inject_while(&sleepers, fault, |roles| async move {
         // The no-op changes no process, so watch the events instead.
         while !std::fs::read_to_string(&events).is_ok_and(|text| text.contains("\"in-force\"")) {

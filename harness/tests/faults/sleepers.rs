@@ -1,5 +1,4 @@
-//! Plain sleepers behind a network of links, whose faults may be turned into no-ops; no store takes
-//! part. What the tests of faults act on.
+//! The fixture of the fault tests: a cluster of `sleep` processes behind real proxies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,12 +11,9 @@ use nix::sys::signal::Signal;
 use splitbrain::faults::Injector;
 use splitbrain::results::directory::SuiteDirectory;
 use splitbrain::store::clock::ClockReading;
-use splitbrain::store::description::{Description, Setting};
 use splitbrain::store::disk::DiskReport;
-use splitbrain::store::spec::TargetKind;
 use splitbrain::store::{MemberChange, Replica};
-use splitbrain::suite;
-use splitbrain::suite::plan::{self, PlannedRun};
+use splitbrain::suite::plan::PlannedRun;
 use splitbrain::testbed::clock::Clock;
 use splitbrain::testbed::events::EventLog;
 use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
@@ -32,43 +28,42 @@ use splitbrain::testbed::{
     Replacement, Testbed,
 };
 use splitbrain_reports::record::{Effect, FaultRecord, Link, Role};
-use splitbrain_workloads::operation::{Capability, NodeId};
-use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::operation::NodeId;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// Sleepers behind a network, whose faults may be turned into no-ops.
+/// A testbed of three `sleep` processes. It can ignore all changes, which turns faults into no-ops.
 pub(crate) struct Sleepers {
     pub(crate) processes: Processes,
     pub(crate) network: Network,
     running: Mutex<BTreeMap<NodeId, Process>>,
-    pub(crate) folder: tempfile::TempDir,
-    /// What nodes run that do not run the usual program.
+    pub(crate) directory: tempfile::TempDir,
+    /// The programs of upgraded nodes.
     installed: Mutex<BTreeMap<NodeId, PathBuf>>,
-    /// What the nodes say: who leads, and in which epoch.
-    leads: Mutex<(NodeId, u64)>,
-    /// Who votes.
+    /// The simulated leader and its epoch.
+    leadership: Mutex<(NodeId, u64)>,
+    /// The simulated voters.
     pub(crate) voters: Mutex<BTreeSet<NodeId>>,
-    /// Whether what is asked is done. Looking is never turned off.
-    acts: bool,
+    /// Whether changes are applied. Observations always work.
+    applies_changes: bool,
 }
 
 impl Sleepers {
-    pub(crate) async fn start(acts: bool) -> Arc<Sleepers> {
+    pub(crate) async fn start(applies_changes: bool) -> Arc<Sleepers> {
         let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
         let processes = reaper.into_async().unwrap();
-        let (network, _strangers) = Network::new(Arc::new(RunAddress::take().unwrap()));
+        let (network, _unknown_peers) = Network::new(Arc::new(RunAddress::take().unwrap()));
         let sleepers = Sleepers {
             processes,
             network,
             running: Mutex::default(),
-            folder: tempfile::tempdir().unwrap(),
+            directory: tempfile::tempdir().unwrap(),
             installed: Mutex::default(),
-            leads: Mutex::new((NodeId(1), 1)),
+            leadership: Mutex::new((NodeId(1), 1)),
             voters: Mutex::new(NodeId::first(3).collect()),
-            acts,
+            applies_changes,
         };
         for node in NodeId::first(3) {
             sleepers.spawn(node).await;
@@ -77,15 +72,15 @@ impl Sleepers {
     }
 
     fn files(&self) -> LocalFiles {
-        LocalFiles(SuiteDirectory::at(self.folder.path()).run("run"))
+        LocalFiles(SuiteDirectory::at(self.directory.path()).run("run"))
     }
 
-    /// Starts a node; like a store it makes its data directory when there is none.
+    /// Starts a node and, like a store, creates its data directory if there is none.
     async fn spawn(&self, node: NodeId) {
         std::fs::create_dir_all(self.files().0.data(node)).unwrap();
-        let folder = self.folder.path().join(node.to_string());
-        std::fs::create_dir_all(&folder).unwrap();
-        let file = |name: &str| folder.join(name);
+        let directory = self.directory.path().join(node.to_string());
+        std::fs::create_dir_all(&directory).unwrap();
+        let file = |name: &str| directory.join(name);
         let spec = ProcessSpec {
             owner: Owner::Node(node),
             program: self.program_of(node),
@@ -93,7 +88,7 @@ impl Sleepers {
             env: BTreeMap::new(),
             stdout: file("stdout.log"),
             stderr: file("stderr.log"),
-            cwd: folder,
+            cwd: directory,
         };
         let process = self.processes.spawn(spec).await.unwrap();
         self.running.lock().unwrap().insert(node, process);
@@ -103,14 +98,15 @@ impl Sleepers {
         self.installed.lock().unwrap().get(&node).cloned().unwrap_or_else(|| "sleep".into())
     }
 
-    /// A program that does the same under another path. (A multi-call binary goes by its name.)
+    /// Returns a copy of `sleep` in another directory. It keeps its name, which a multi-call binary
+    /// needs.
     fn copy_of_sleep(&self) -> PathBuf {
-        let folder = self.folder.path().join("other");
-        std::fs::create_dir_all(&folder).unwrap();
-        let copy = folder.join("sleep");
+        let directory = self.directory.path().join("other");
+        std::fs::create_dir_all(&directory).unwrap();
+        let copy = directory.join("sleep");
         if !copy.exists() {
             let path = std::env::var_os("PATH").unwrap();
-            let found = std::env::split_paths(&path).map(|folder| folder.join("sleep"));
+            let found = std::env::split_paths(&path).map(|directory| directory.join("sleep"));
             std::fs::copy(found.into_iter().find(|path| path.exists()).unwrap(), &copy).unwrap();
         }
         copy
@@ -125,7 +121,7 @@ impl Sleepers {
 impl Testbed for Sleepers {
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
         match change {
-            _ if !self.acts => {}
+            _ if !self.applies_changes => {}
             NodeChange::Kill => self.running(node).kill().await.map(drop)?,
             NodeChange::Terminate => {
                 self.running(node).terminate(Signal::SIGTERM, &[], LOAD_MAX).await.map(drop)?
@@ -148,17 +144,17 @@ impl Testbed for Sleepers {
     }
 
     async fn change_links(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
-        if self.acts { change.apply(&self.network, links).await } else { Ok(()) }
+        if self.applies_changes { change.apply(&self.network, links).await } else { Ok(()) }
     }
 
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
-        let status = if self.acts { self.probe(node, line).await? } else { 0 };
+        let status = if self.applies_changes { self.probe(node, line).await? } else { 0 };
         Ok((status, String::new()))
     }
 
     async fn probe(&self, _node: NodeId, line: &str) -> anyhow::Result<u16> {
         let mut command = std::process::Command::new("sh");
-        let status = command.args(["-c", line]).current_dir(self.folder.path()).status()?;
+        let status = command.args(["-c", line]).current_dir(self.directory.path()).status()?;
         Ok(u16::try_from(status.code().unwrap_or(255)).unwrap())
     }
 
@@ -167,17 +163,17 @@ impl Testbed for Sleepers {
     }
 
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
-        if !self.acts {
+        if !self.applies_changes {
             return Ok(Some("status 503: busy".to_string()));
         }
-        let mut leads = self.leads.lock().unwrap();
-        // It stands in for a store whose n3 must not lead: n2 does instead.
-        *leads = (node.min(NodeId(2)), leads.1 + 1);
+        let mut leadership = self.leadership.lock().unwrap();
+        // Simulate a store in which n3 cannot win, so that n2 leads instead.
+        *leadership = (node.min(NodeId(2)), leadership.1 + 1);
         Ok(None)
     }
 
     async fn change_members(&self, _via: NodeId, change: MemberChange) -> anyhow::Result<()> {
-        if self.acts {
+        if self.applies_changes {
             let mut voters = self.voters.lock().unwrap();
             match change {
                 MemberChange::Add(node) => voters.insert(node),
@@ -192,19 +188,19 @@ impl Testbed for Sleepers {
     }
 
     async fn fresh_status(&self) -> ClusterStatus {
-        let (leader, epoch) = *self.leads.lock().unwrap();
+        let (leader, epoch) = *self.leadership.lock().unwrap();
         let voters: Vec<NodeId> = self.voters.lock().unwrap().iter().copied().collect();
-        let says = |node| Replica { voters: voters.clone(), ..status(node, leader, epoch) };
-        NodeId::first(3).map(|node| (node, Some(says(node)))).collect()
+        let replica = |node| Replica { voters: voters.clone(), ..status(node, leader, epoch) };
+        NodeId::first(3).map(|node| (node, Some(replica(node)))).collect()
     }
 
     async fn replicated_without(&self, _node: NodeId) -> anyhow::Result<()> {
         Ok(())
     }
 
-    async fn half_open(&self, links: &[Link], who_forgets: &[NodeId]) -> anyhow::Result<HalfOpen> {
-        match self.acts {
-            true => Ok(self.network.half_open(links, who_forgets).await?),
+    async fn half_open(&self, links: &[Link], victims: &[NodeId]) -> anyhow::Result<HalfOpen> {
+        match self.applies_changes {
+            true => Ok(self.network.half_open(links, victims).await?),
             false => Ok(HalfOpen::default()),
         }
     }
@@ -254,29 +250,14 @@ impl Testbed for Sleepers {
 }
 
 pub(crate) fn planned(faults: &str) -> PlannedRun {
-    let kind = TargetKind {
-        name: "sleeper".to_string(),
-        capabilities: vec![Capability::AtomicList],
-        settings: BTreeMap::from([("spares".to_string(), Setting::default())]),
-        description: Arc::new(Description {
-            leader: Some(String::new()),
-            ..Description::default()
-        }),
-        ..TargetKind::default()
-    };
-    let text = format!(
-        "suite: faults\ntarget: {{ sleeper: {{ spares: 1 }} }}\nruns:\n  - name: it\n    workload: set\n    \
-         duration: 5s\n    faults: [{faults}]\n"
-    );
-    let suite = suite::parse("faults.yaml", &text, std::slice::from_ref(&kind)).unwrap();
-    plan::expand(&suite, &[kind], Seed(1), None).unwrap().remove(0)
+    super::plan_faults("spares: 1", faults)
 }
 
 pub(crate) fn status_led_by(leader: NodeId, epoch: u64) -> ClusterStatus {
     NodeId::first(3).map(|node| (node, Some(status(node, leader, epoch)))).collect()
 }
 
-/// What a node says of itself.
+/// Returns the status that `node` reports.
 pub(crate) fn status(node: NodeId, leader: NodeId, epoch: u64) -> Replica {
     let role = if node == leader { Role::Leader } else { Role::Follower };
     Replica {
@@ -287,50 +268,54 @@ pub(crate) fn status(node: NodeId, leader: NodeId, epoch: u64) -> Replica {
     }
 }
 
-/// Injects the faults of a plan, lets each come to its own end, and gives the record of the first.
+/// Runs `faults` to their end, and returns the record of the first.
 pub(crate) async fn inject(sleepers: &Arc<Sleepers>, faults: &str) -> FaultRecord {
-    let (mut records, events) = injected(sleepers, planned(faults), |_| async {}).await;
+    let (mut records, events) = run_plan(sleepers, planned(faults), |_| async {}).await;
     let record = records.remove(0);
-    assert!(events.contains(&told(&record)), "{} is not among the events: {events}", told(&record));
+    assert!(
+        events.contains(&expected_note(&record)),
+        "{} is not among the events: {events}",
+        expected_note(&record)
+    );
     record
 }
 
-/// The same for several faults.
+/// Runs `faults` to their end, and returns all records.
 pub(crate) async fn inject_all(sleepers: &Arc<Sleepers>, faults: &str) -> Vec<FaultRecord> {
-    injected(sleepers, planned(faults), |_| async {}).await.0
+    run_plan(sleepers, planned(faults), |_| async {}).await.0
 }
 
-/// The same, while something else goes on; with the events.
+/// Like [`inject`], while `meanwhile` changes the status. Also returns the event log.
 pub(crate) async fn inject_while<F: Future<Output = ()> + Send + 'static>(
     sleepers: &Arc<Sleepers>,
     faults: &str,
     meanwhile: impl FnOnce(watch::Sender<ClusterStatus>) -> F,
 ) -> (FaultRecord, String) {
-    let (mut records, events) = injected(sleepers, planned(faults), meanwhile).await;
+    let (mut records, events) = run_plan(sleepers, planned(faults), meanwhile).await;
     (records.remove(0), events)
 }
 
-/// What the events say of a fault that is over.
-fn told(record: &FaultRecord) -> String {
+/// Returns the note that the event log must contain for a finished fault.
+fn expected_note(record: &FaultRecord) -> String {
     match &record.effect {
         Effect::Seen(evidence) => format!("{} took effect: {evidence}", record.kind),
         Effect::None(why) | Effect::Skipped(why) => format!("{} had no effect: {why}", record.kind),
     }
 }
 
-/// Each fault of these plans ends by itself within some seconds; the load goes on for so much longer
-/// than the last of them begins, lest it ends one that a busy machine is late with.
+/// How long the load lasts after the last fault's start. It is generous, so that the end of the
+/// load never cuts a fault short on a busy machine.
 const LOAD_MAX: Duration = Duration::from_secs(60);
 
-pub(crate) async fn injected<F: Future<Output = ()> + Send + 'static>(
+pub(crate) async fn run_plan<F: Future<Output = ()> + Send + 'static>(
     sleepers: &Arc<Sleepers>,
     plan: PlannedRun,
     meanwhile: impl FnOnce(watch::Sender<ClusterStatus>) -> F,
 ) -> (Vec<FaultRecord>, String) {
     let clock = Clock::start();
-    let folder = sleepers.folder.path();
+    let directory = sleepers.directory.path();
 
-    let path = folder.join("events.jsonl");
+    let path = directory.join("events.jsonl");
     let events = EventLog::create(&path, clock).unwrap();
     let events = Arc::new(events);
     let text = || std::fs::read_to_string(&path).unwrap();
@@ -351,12 +336,11 @@ pub(crate) async fn injected<F: Future<Output = ()> + Send + 'static>(
     healed.unwrap();
     meanwhile.await.unwrap();
     drop(roles);
-    // It waits until all are in the file.
     events.flush().unwrap();
     (records, text())
 }
 
-/// A listener that takes what comes, as the acceptor of a link.
+/// Starts a listener that discards everything it receives.
 pub(crate) async fn sink(address: SocketAddr) -> tokio::task::JoinHandle<()> {
     let listener = TcpListener::bind(address).await.unwrap();
     tokio::spawn(async move {
@@ -368,10 +352,9 @@ pub(crate) async fn sink(address: SocketAddr) -> tokio::task::JoinHandle<()> {
     })
 }
 
-/// Writes over the link from the clients to `n1`, and over those from every node to every other,
-/// until told to stop. All diallers are this process, which the network takes for the one that the
-/// link is for.
-pub(crate) async fn everybody_talks(sleepers: &Arc<Sleepers>) -> Talking {
+/// Starts writing on the links from the clients to every node, and from every node to every other.
+/// This process plays all parties; the network attributes each connection to the expected one.
+pub(crate) async fn start_traffic(sleepers: &Arc<Sleepers>) -> Traffic {
     let address = RunAddress::take().unwrap();
     let mut tasks = JoinSet::new();
     for node in NodeId::first(3) {
@@ -382,17 +365,17 @@ pub(crate) async fn everybody_talks(sleepers: &Arc<Sleepers>) -> Talking {
         sleepers.network.add_node(node, peer, client);
         sleepers.network.set_processes(node, &[Root::alone(std::process::id())]);
     }
-    let mut ways = Vec::new();
+    let mut addresses = Vec::new();
     for from in NodeId::first(3) {
-        ways.push(sleepers.network.client_proxy(from).await.unwrap().addr());
+        addresses.push(sleepers.network.client_proxy(from).await.unwrap().addr());
         for to in NodeId::first(3).filter(|to| *to != from) {
-            ways.push(sleepers.network.peer_port(from, to).await.unwrap());
+            addresses.push(sleepers.network.peer_port(from, to).await.unwrap());
         }
     }
-    for way in ways {
+    for address in addresses {
         tasks.spawn(async move {
             loop {
-                let Ok(mut stream) = TcpStream::connect(way).await else { continue };
+                let Ok(mut stream) = TcpStream::connect(address).await else { continue };
                 stream.set_nodelay(true).ok();
                 while stream.write_all(b"bytes of the target's own traffic").await.is_ok() {
                     tokio::time::sleep(Duration::from_millis(5)).await;
@@ -400,11 +383,11 @@ pub(crate) async fn everybody_talks(sleepers: &Arc<Sleepers>) -> Talking {
             }
         });
     }
-    Talking { _address: address, _tasks: tasks }
+    Traffic { _address: address, _tasks: tasks }
 }
 
-/// Talks until dropped.
-pub(crate) struct Talking {
+/// A guard that keeps the traffic going until it is dropped.
+pub(crate) struct Traffic {
     _address: RunAddress,
     _tasks: JoinSet<()>,
 }

@@ -17,10 +17,10 @@ use crate::faults::{
 };
 
 /// How long `proof` may keep succeeding after `heal` has finished.
-const HEALED_WITHIN: Duration = Duration::from_secs(5);
+const HEAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often `proof` is run during that time.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The exit codes of a shell for a command that it cannot execute or find (POSIX, "Exit Status for
 /// Commands").
@@ -58,90 +58,96 @@ impl Fault for Command {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let commanded = Commanded { command: self.clone(), injected: Vec::new(), doubt: None };
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, commanded))
+        let action =
+            CommandAction { command: self.clone(), injected: Vec::new(), contradiction: None };
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, action))
     }
 }
 
-struct Commanded {
+struct CommandAction {
     command: Command,
     /// The victims for which `inject` was started.
     injected: Vec<NodeId>,
     /// The first result of `proof` that contradicts an effect.
-    doubt: Option<String>,
+    contradiction: Option<String>,
 }
 
-async fn run(site: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Result<()> {
-    let (status, text) = site.run(node, line).await?;
+async fn run(ctx: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Result<()> {
+    let (status, text) = ctx.run(node, line).await?;
     ensure!(status == 0, "`{key}: {line}` failed for {node} with exit code {status}: {text}");
     Ok(())
 }
 
-impl Commanded {
+impl CommandAction {
     /// Runs `proof` for every victim, and records a failure as a contradiction.
-    async fn prove(&mut self, site: &FaultContext<'_>, when: &str) -> anyhow::Result<()> {
+    async fn prove(&mut self, ctx: &FaultContext<'_>, when: &str) -> anyhow::Result<()> {
         let proof = &self.command.proof;
-        for node in site.victims {
-            let status = site.probe(*node, proof).await?;
+        for node in ctx.victims {
+            let status = ctx.probe(*node, proof).await?;
             let failed = || format!("`{proof}` failed on {node} with exit code {status} {when}");
             ensure!(!NOT_EXECUTED.contains(&status), "the proof cannot be executed: {}", failed());
             if status != 0 {
-                self.doubt.get_or_insert_with(failed);
+                self.contradiction.get_or_insert_with(failed);
             }
         }
         Ok(())
     }
 
     /// Heals one victim, and waits until the proof fails again.
-    async fn heal(&self, site: &FaultContext<'_>, node: NodeId, heal: &str) -> anyhow::Result<()> {
-        run(site, node, "heal", heal).await?;
-        let (proof, deadline) = (&self.command.proof, tokio::time::Instant::now() + HEALED_WITHIN);
+    async fn heal_node(
+        &self,
+        ctx: &FaultContext<'_>,
+        node: NodeId,
+        heal: &str,
+    ) -> anyhow::Result<()> {
+        run(ctx, node, "heal", heal).await?;
+        let (proof, deadline) = (&self.command.proof, tokio::time::Instant::now() + HEAL_TIMEOUT);
         // A proof that failed to detect the fault cannot detect its end either.
-        while self.doubt.is_none() && site.probe(node, proof).await? == 0 {
+        while self.contradiction.is_none() && ctx.probe(node, proof).await? == 0 {
             if tokio::time::Instant::now() > deadline {
                 bail!("`heal: {heal}` did not heal {node}: the proof `{proof}` still succeeds");
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 }
 
 #[async_trait]
-impl Action for Commanded {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+impl Action for CommandAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let proof = &self.command.proof;
-        for node in site.victims {
-            if site.probe(*node, proof).await? == 0 {
-                self.doubt.get_or_insert(format!(
+        for node in ctx.victims {
+            if ctx.probe(*node, proof).await? == 0 {
+                self.contradiction.get_or_insert(format!(
                     "`{proof}` already succeeded before the fault on {node}, so it proves nothing"
                 ));
             }
         }
-        for node in site.victims {
+        for node in ctx.victims {
             self.injected.push(*node);
-            run(site, *node, "inject", &self.command.inject).await?;
+            run(ctx, *node, "inject", &self.command.inject).await?;
         }
-        self.prove(site, "during the fault").await
+        self.prove(ctx, "during the fault").await
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let Some(heal) = self.command.heal.clone() else { return Ok(()) };
         // Heal every victim even after an error.
-        let mut healed = self.prove(site, "before the heal").await;
+        let mut healed = self.prove(ctx, "before the heal").await;
         for node in &self.injected {
-            healed = healed.and(self.heal(site, *node, &heal).await);
+            healed = healed.and(self.heal_node(ctx, *node, &heal).await);
         }
         if let Err(error) = &healed {
-            self.doubt.get_or_insert(error.to_string());
+            self.contradiction.get_or_insert(error.to_string());
         }
         healed
     }
 
-    async fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         let proof = &self.command.proof;
-        match (&self.doubt, &self.command.heal) {
-            (Some(doubt), _) => Err(doubt.clone()),
+        match (&self.contradiction, &self.command.heal) {
+            (Some(contradiction), _) => Err(contradiction.clone()),
             (None, None) => {
                 Ok(format!("`{proof}` failed before the fault and succeeded during it"))
             }

@@ -20,12 +20,11 @@ use crate::faults::{
 use crate::store::{GroupId, MemberChange};
 use crate::testbed::{DataChange, DataDir, NodeChange};
 
-/// Time between two looks at who the members are: a fraction of the time that a change takes.
-const LOOK_INTERVAL: Duration = Duration::from_millis(25);
+/// How often the voters are polled: a fraction of the duration of a change.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// How long the members may take to be again who they were. It is less than all heals together
-/// may take; other faults are healed meanwhile.
-const BACK_BOUND: Duration = Duration::from_secs(12);
+/// How long the heal may take to restore the original members. It is below the injector's timeout.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Adds, removes or replaces a member of the cluster while clients use it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -122,29 +121,36 @@ impl Fault for Membership {
         // Adding a member changes the majority for all nodes, so all count as victims.
         let victims = victim.map_or_else(|| view.nodes.clone(), |victim| vec![victim]);
         let (before, change) = (BTreeSet::new(), self.change);
-        let changing =
-            Changing { change, victim, spare, before, seen: None, last: None, failed: None };
+        let action = MembershipAction {
+            change,
+            victim,
+            spare,
+            before,
+            seen: None,
+            last: None,
+            failed: None,
+        };
         let reserves = victim.into_iter().chain(spare).collect();
-        Ok(ResolvedFault { reserves, ..ResolvedFault::new(victims, changing) })
+        Ok(ResolvedFault { reserves, ..ResolvedFault::new(victims, action) })
     }
 }
 
-struct Changing {
+struct MembershipAction {
     change: Change,
     victim: Option<NodeId>,
     spare: Option<NodeId>,
-    /// Who voted before.
+    /// The voters before the fault.
     before: BTreeSet<NodeId>,
-    /// What was seen when the change was done.
+    /// The evidence, once the change is complete.
     seen: Option<String>,
-    /// Who was last seen to vote.
+    /// The most recently observed voters.
     last: Option<BTreeSet<NodeId>>,
-    /// Why the latest command failed, if it did. Commands are repeated, as a busy store refuses them.
+    /// The error of the latest command. Commands are retried, because a busy store refuses them.
     failed: Option<anyhow::Error>,
 }
 
-impl Changing {
-    /// Who is to vote while the fault is in force.
+impl MembershipAction {
+    /// Returns the voters that the cluster should have while the fault is active.
     fn wanted(&self) -> BTreeSet<NodeId> {
         let mut wanted = self.before.clone();
         wanted.extend(self.spare);
@@ -156,9 +162,10 @@ impl Changing {
         wanted
     }
 
-    /// Looks once at who votes, and asks for the next change that is needed. Whether none is.
-    async fn pursue(&mut self, site: &FaultContext<'_>, wanted: &BTreeSet<NodeId>) -> bool {
-        let status = site.fresh_status().await;
+    /// Reads the voters, and requests the next change towards `wanted`. Returns true if none is
+    /// needed.
+    async fn reconcile(&mut self, ctx: &FaultContext<'_>, wanted: &BTreeSet<NodeId>) -> bool {
+        let status = ctx.fresh_status().await;
         let Some((leader, replica)) = status.leading_replica(GroupId::DEFAULT) else {
             return false;
         };
@@ -170,16 +177,16 @@ impl Changing {
         }
         if let Some(node) = wanted.difference(&voters).find(|node| !replica.learners.contains(node))
         {
-            self.failed = site.change_members(leader, MemberChange::Add(*node)).await.err();
+            self.failed = ctx.change_members(leader, MemberChange::Add(*node)).await.err();
         } else if wanted.is_subset(&voters)
             && let Some(node) = voters.difference(wanted).next()
         {
-            self.failed = site.change_members(leader, MemberChange::Remove(*node)).await.err();
+            self.failed = ctx.change_members(leader, MemberChange::Remove(*node)).await.err();
         }
         false
     }
 
-    async fn evidence(&self, site: &FaultContext<'_>) -> String {
+    async fn describe_voters(&self, ctx: &FaultContext<'_>) -> String {
         let name = |nodes: &BTreeSet<NodeId>| {
             nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
         };
@@ -187,7 +194,7 @@ impl Changing {
         let mut text =
             format!("the voters are {}, before they were {}", name(&now), name(&self.before));
         if let Some(spare) = self.spare
-            && let Some(process) = site.process(spare).await
+            && let Some(process) = ctx.process(spare).await
         {
             text += &format!(", {spare} is process {}", process.pid);
         }
@@ -196,18 +203,18 @@ impl Changing {
 }
 
 #[async_trait]
-impl Action for Changing {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        let status = site.fresh_status().await;
+impl Action for MembershipAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let status = ctx.fresh_status().await;
         if let Some((_, replica)) = status.leading_replica(GroupId::DEFAULT) {
             self.before = replica.voters.iter().copied().collect();
         }
         if let Some(spare) = self.spare {
-            site.change(spare, NodeChange::Restart).await?;
+            ctx.change(spare, NodeChange::Restart).await?;
         }
         if let (Change::Abandon, Some(stays)) = (self.change, self.victim) {
             let others = self.before.iter().filter(|node| **node != stays);
-            let asked = others.map(|node| site.change_members(stays, MemberChange::Remove(*node)));
+            let asked = others.map(|node| ctx.change_members(stays, MemberChange::Remove(*node)));
             join_all(asked).await;
         }
         Ok(())
@@ -215,48 +222,48 @@ impl Action for Changing {
 
     async fn sustain(
         &mut self,
-        site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         if self.before.is_empty() {
-            // Nobody led, so it is not known what to go back to.
+            // There was no leader, so the original members are unknown.
             return Ok(());
         }
         let wanted = self.wanted();
         loop {
             let done = match (self.change, self.victim) {
-                // What was asked was asked; what came of it is looked at where it was asked, and
-                // one removal is as much as a careful store begins.
+                // The requests were sent once, in `inject`. Any change at the remaining node
+                // counts, because a careful store starts only one removal.
                 (Change::Abandon, Some(stays)) => {
-                    let status = site.fresh_status().await;
+                    let status = ctx.fresh_status().await;
                     let voters =
                         status.replica(stays, GroupId::DEFAULT).map(|replica| &replica.voters);
                     self.last = voters.map(|voters| voters.iter().copied().collect());
                     self.last.as_ref().is_some_and(|last| *last != self.before)
                 }
-                _ => self.pursue(site, &wanted).await,
+                _ => self.reconcile(ctx, &wanted).await,
             };
-            // Removing a node that is no voter is done at once, and changes nothing.
+            // Removing a node that is not a voter succeeds at once, but has no effect.
             if done && self.last.as_ref() != Some(&self.before) {
-                self.seen = Some(self.evidence(site).await);
-                force.end().await;
+                self.seen = Some(self.describe_voters(ctx).await);
+                period.end().await;
                 return Ok(());
             }
-            if !force.lasts(LOOK_INTERVAL).await {
+            if !period.continues_after(POLL_INTERVAL).await {
                 return Ok(());
             }
         }
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let before = self.before.clone();
         let last = self.last.clone();
         let back = async {
-            while !before.is_empty() && !self.pursue(site, &before).await {
-                tokio::time::sleep(LOOK_INTERVAL).await;
+            while !before.is_empty() && !self.reconcile(ctx, &before).await {
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        let back = tokio::time::timeout(BACK_BOUND, back).await;
+        let back = tokio::time::timeout(RESTORE_TIMEOUT, back).await;
         self.last = last;
         if let Some(failed) = self.failed.take().filter(|_| back.is_err()) {
             return Err(failed.context("the original members could not be restored"));
@@ -266,19 +273,19 @@ impl Action for Changing {
             TargetFailure::new(format!(
                 "the original members {} were not restored within {} s",
                 before.join(" "),
-                BACK_BOUND.as_secs()
+                RESTORE_TIMEOUT.as_secs()
             ))
         })?;
         if let Some(spare) = self.spare
-            && site.process(spare).await.is_some()
+            && ctx.process(spare).await.is_some()
         {
-            site.change(spare, NodeChange::Kill).await?;
-            site.change(spare, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
+            ctx.change(spare, NodeChange::Kill).await?;
+            ctx.change(spare, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
         }
         Ok(())
     }
 
-    async fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         match (&self.seen, &self.last) {
             (Some(seen), _) => Ok(seen.clone()),
             (None, Some(last)) => {

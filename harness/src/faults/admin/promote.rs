@@ -16,8 +16,8 @@ use crate::faults::{
 use crate::store::{GroupId, Replica};
 use crate::testbed::status::ClusterStatus;
 
-/// Time between two looks at who leads: a fraction of an election.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// How often the leader is polled: a fraction of the duration of an election.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Asks a node to become the leader, as an operator would.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -46,56 +46,56 @@ impl Fault for Promote {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Promoting::default()))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, PromoteAction::default()))
     }
 }
 
 #[derive(Default)]
-struct Promoting {
-    /// What the nodes said before the promotion.
+struct PromoteAction {
+    /// The status before the promotion.
     before: ClusterStatus,
     /// The target's answer, if it did not accept the promotion.
     refusal: Option<String>,
-    /// The node that was seen to lead in the latest epoch before the promotion.
-    led_already: Option<NodeId>,
+    /// The leader of the latest epoch before the promotion.
+    old_leader_node: Option<NodeId>,
     /// The new leader and its epoch.
     leads: Option<(NodeId, Option<u64>)>,
 }
 
 #[async_trait]
-impl Action for Promoting {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = site.fresh_status().await;
-        self.led_already = old_leader(&self.before, &self.before);
-        for node in site.victims {
+impl Action for PromoteAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.before = ctx.fresh_status().await;
+        self.old_leader_node = old_leader(&self.before, &self.before);
+        for node in ctx.victims {
             // An answer can be lost, so only the statuses decide whether a node was promoted.
-            self.refusal = site.promote(*node).await?;
+            self.refusal = ctx.promote(*node).await?;
         }
         Ok(())
     }
 
     async fn sustain(
         &mut self,
-        site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         loop {
-            let now = site.fresh_status().await;
+            let now = ctx.fresh_status().await;
             self.leads = new_leader(&self.before, &now);
-            self.led_already = old_leader(&self.before, &now).or(self.led_already);
+            self.old_leader_node = old_leader(&self.before, &now).or(self.old_leader_node);
             if self.leads.is_some() {
-                force.end().await;
+                period.end().await;
                 return Ok(());
             }
-            if !force.lasts(LOOK_INTERVAL).await {
+            if !period.continues_after(POLL_INTERVAL).await {
                 return Ok(());
             }
         }
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let Some((leader, epoch)) = self.leads else {
-            let mut why = match (self.before.latest_epoch(GroupId::DEFAULT), self.led_already) {
+            let mut why = match (self.before.latest_epoch(GroupId::DEFAULT), self.old_leader_node) {
                 (None, _) => "no follower became the leader".to_string(),
                 (Some(epoch), None) => format!("no node led in a later epoch than {epoch}"),
                 (Some(epoch), Some(old)) => {
@@ -107,7 +107,7 @@ impl Action for Promoting {
             }
             return Err(why);
         };
-        if let Some(refusal) = self.refusal.as_ref().filter(|_| !site.victims.contains(&leader)) {
+        if let Some(refusal) = self.refusal.as_ref().filter(|_| !ctx.victims.contains(&leader)) {
             let refusal = refusal.trim();
             return Err(format!("{leader} took over by itself; `promote` ended with {refusal}"));
         }
@@ -115,15 +115,15 @@ impl Action for Promoting {
         if let Some(epoch) = epoch {
             seen.push_str(&format!(" epoch {epoch}"));
         }
-        if !site.victims.contains(&leader) {
-            let told: Vec<String> = site.victims.iter().map(NodeId::to_string).collect();
+        if !ctx.victims.contains(&leader) {
+            let told: Vec<String> = ctx.victims.iter().map(NodeId::to_string).collect();
             seen.push_str(&format!(" instead of {}", told.join(", ")));
         }
         Ok(seen)
     }
 }
 
-/// The node that has become the leader, and its epoch.
+/// Returns the node that has become the leader, and its epoch.
 fn new_leader(before: &ClusterStatus, now: &ClusterStatus) -> Option<(NodeId, Option<u64>)> {
     let is_new = |(node, leader): &(NodeId, &Replica)| match before.latest_epoch(leader.group) {
         // Some stores have no epochs, and standbys may know none without their primary. Then only a former
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn without_epochs_a_follower_that_leads_was_promoted_even_if_the_old_leader_goes_on() {
+    fn without_epochs_a_former_follower_counts_as_promoted_even_beside_the_old_leader() {
         let before = statuses(&[(1, Follower, None), (2, Leader, None)]);
         assert_eq!(new_leader(&before, &before), None);
         let now = statuses(&[(1, Leader, None), (2, Leader, None)]);

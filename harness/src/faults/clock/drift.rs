@@ -89,49 +89,49 @@ impl Fault for ClockDrift {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let drifting = Drifting { rate: self.rate, began: Vec::new(), ended: Vec::new() };
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, drifting))
+        let action = DriftAction { rate: self.rate, began: Vec::new(), ended: Vec::new() };
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, action))
     }
 }
 
-struct Drifting {
+struct DriftAction {
     rate: ClockRate,
     /// The victims' clock readings just after the injection, and just before the heal.
     began: Vec<Option<ClockReading>>,
     ended: Vec<Option<ClockReading>>,
 }
 
-impl Drifting {
-    async fn run_at(&self, site: &FaultContext<'_>, rate: f64) -> anyhow::Result<()> {
-        site.change_victims(NodeChange::ClockRate(rate)).await
+impl DriftAction {
+    async fn run_at(&self, ctx: &FaultContext<'_>, rate: f64) -> anyhow::Result<()> {
+        ctx.change_victims(NodeChange::ClockRate(rate)).await
     }
 
-    async fn read(&self, site: &FaultContext<'_>) -> Vec<Option<ClockReading>> {
+    async fn read(&self, ctx: &FaultContext<'_>) -> Vec<Option<ClockReading>> {
         let mut readings = Vec::new();
-        for node in site.victims {
-            readings.push(site.clock(*node).await);
+        for node in ctx.victims {
+            readings.push(ctx.clock(*node).await);
         }
         readings
     }
 }
 
 #[async_trait]
-impl Action for Drifting {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.run_at(site, self.rate.factor()).await?;
-        self.began = self.read(site).await;
+impl Action for DriftAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.run_at(ctx, self.rate.factor()).await?;
+        self.began = self.read(ctx).await;
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.ended = self.read(site).await;
-        self.run_at(site, ClockRate::REAL_TIME.factor()).await
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.ended = self.read(ctx).await;
+        self.run_at(ctx, ClockRate::REAL_TIME.factor()).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let mut seen = Vec::new();
         let asked = self.rate.factor();
-        for (node, (began, ended)) in site.victims.iter().zip(self.began.iter().zip(&self.ended)) {
+        for (node, (began, ended)) in ctx.victims.iter().zip(self.began.iter().zip(&self.ended)) {
             let (Some(began), Some(ended)) = (began, ended) else {
                 return Err(format!("{node} did not report its time"));
             };

@@ -103,18 +103,18 @@ impl Fault for ClockJump {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let jumping = Jumping { fault: self.clone(), readings: Vec::new() };
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, jumping))
+        let action = JumpAction { fault: self.clone(), readings: Vec::new() };
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, action))
     }
 }
 
-struct Jumping {
+struct JumpAction {
     fault: ClockJump,
     /// Each victim's clock readings before and after the jump.
     readings: Vec<(NodeId, Option<ClockReading>, Option<ClockReading>)>,
 }
 
-impl Jumping {
+impl JumpAction {
     /// Returns the signed size of the jump.
     fn wall_offset_ms(&self) -> i64 {
         let by = i64::from(self.fault.by.as_millis());
@@ -124,38 +124,38 @@ impl Jumping {
         }
     }
 
-    async fn jump(&self, site: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
+    async fn jump(&self, ctx: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
         match self.fault.clock {
             ClockKind::Wall => {
-                site.change(node, NodeChange::WallClockOffset(self.wall_offset_ms())).await
+                ctx.change(node, NodeChange::WallClockOffset(self.wall_offset_ms())).await
             }
             ClockKind::Steady => {
-                site.change(node, NodeChange::AdvanceMonotonicClock(self.fault.by.duration())).await
+                ctx.change(node, NodeChange::AdvanceMonotonicClock(self.fault.by.duration())).await
             }
         }
     }
 }
 
 #[async_trait]
-impl Action for Jumping {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        for &node in site.victims {
-            let before = site.clock(node).await;
-            self.jump(site, node).await?;
-            let after = site.clock(node).await;
+impl Action for JumpAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        for &node in ctx.victims {
+            let before = ctx.clock(node).await;
+            self.jump(ctx, node).await?;
+            let after = ctx.clock(node).await;
             self.readings.push((node, before, after));
         }
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         if self.fault.clock == ClockKind::Wall {
-            site.change_victims(NodeChange::WallClockOffset(0)).await?;
+            ctx.change_victims(NodeChange::WallClockOffset(0)).await?;
         }
         Ok(())
     }
 
-    async fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         let asked = self.wall_offset_ms() as f64 / 1000.0;
         let mut seen = Vec::new();
         for (node, before, after) in &self.readings {
@@ -169,11 +169,11 @@ impl Action for Jumping {
             let Some(ahead) = ahead.map(|ahead| ahead as f64 / 1e6) else {
                 return Err(format!("{node} was restarted during the fault"));
             };
-            let told = format!("a clock of {node} jumped by {ahead:+.3} s");
+            let description = format!("a clock of {node} jumped by {ahead:+.3} s");
             if (ahead - asked).abs() > asked.abs() / 2.0 {
-                return Err(told);
+                return Err(description);
             }
-            seen.push(told);
+            seen.push(description);
         }
         Ok(seen.join(", "))
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::support::disk_counters::{DiskWatch, order_disks};
+use crate::faults::support::disk_counters::{DiskCounters, order_disks};
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
     Skip,
@@ -48,8 +48,8 @@ impl Fault for DiskError {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let failing = Failing { on: self.on, watch: DiskWatch::default() };
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, failing))
+        let action = DiskErrorAction { on: self.on, counters: DiskCounters::default() };
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, action))
     }
 }
 
@@ -60,12 +60,12 @@ fn call_name(on: Fails) -> &'static str {
     }
 }
 
-struct Failing {
+struct DiskErrorAction {
     on: Fails,
-    watch: DiskWatch,
+    counters: DiskCounters,
 }
 
-impl Failing {
+impl DiskErrorAction {
     /// Returns the counter of the calls that this fault makes fail.
     fn failed(&self, now: &DiskReport) -> u64 {
         match self.on {
@@ -76,28 +76,32 @@ impl Failing {
 }
 
 #[async_trait]
-impl Action for Failing {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.watch = DiskWatch::look(site).await;
-        site.change_victims(NodeChange::ExpectExit).await?;
-        order_disks(site, DiskOrders { fail: Some(self.on), ..DiskOrders::default() }).await
+impl Action for DiskErrorAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.counters = DiskCounters::read(ctx).await;
+        ctx.change_victims(NodeChange::ExpectExit).await?;
+        order_disks(ctx, DiskOrders { fail: Some(self.on), ..DiskOrders::default() }).await
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        order_disks(site, DiskOrders::default()).await?;
-        let told = self.watch.met(site, |now| self.failed(now)).await;
-        self.watch.await_ends(site, &told).await;
-        self.watch.note_ends(site).await;
-        site.change_victims(NodeChange::Revive).await
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        order_disks(ctx, DiskOrders::default()).await?;
+        let lines = self.counters.affected(ctx, |now| self.failed(now)).await;
+        self.counters.await_exits(ctx, &lines).await;
+        self.counters.record_exits(ctx).await;
+        ctx.change_victims(NodeChange::Revive).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let what = call_name(self.on);
-        let failed = self.watch.met_by_all(site, |now| self.failed(now)).await;
+        let failed = self.counters.growth_of_each(ctx, |now| self.failed(now)).await;
         let failed = failed.map_err(|node| format!("no {what} of {node} failed"))?;
-        let told = failed.into_iter().map(|(node, calls)| {
-            format!("{} failed and {}", units::counted(calls, what), self.watch.fate(node))
+        let lines = failed.into_iter().map(|(node, calls)| {
+            format!(
+                "{} failed and {}",
+                units::counted(calls, what),
+                self.counters.describe_exit(node)
+            )
         });
-        Ok(told.collect::<Vec<_>>().join(", "))
+        Ok(lines.collect::<Vec<_>>().join(", "))
     }
 }

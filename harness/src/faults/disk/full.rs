@@ -8,7 +8,7 @@ use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use crate::faults::support::disk_counters::{DiskWatch, order_disks};
+use crate::faults::support::disk_counters::{DiskCounters, order_disks};
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
     Skip,
@@ -60,93 +60,96 @@ impl Fault for DiskFull {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let (refuses, watch) = (self.refuses, DiskWatch::default());
-        let filling = Filling { refuses, watch, layered: false, limited: Vec::new() };
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, filling))
+        let (refuses, counters) = (self.refuses, DiskCounters::default());
+        let action = DiskFullAction { refuses, counters, layered: false, limited: Vec::new() };
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, action))
     }
 }
 
-struct Filling {
+struct DiskFullAction {
     refuses: Refuses,
-    watch: DiskWatch,
+    counters: DiskCounters,
     /// Whether the victims have a file layer. Without one, RLIMIT_FSIZE is set to 0 instead.
     layered: bool,
     /// The victims for which the kernel reported that limit.
     limited: Vec<NodeId>,
 }
 
-impl Filling {
-    async fn order(&self, site: &FaultContext<'_>, full: Option<Refuses>) -> anyhow::Result<()> {
+impl DiskFullAction {
+    async fn order(&self, ctx: &FaultContext<'_>, full: Option<Refuses>) -> anyhow::Result<()> {
         match self.layered {
-            true => order_disks(site, DiskOrders { full, ..DiskOrders::default() }).await,
-            false => site.change_victims(NodeChange::ForbidWrites(full.is_some())).await,
+            true => order_disks(ctx, DiskOrders { full, ..DiskOrders::default() }).await,
+            false => ctx.change_victims(NodeChange::ForbidWrites(full.is_some())).await,
         }
     }
 }
 
 #[async_trait]
-impl Action for Filling {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        let reports = join_all(site.victims.iter().map(|node| site.disk_report(*node))).await;
+impl Action for DiskFullAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let reports = join_all(ctx.victims.iter().map(|node| ctx.disk_report(*node))).await;
         self.layered = reports.iter().all(Option::is_some);
-        self.watch = DiskWatch::look(site).await;
-        site.change_victims(NodeChange::ExpectExit).await?;
-        self.order(site, Some(self.refuses)).await?;
-        for &node in site.victims {
-            if site.process(node).await.is_some_and(|process| !process.may_write_files) {
+        self.counters = DiskCounters::read(ctx).await;
+        ctx.change_victims(NodeChange::ExpectExit).await?;
+        self.order(ctx, Some(self.refuses)).await?;
+        for &node in ctx.victims {
+            if ctx.process(node).await.is_some_and(|process| !process.may_write_files) {
                 self.limited.push(node);
             }
         }
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.order(site, None).await?;
-        self.watch.await_ends(site, &self.doomed(site).await).await;
-        self.watch.note_ends(site).await;
-        site.change_victims(NodeChange::Revive).await
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.order(ctx, None).await?;
+        self.counters.await_exits(ctx, &self.likely_to_exit(ctx).await).await;
+        self.counters.record_exits(ctx).await;
+        ctx.change_victims(NodeChange::Revive).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         if !self.layered {
-            return self.effect_of_limits(site);
+            return self.effect_of_limits(ctx);
         }
-        let refused = self.watch.met_by_all(site, |now| now.refused).await;
+        let refused = self.counters.growth_of_each(ctx, |now| now.refused).await;
         let refused =
             refused.map_err(|node| format!("{node} needed no disk space during the fault"))?;
-        let told = refused.into_iter().map(|(node, calls)| {
+        let lines = refused.into_iter().map(|(node, calls)| {
             let calls = units::counted(calls, "call");
-            format!("{calls} failed for lack of space, and {}", self.watch.fate(node))
+            format!("{calls} failed for lack of space, and {}", self.counters.describe_exit(node))
         });
-        Ok(told.collect::<Vec<_>>().join(", "))
+        Ok(lines.collect::<Vec<_>>().join(", "))
     }
 }
 
-impl Filling {
+impl DiskFullAction {
     /// Returns the victims that may be about to exit because a write failed. A node that is only
     /// denied new space usually keeps running.
-    async fn doomed(&self, site: &FaultContext<'_>) -> Vec<NodeId> {
+    async fn likely_to_exit(&self, ctx: &FaultContext<'_>) -> Vec<NodeId> {
         match (self.layered, self.refuses) {
             (false, _) => self.limited.clone(),
             (true, Refuses::Growth) => Vec::new(),
-            (true, Refuses::Writes) => self.watch.met(site, |now| now.refused).await,
+            (true, Refuses::Writes) => self.counters.affected(ctx, |now| now.refused).await,
         }
     }
 
-    fn effect_of_limits(&self, site: &FaultContext<'_>) -> Evidence {
-        for node in site.victims {
+    fn effect_of_limits(&self, ctx: &FaultContext<'_>) -> Evidence {
+        for node in ctx.victims {
             if !self.limited.contains(node) {
                 return Err(format!("{node} was always allowed to write files"));
             }
-            if !self.watch.ended(*node) {
+            if !self.counters.ended(*node) {
                 return Err(format!(
                     "{node} was not allowed to write files, but nothing proves that it tried"
                 ));
             }
         }
-        let told = site.victims.iter().map(|node| {
-            format!("{node} was not allowed to write files, and {}", self.watch.fate(*node))
+        let lines = ctx.victims.iter().map(|node| {
+            format!(
+                "{node} was not allowed to write files, and {}",
+                self.counters.describe_exit(*node)
+            )
         });
-        Ok(told.collect::<Vec<_>>().join(", "))
+        Ok(lines.collect::<Vec<_>>().join(", "))
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
-use crate::faults::support::power_cut::{self, Cutting};
+use crate::faults::support::power_cut::{self, PowerCutAction};
 use crate::faults::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Selector, Skip};
 
 /// Cuts the power of nodes, so that they lose all unsynced data.
@@ -40,6 +40,6 @@ impl Fault for DiskLoss {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Cutting::new(self.down, None)))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, PowerCutAction::new(self.down, None)))
     }
 }

@@ -41,8 +41,8 @@ impl Fault for DiskRollback {
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let out = format!("an age of {} is out of range: 1ms to {AGE_MAX}", self.age);
-        let is_out = self.age.is_zero() || self.age > AGE_MAX;
-        let age = Problem::found(&[(is_out, &["age"], &out, "")]);
+        let is_invalid = self.age.is_zero() || self.age > AGE_MAX;
+        let age = Problem::found(&[(is_invalid, &["age"], &out, "")]);
         damage::problems(&self.node).into_iter().chain(age).collect()
     }
 

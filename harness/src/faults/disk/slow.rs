@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
-use crate::faults::support::disk_counters::{DiskWatch, order_disks};
+use crate::faults::support::disk_counters::{DiskCounters, order_disks};
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
     Selector, Skip,
@@ -40,39 +40,39 @@ impl Fault for DiskSlow {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        let is_wrong = self.by.is_zero() || self.by > DELAY_MAX;
+        let is_invalid = self.by.is_zero() || self.by > DELAY_MAX;
         let what = format!("a delay of {} is out of range: 1ms to {DELAY_MAX}", self.by);
         let help = "for a disk that never answers, use `disk-error`";
-        Problem::found(&[(is_wrong, &["by"], &what, help)])
+        Problem::found(&[(is_invalid, &["by"], &what, help)])
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let delaying = Delaying { by: self.by, watch: DiskWatch::default() };
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, delaying))
+        let action = DiskSlowAction { by: self.by, counters: DiskCounters::default() };
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, action))
     }
 }
 
-struct Delaying {
+struct DiskSlowAction {
     by: Time,
-    watch: DiskWatch,
+    counters: DiskCounters,
 }
 
 #[async_trait]
-impl Action for Delaying {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.watch = DiskWatch::look(site).await;
+impl Action for DiskSlowAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.counters = DiskCounters::read(ctx).await;
         let sync_delay_ms = self.by.as_millis().into();
-        order_disks(site, DiskOrders { sync_delay_ms, ..DiskOrders::default() }).await
+        order_disks(ctx, DiskOrders { sync_delay_ms, ..DiskOrders::default() }).await
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        order_disks(site, DiskOrders::default()).await
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        order_disks(ctx, DiskOrders::default()).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let late = self.watch.met_by_all(site, |now| now.late_syncs).await;
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let late = self.counters.growth_of_each(ctx, |now| now.late_syncs).await;
         let late = late.map_err(|node| format!("no sync of {node} was delayed"))?;
-        let by = self.watch.total(site, |now| now.late_ms).await;
+        let by = self.counters.total(ctx, |now| now.late_ms).await;
         let syncs: u64 = late.iter().map(|(_, syncs)| syncs).sum();
         Ok(format!("{syncs} syncs were delayed, by {by} ms together"))
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
-use crate::faults::support::power_cut::{self, Cutting};
+use crate::faults::support::power_cut::{self, PowerCutAction};
 use crate::faults::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Selector, Skip};
 
 /// Cuts the power of nodes in the middle of writes, so that only some unsynced sectors survive.
@@ -51,6 +51,6 @@ impl Fault for DiskTorn {
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victims = self.node.pick(view, rng)?;
         let seed = self.seed.unwrap_or_else(|| rng.random_range(0..u32::MAX));
-        Ok(ResolvedFault::new(victims, Cutting::new(self.down, Some(seed.into()))))
+        Ok(ResolvedFault::new(victims, PowerCutAction::new(self.down, Some(seed.into()))))
     }
 }

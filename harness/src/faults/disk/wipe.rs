@@ -67,22 +67,22 @@ struct WipeAction {
 
 #[async_trait]
 impl Action for WipeAction {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = ProcessSnapshot::take(site, site.victims).await;
-        site.change(self.node, NodeChange::Kill).await?;
-        self.data = site.list_data(self.node, DataDir::Live).await?;
-        site.change(self.node, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
-        self.survived = site.list_data(self.node, DataDir::Live).await?.is_some();
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
+        ctx.change(self.node, NodeChange::Kill).await?;
+        self.data = ctx.list_data(self.node, DataDir::Live).await?;
+        ctx.change(self.node, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
+        self.survived = ctx.list_data(self.node, DataDir::Live).await?.is_some();
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        site.replicated_without(self.node).await?;
-        site.change(self.node, NodeChange::Restart).await
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.replicated_without(self.node).await?;
+        ctx.change(self.node, NodeChange::Restart).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let (node, replaced) = (self.node, self.before.evidence(site).await?);
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let (node, replaced) = (self.node, self.before.evidence(ctx).await?);
         let Some(old) = &self.data else {
             return Err(format!("{node} had no data to delete: it has not created `{{data}}`"));
         };
@@ -90,7 +90,7 @@ impl Action for WipeAction {
             return Err(format!("the data of {node} was still there while it was down"));
         }
         if let Some(new) =
-            site.list_data(node, DataDir::Live).await.map_err(|error| format!("{error:#}"))?
+            ctx.list_data(node, DataDir::Live).await.map_err(|error| format!("{error:#}"))?
         {
             if let Some((link, target)) =
                 old.outside_links.iter().find(|link| new.outside_links.contains(link))

@@ -100,12 +100,12 @@ impl Fault for Bandwidth {
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let profile =
             LinkProfile { bytes_per_second: Some(self.limit.0), ..LinkProfile::default() };
-        self.links().slow_down(profile, effect, view, rng)
+        self.links().slow_down(profile, evidence, view, rng)
     }
 }
 
 /// Requires that some chunks waited for the limit, and that none was delivered early.
-fn effect(_profile: &LinkProfile, seen: DelayStats, lasted: Duration) -> Evidence {
+fn evidence(_profile: &LinkProfile, seen: DelayStats, lasted: Duration) -> Evidence {
     if seen.early > 0 {
         return Err(format!("{} chunks of bytes did not wait for the limit", seen.early));
     }

@@ -73,12 +73,12 @@ impl Fault for Delay {
             jitter: self.spread.duration(),
             ..LinkProfile::default()
         };
-        self.links().slow_down(profile, effect, view, rng)
+        self.links().slow_down(profile, evidence, view, rng)
     }
 }
 
 /// Requires that no chunk was delivered early, and that the mean delay reached the minimum.
-fn effect(profile: &LinkProfile, seen: DelayStats, _lasted: std::time::Duration) -> Evidence {
+fn evidence(profile: &LinkProfile, seen: DelayStats, _lasted: std::time::Duration) -> Evidence {
     if seen.early > 0 {
         return Err(format!("{} chunks of bytes were delayed less than planned", seen.early));
     }

@@ -13,7 +13,7 @@ use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::links::{NodeLinks, Scope};
-use crate::faults::support::traffic::{Counters, connections, each_part};
+use crate::faults::support::traffic::{LinkCounters, check_every_part, connections};
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Needs, Problem, ResolvedFault, Selector,
     Skip,
@@ -56,38 +56,38 @@ impl Fault for HalfOpen {
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (victims, links) = self.links().resolve(view, rng)?;
-        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, Forgetting::default()) })
+        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, HalfOpenAction::default()) })
     }
 }
 
 #[derive(Default)]
-struct Forgetting {
-    before: Counters,
+struct HalfOpenAction {
+    before: LinkCounters,
     /// Keeps the surviving ends open and silent until it is dropped.
     silence: Silence,
 }
 
 #[async_trait]
-impl Action for Forgetting {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = Counters::look(site, site.links);
-        self.silence = site.half_open(site.links, site.victims).await?;
+impl Action for HalfOpenAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.before = LinkCounters::read(ctx, ctx.links);
+        self.silence = ctx.half_open(ctx.links, ctx.victims).await?;
         Ok(())
     }
 
-    async fn undo(&mut self, _site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, _ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.silence = Silence::default();
         Ok(())
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let seen = self.before.since(site)?;
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let seen = self.before.since(ctx)?;
         let nothing = "no connection was left half open";
         let count = connections(&seen, |link| link.connections_half_open);
         if count == 0 {
             return Err(nothing.to_string());
         }
-        each_part(site, site.links, |link| seen[&link].connections_half_open > 0, nothing)?;
+        check_every_part(ctx, ctx.links, |link| seen[&link].connections_half_open > 0, nothing)?;
         Ok(format!(
             "{} left half open, {} sent into them in vain",
             units::counted(count, "connection"),

@@ -9,7 +9,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::links::{NodeLinks, Scope};
-use crate::faults::support::traffic::{Counters, connections, each_part};
+use crate::faults::support::traffic::{LinkCounters, check_every_part, connections};
 use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, Problem,
     ResolvedFault, Selector, Skip,
@@ -63,45 +63,45 @@ impl Fault for Reset {
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (victims, links) = self.links().resolve(view, rng)?;
-        let resetting = Resetting { again: self.again, before: Counters::default() };
-        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, resetting) })
+        let action = ResetAction { again: self.again, before: LinkCounters::default() };
+        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, action) })
     }
 }
 
-struct Resetting {
+struct ResetAction {
     again: Option<Time>,
-    before: Counters,
+    before: LinkCounters,
 }
 
 #[async_trait]
-impl Action for Resetting {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = Counters::look(site, site.links);
-        site.change_links(site.links, LinkChange::Reset).await
+impl Action for ResetAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.before = LinkCounters::read(ctx, ctx.links);
+        ctx.change_links(ctx.links, LinkChange::Reset).await
     }
 
     async fn sustain(
         &mut self,
-        site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         let Some(again) = self.again else {
-            force.end().await;
+            period.end().await;
             return Ok(());
         };
-        while force.lasts(again.duration()).await {
-            site.change_links(site.links, LinkChange::Reset).await?;
+        while period.continues_after(again.duration()).await {
+            ctx.change_links(ctx.links, LinkChange::Reset).await?;
         }
         Ok(())
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let (seen, nothing) = (self.before.since(site)?, "no connection was reset");
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let (seen, nothing) = (self.before.since(ctx)?, "no connection was reset");
         let count = connections(&seen, |link| link.connections_reset);
         if count == 0 {
             return Err(nothing.to_string());
         }
-        each_part(site, site.links, |link| seen[&link].connections_reset > 0, nothing)?;
+        check_every_part(ctx, ctx.links, |link| seen[&link].connections_reset > 0, nothing)?;
         Ok(format!("{} reset", units::counted(count, "connection")))
     }
 }

@@ -53,19 +53,19 @@ impl Fault for SlowClose {
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
-        let is_out = self.by.is_zero() || self.by > CLOSE_MAX;
+        let is_invalid = self.by.is_zero() || self.by > CLOSE_MAX;
         let out = format!("a close after {} is out of range: 1ms to {CLOSE_MAX}", self.by);
-        Problem::found(&[self.scope.check(nodes), (is_out, &["by"], &out, "")])
+        Problem::found(&[self.scope.check(nodes), (is_invalid, &["by"], &out, "")])
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let profile = LinkProfile { close: self.by.duration(), ..LinkProfile::default() };
-        self.links().slow_down(profile, effect, view, rng)
+        self.links().slow_down(profile, evidence, view, rng)
     }
 }
 
 /// Requires that connections were closed, and that the mean delay of a close reached the plan.
-fn effect(profile: &LinkProfile, seen: DelayStats, _lasted: Duration) -> Evidence {
+fn evidence(profile: &LinkProfile, seen: DelayStats, _lasted: Duration) -> Evidence {
     if seen.ends == 0 {
         return Err("no connection over these links ended with a delay".to_string());
     }

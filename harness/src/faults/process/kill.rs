@@ -33,35 +33,35 @@ impl Fault for Kill {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Killing::default()))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, KillAction::default()))
     }
 }
 
 #[derive(Default)]
-struct Killing {
+struct KillAction {
     before: ProcessSnapshot,
     /// Processes of the victims that survived the kill.
     left: Vec<(NodeId, u32)>,
 }
 
 #[async_trait]
-impl Action for Killing {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = ProcessSnapshot::take(site, site.victims).await;
-        site.change_victims(NodeChange::Kill).await?;
-        for &node in site.victims {
-            self.left.extend(site.processes(node).await.iter().map(|process| (node, process.pid)));
+impl Action for KillAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
+        ctx.change_victims(NodeChange::Kill).await?;
+        for &node in ctx.victims {
+            self.left.extend(ctx.processes(node).await.iter().map(|process| (node, process.pid)));
         }
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         // Restart concurrently: a node may not become ready until a majority is running.
-        site.change_victims(NodeChange::Restart).await
+        ctx.change_victims(NodeChange::Restart).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let seen = self.before.evidence(site).await?;
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let seen = self.before.evidence(ctx).await?;
         match self.left.first() {
             Some((node, pid)) => Err(format!("process {pid} of {node} outlived the kill")),
             None => Ok(seen),

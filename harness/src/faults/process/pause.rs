@@ -42,9 +42,9 @@ struct PauseAction {
 }
 
 impl PauseAction {
-    async fn observe(&mut self, site: &FaultContext<'_>, when: &'static str) {
-        for node in site.victims {
-            let processes = site.processes(*node).await;
+    async fn observe(&mut self, ctx: &FaultContext<'_>, when: &'static str) {
+        for node in ctx.victims {
+            let processes = ctx.processes(*node).await;
             let running = processes.iter().filter(|process| !process.is_stopped).count();
             self.observations.push((*node, when, processes.len(), running));
         }
@@ -53,18 +53,18 @@ impl PauseAction {
 
 #[async_trait]
 impl Action for PauseAction {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        site.change_victims(NodeChange::Pause).await?;
-        self.observe(site, "after the pause began").await;
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change_victims(NodeChange::Pause).await?;
+        self.observe(ctx, "after the pause began").await;
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.observe(site, "before the resume").await;
-        site.change_victims(NodeChange::Resume).await
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.observe(ctx, "before the resume").await;
+        ctx.change_victims(NodeChange::Resume).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let escaped =
             self.observations.iter().find(|(_, _, count, running)| *count == 0 || *running > 0);
         if let Some((node, when, count, running)) = escaped {
@@ -74,7 +74,7 @@ impl Action for PauseAction {
             });
         }
         let names =
-            self.observations[..site.victims.len()].iter().map(|(node, _, count, _)| match count {
+            self.observations[..ctx.victims.len()].iter().map(|(node, _, count, _)| match count {
                 1 => node.to_string(),
                 _ => format!("{node} ({count} processes)"),
             });

@@ -49,70 +49,73 @@ impl Fault for RollingRestart {
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victims = Selector::All.pick(view, rng)?;
         let (fault, order) = (self.clone(), view.leader_last(&victims));
-        Ok(ResolvedFault::new(victims, Rolling { fault, order, is_down: None, rolled: Vec::new() }))
+        Ok(ResolvedFault::new(
+            victims,
+            RollingRestartAction { fault, order, is_down: None, stopped_nodes: Vec::new() },
+        ))
     }
 }
 
-struct Rolling {
+struct RollingRestartAction {
     fault: RollingRestart,
     order: Vec<NodeId>,
     is_down: Option<NodeId>,
     /// Each stopped node, with its old process and that process's exit status.
-    rolled: Vec<(NodeId, ProcessSnapshot, Option<ExitStatus>)>,
+    stopped_nodes: Vec<(NodeId, ProcessSnapshot, Option<ExitStatus>)>,
 }
 
-impl Rolling {
-    async fn stop(&mut self, site: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
-        let before = ProcessSnapshot::take(site, &[node]).await;
-        site.change(node, NodeChange::Terminate).await?;
-        let end = site.exit(node).await;
+impl RollingRestartAction {
+    async fn stop(&mut self, ctx: &FaultContext<'_>, node: NodeId) -> anyhow::Result<()> {
+        let before = ProcessSnapshot::take(ctx, &[node]).await;
+        ctx.change(node, NodeChange::Terminate).await?;
+        let end = ctx.exit(node).await;
         self.is_down = end.map(|_| node);
-        self.rolled.push((node, before, end));
+        self.stopped_nodes.push((node, before, end));
         Ok(())
     }
 
-    async fn start(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn start(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         if let Some(node) = self.is_down.take() {
-            site.change(node, NodeChange::Restart).await?;
+            ctx.change(node, NodeChange::Restart).await?;
         }
         Ok(())
     }
 }
 
 #[async_trait]
-impl Action for Rolling {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.stop(site, self.order[0]).await
+impl Action for RollingRestartAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.stop(ctx, self.order[0]).await
     }
 
     async fn sustain(
         &mut self,
-        site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         for next in self.order.clone().into_iter().skip(1) {
-            if !force.lasts(self.fault.down.duration()).await {
+            if !period.continues_after(self.fault.down.duration()).await {
                 return Ok(());
             }
-            self.start(site).await?;
-            if !force.lasts(self.fault.apart.duration()).await {
+            self.start(ctx).await?;
+            if !period.continues_after(self.fault.apart.duration()).await {
                 return Ok(());
             }
-            self.stop(site, next).await?;
+            self.stop(ctx, next).await?;
         }
         // The heal starts the last node.
-        force.lasts(self.fault.down.duration()).await;
+        period.continues_after(self.fault.down.duration()).await;
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.start(site).await
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.start(ctx).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let mut seen = Vec::new();
-        for (node, before, end) in &self.rolled {
-            seen.extend(stopped(&[(*node, *end)], before, site).await?);
+        for (node, before, end) in &self.stopped_nodes {
+            seen.extend(stopped(&[(*node, *end)], before, ctx).await?);
         }
         if seen.len() < self.order.len() {
             let (seen, of) = (seen.len(), self.order.len());

@@ -54,9 +54,9 @@ impl Fault for Slow {
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let phases = [("stopped", self.stopped), ("running", self.running)];
         let problems = phases.map(|(key, phase)| {
-            let is_wrong = !(PHASE_MIN..=PHASE_MAX).contains(&phase);
+            let is_invalid = !(PHASE_MIN..=PHASE_MAX).contains(&phase);
             let what = format!("a phase of {phase} is out of range: {PHASE_MIN} to {PHASE_MAX}");
-            Problem::found(&[(is_wrong, &[key], &what, "for one long stop, use `pause`")])
+            Problem::found(&[(is_invalid, &[key], &what, "for one long stop, use `pause`")])
         });
         problems.concat()
     }
@@ -87,16 +87,16 @@ impl SlowAction {
     /// Waits for the end of one phase and records it. Returns whether the fault is still active.
     async fn phase(
         &mut self,
-        site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
         stopped: bool,
     ) -> bool {
         let began = Instant::now();
         let time = if stopped { self.fault.stopped } else { self.fault.running };
-        let is_active = force.lasts(time.duration()).await;
+        let is_active = period.continues_after(time.duration()).await;
         let mut confirmed = true;
-        for node in site.victims {
-            let processes = site.processes(*node).await;
+        for node in ctx.victims {
+            let processes = ctx.processes(*node).await;
             confirmed &= processes.iter().all(|process| process.is_stopped == stopped)
                 && !(stopped && processes.is_empty());
         }
@@ -110,30 +110,30 @@ impl SlowAction {
 
 #[async_trait]
 impl Action for SlowAction {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        site.change_victims(NodeChange::Pause).await
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change_victims(NodeChange::Pause).await
     }
 
     async fn sustain(
         &mut self,
-        site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
-        while self.phase(site, force, true).await {
-            site.change_victims(NodeChange::Resume).await?;
-            if !self.phase(site, force, false).await {
+        while self.phase(ctx, period, true).await {
+            ctx.change_victims(NodeChange::Resume).await?;
+            if !self.phase(ctx, period, false).await {
                 break;
             }
-            site.change_victims(NodeChange::Pause).await?;
+            ctx.change_victims(NodeChange::Pause).await?;
         }
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        site.change_victims(NodeChange::Resume).await
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change_victims(NodeChange::Resume).await
     }
 
-    async fn effect(&self, _site: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         let SlowAction { stops, runs, .. } = self;
         for (phases, what) in [(stops, "stopped"), (runs, "running")] {
             if phases.confirmed < phases.count {

@@ -35,38 +35,38 @@ impl Fault for Stop {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, Stopping::default()))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, StopAction::default()))
     }
 }
 
 #[derive(Default)]
-struct Stopping {
+struct StopAction {
     before: ProcessSnapshot,
     ends: Vec<(NodeId, Option<ExitStatus>)>,
 }
 
 #[async_trait]
-impl Action for Stopping {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = ProcessSnapshot::take(site, site.victims).await;
-        site.change_victims(NodeChange::Terminate).await?;
-        for &node in site.victims {
-            self.ends.push((node, site.exit(node).await));
+impl Action for StopAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
+        ctx.change_victims(NodeChange::Terminate).await?;
+        for &node in ctx.victims {
+            self.ends.push((node, ctx.exit(node).await));
         }
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         // Skip nodes that ignored SIGTERM: two processes must not share a data directory.
         let mut ended = Vec::new();
-        for &node in site.victims {
-            ended.extend(site.exit(node).await.map(|_| node));
+        for &node in ctx.victims {
+            ended.extend(ctx.exit(node).await.map(|_| node));
         }
-        site.change_all(&ended, NodeChange::Restart).await
+        ctx.change_all(&ended, NodeChange::Restart).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        Ok(stopped(&self.ends, &self.before, site).await?.join(", "))
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        Ok(stopped(&self.ends, &self.before, ctx).await?.join(", "))
     }
 }
 
@@ -75,10 +75,10 @@ impl Action for Stopping {
 pub(crate) async fn stopped(
     ends: &[(NodeId, Option<ExitStatus>)],
     before: &ProcessSnapshot,
-    site: &FaultContext<'_>,
+    ctx: &FaultContext<'_>,
 ) -> Result<Vec<String>, String> {
     const SIGKILL: i32 = nix::sys::signal::Signal::SIGKILL as i32;
-    let mut seen = before.replacements(site).await?;
+    let mut seen = before.replacements(ctx).await?;
     for ((node, end), seen) in ends.iter().zip(&mut seen) {
         match end {
             None => return Err(format!("{node} did not end")),

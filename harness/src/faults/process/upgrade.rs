@@ -26,7 +26,7 @@ const COPY: &str = "copy";
 
 /// The limit on the total of `down` and `apart` during a downgrade. The injector bounds the whole
 /// heal, which also includes the time that nodes take to start.
-const BACK_MAX: Time = Time::from_secs(10);
+const DOWNGRADE_MAX: Time = Time::from_secs(10);
 
 /// Restarts nodes with another program on the same data, one after the other, the leader last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -82,9 +82,9 @@ impl Fault for Upgrade {
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let each = self.down.plus(self.apart);
         let all = u64::from(each.as_millis()) * u64::from(nodes);
-        let is_long = all > u64::from(BACK_MAX.as_millis());
+        let is_long = all > u64::from(DOWNGRADE_MAX.as_millis());
         let long = format!(
-            "to go back would take {each} for each of {nodes} nodes, more than {BACK_MAX} in all"
+            "to go back would take {each} for each of {nodes} nodes, more than {DOWNGRADE_MAX} in all"
         );
         let key = if self.down > self.apart { "down" } else { "apart" };
         let shorter = "the time to go back is limited; make `down` or `apart` shorter";
@@ -98,20 +98,20 @@ impl Fault for Upgrade {
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victims = self.node.pick(view, rng)?;
         let order = view.leader_last(&victims);
-        let upgrading = Upgrading { fault: self.clone(), order, swaps: Vec::new() };
-        Ok(ResolvedFault::new(victims, upgrading))
+        let action = UpgradeAction { fault: self.clone(), order, upgrades: Vec::new() };
+        Ok(ResolvedFault::new(victims, action))
     }
 }
 
-struct Upgrading {
+struct UpgradeAction {
     fault: Upgrade,
     order: Vec<NodeId>,
     /// The upgrades started so far, in order.
-    swaps: Vec<Swap>,
+    upgrades: Vec<NodeUpgrade>,
 }
 
 /// The upgrade of one node.
-struct Swap {
+struct NodeUpgrade {
     node: NodeId,
     process: ProcessSnapshot,
     end: Option<ExitStatus>,
@@ -122,94 +122,96 @@ struct Swap {
     after: Option<Program>,
 }
 
-impl Upgrading {
+impl UpgradeAction {
     /// Stops a node and restarts it with the other program.
-    async fn forth(
+    async fn upgrade(
         &mut self,
-        site: &FaultContext<'_>,
+        ctx: &FaultContext<'_>,
         node: NodeId,
-        force: &mut ActivePeriod,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
-        let before = site.program(node).await;
-        let process = ProcessSnapshot::take(site, &[node]).await;
-        site.change(node, NodeChange::Terminate).await?;
-        let end = site.exit(node).await;
-        self.swaps.push(Swap { node, process, end, before, other: None, after: None });
+        let before = ctx.program(node).await;
+        let process = ProcessSnapshot::take(ctx, &[node]).await;
+        ctx.change(node, NodeChange::Terminate).await?;
+        let end = ctx.exit(node).await;
+        self.upgrades.push(NodeUpgrade { node, process, end, before, other: None, after: None });
         if end.is_none() {
             return Ok(());
         }
-        site.change(node, NodeChange::Install(Some(self.fault.replacement()))).await?;
-        force.lasts(self.fault.down.duration()).await;
-        site.change(node, NodeChange::Restart).await?;
-        if let Some(swap) = self.swaps.last_mut() {
-            swap.other = site.program(node).await;
+        ctx.change(node, NodeChange::Install(Some(self.fault.replacement()))).await?;
+        period.continues_after(self.fault.down.duration()).await;
+        ctx.change(node, NodeChange::Restart).await?;
+        if let Some(upgrade) = self.upgrades.last_mut() {
+            upgrade.other = ctx.program(node).await;
         }
         Ok(())
     }
 }
 
 #[async_trait]
-impl Action for Upgrading {
-    async fn inject(&mut self, _site: &FaultContext<'_>) -> anyhow::Result<()> {
+impl Action for UpgradeAction {
+    async fn inject(&mut self, _ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         // All the work happens in `sustain`, so the fault counts as active from the first node on.
         Ok(())
     }
 
     async fn sustain(
         &mut self,
-        site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         for node in self.order.clone() {
-            if !self.swaps.is_empty() && !force.lasts(self.fault.apart.duration()).await {
+            if !self.upgrades.is_empty()
+                && !period.continues_after(self.fault.apart.duration()).await
+            {
                 return Ok(());
             }
-            self.forth(site, node, force).await?;
+            self.upgrade(ctx, node, period).await?;
         }
-        force.end().await;
+        period.end().await;
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         if !self.fault.back {
             return Ok(());
         }
         let mut back = Ok(());
-        for swap in self.swaps.iter_mut().filter(|swap| swap.end.is_some()) {
-            site.change(swap.node, NodeChange::Terminate).await?;
-            site.change(swap.node, NodeChange::Install(None)).await?;
+        for upgrade in self.upgrades.iter_mut().filter(|upgrade| upgrade.end.is_some()) {
+            ctx.change(upgrade.node, NodeChange::Terminate).await?;
+            ctx.change(upgrade.node, NodeChange::Install(None)).await?;
             tokio::time::sleep(self.fault.down.duration()).await;
             // Skip a node that ignored SIGTERM: two processes must not share a data directory.
-            if site.exit(swap.node).await.is_some() {
+            if ctx.exit(upgrade.node).await.is_some() {
                 // Downgrade the remaining nodes even if this one fails to start.
-                back = back.and(site.change(swap.node, NodeChange::Restart).await);
+                back = back.and(ctx.change(upgrade.node, NodeChange::Restart).await);
             }
-            swap.after = site.program(swap.node).await;
+            upgrade.after = ctx.program(upgrade.node).await;
             tokio::time::sleep(self.fault.apart.duration()).await;
         }
         back
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        if self.swaps.len() < self.order.len() {
-            let (seen, of) = (self.swaps.len(), self.order.len());
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        if self.upgrades.len() < self.order.len() {
+            let (seen, of) = (self.upgrades.len(), self.order.len());
             return Err(format!(
                 "only {seen} of {of} nodes were restarted in time; `for` is too short"
             ));
         }
         let mut seen = Vec::new();
-        for swap in &self.swaps {
-            seen.push(swap.seen(self.fault.back, site).await?);
+        for upgrade in &self.upgrades {
+            seen.push(upgrade.seen(self.fault.back, ctx).await?);
         }
         Ok(seen.join("; "))
     }
 }
 
-impl Swap {
+impl NodeUpgrade {
     /// Returns the evidence for this node: the programs that the kernel reported for it.
-    async fn seen(&self, back: bool, site: &FaultContext<'_>) -> Evidence {
+    async fn seen(&self, back: bool, ctx: &FaultContext<'_>) -> Evidence {
         let node = self.node;
-        let [process] = &stopped(&[(node, self.end)], &self.process, site).await?[..] else {
+        let [process] = &stopped(&[(node, self.end)], &self.process, ctx).await?[..] else {
             return Err(format!("no process of {node} was found"));
         };
         let (Some(before), Some(other)) = (&self.before, &self.other) else {

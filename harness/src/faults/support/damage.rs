@@ -91,14 +91,14 @@ impl DamageAction {
         }
     }
 
-    async fn change_data(&self, site: &FaultContext<'_>, change: DataChange) -> anyhow::Result<()> {
-        site.change(self.node, NodeChange::Data(change)).await
+    async fn change_data(&self, ctx: &FaultContext<'_>, change: DataChange) -> anyhow::Result<()> {
+        ctx.change(self.node, NodeChange::Data(change)).await
     }
 
     /// Chooses the change that realizes the damage; `None` if there is too little data.
     async fn choose_change(
         &mut self,
-        site: &FaultContext<'_>,
+        ctx: &FaultContext<'_>,
     ) -> anyhow::Result<Option<DataChange>> {
         let (kind, seed) = match self.damage {
             Damage::Flip(kind, seed) => (kind, seed),
@@ -111,7 +111,7 @@ impl DamageAction {
             _ => BYTES_MIN,
         };
         let files = (self.pattern.as_ref(), minimum);
-        self.byte = StoredByte::choose(site, self.node, files, kind, u64::from(seed >> 3)).await?;
+        self.byte = StoredByte::choose(ctx, self.node, files, kind, u64::from(seed >> 3)).await?;
         Ok(self.byte.clone().map(|StoredByte { file, offset, value }| match self.damage {
             Damage::Flip(Bytes::Any, _) => {
                 DataChange::WriteByte(file, offset, value ^ (1 << (seed & 7)))
@@ -123,24 +123,24 @@ impl DamageAction {
     }
 
     /// Compares the live data with the undamaged copy. Without a copy, there is no difference.
-    async fn compare(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        let Some(copy) = site.list_data(self.node, DataDir::Undamaged).await? else {
+    async fn compare(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let Some(copy) = ctx.list_data(self.node, DataDir::Undamaged).await? else {
             return Ok(());
         };
-        let live = site.list_data(self.node, DataDir::Live).await?.unwrap_or_default();
+        let live = ctx.list_data(self.node, DataDir::Live).await?.unwrap_or_default();
         for file in copy.files.iter().chain(&live.files).collect::<BTreeSet<_>>() {
-            let old = site.read_data(self.node, DataDir::Undamaged, file).await?;
-            let new = site.read_data(self.node, DataDir::Live, file).await?;
+            let old = ctx.read_data(self.node, DataDir::Undamaged, file).await?;
+            let new = ctx.read_data(self.node, DataDir::Live, file).await?;
             self.differences.extend(difference(&file.to_string(), old.as_deref(), new.as_deref()));
         }
         Ok(())
     }
 
     /// Waits a bounded time until the node is ready or has exited. Returns whether it is ready.
-    async fn becomes_ready(&self, site: &FaultContext<'_>) -> bool {
+    async fn becomes_ready(&self, ctx: &FaultContext<'_>) -> bool {
         let deadline = tokio::time::Instant::now() + START_TIMEOUT;
-        while site.exit(self.node).await.is_none() && tokio::time::Instant::now() < deadline {
-            if site.is_ready(self.node).await {
+        while ctx.exit(self.node).await.is_none() && tokio::time::Instant::now() < deadline {
+            if ctx.is_ready(self.node).await {
                 return true;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -149,10 +149,10 @@ impl DamageAction {
     }
 
     /// Explains why no file was changed.
-    async fn why_unchanged(&self, site: &FaultContext<'_>) -> String {
+    async fn why_unchanged(&self, ctx: &FaultContext<'_>) -> String {
         let node = self.node;
         if let Some(pattern) = &self.pattern
-            && let Ok(Some(live)) = site.list_data(node, DataDir::Live).await
+            && let Ok(Some(live)) = ctx.list_data(node, DataDir::Live).await
             && !live.files.iter().any(|file| file.matches(Some(pattern)))
         {
             let others: Vec<String> =
@@ -171,14 +171,14 @@ impl DamageAction {
 
 #[async_trait]
 impl Action for DamageAction {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let node = self.node;
-        self.before = ProcessSnapshot::take(site, site.victims).await;
+        self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
         self.pattern = match self.files.clone() {
             None => None,
             Some(Files::Pattern(pattern)) => Some(pattern),
             Some(Files::Role(role)) => {
-                let pattern = site.files_with(role);
+                let pattern = ctx.files_with(role);
                 Some(
                     pattern
                         .with_context(|| format!("the target has no files for {}", role.name()))?,
@@ -186,34 +186,34 @@ impl Action for DamageAction {
             }
         };
         if let Damage::Rollback(age) = self.damage {
-            site.change(node, NodeChange::Pause).await?;
-            let copied = self.change_data(site, DataChange::Copy(DataDir::Older)).await;
-            site.change(node, NodeChange::Resume).await?;
+            ctx.change(node, NodeChange::Pause).await?;
+            let copied = self.change_data(ctx, DataChange::Copy(DataDir::Older)).await;
+            ctx.change(node, NodeChange::Resume).await?;
             copied?;
             tokio::time::sleep(age).await;
         }
-        site.change(node, NodeChange::Kill).await?;
-        if site.list_data(node, DataDir::Live).await?.is_some() {
-            self.change_data(site, DataChange::Copy(DataDir::Undamaged)).await?;
-            if let Some(change) = self.choose_change(site).await? {
-                self.change_data(site, change).await?;
+        ctx.change(node, NodeChange::Kill).await?;
+        if ctx.list_data(node, DataDir::Live).await?.is_some() {
+            self.change_data(ctx, DataChange::Copy(DataDir::Undamaged)).await?;
+            if let Some(change) = self.choose_change(ctx).await? {
+                self.change_data(ctx, change).await?;
             }
-            self.compare(site).await?;
+            self.compare(ctx).await?;
         }
-        site.change(node, NodeChange::ExpectExit).await?;
-        site.change(node, NodeChange::Start).await
+        ctx.change(node, NodeChange::ExpectExit).await?;
+        ctx.change(node, NodeChange::Start).await
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let node = self.node;
-        let is_ready = self.becomes_ready(site).await;
-        self.reaction = match (site.exit(node).await, &self.byte) {
+        let is_ready = self.becomes_ready(ctx).await;
+        self.reaction = match (ctx.exit(node).await, &self.byte) {
             (Some(status), _) => {
                 format!("{node} ended with {status} when it was started on the damaged data")
             }
             _ if !is_ready => format!("{node} did not answer on the damaged data"),
             (None, None) => format!("{node} started on the damaged data"),
-            (None, Some(byte)) => match byte.is_intact(site, node).await {
+            (None, Some(byte)) => match byte.is_intact(ctx, node).await {
                 true => format!("{node} started on the damaged data and has repaired it"),
                 false => {
                     format!("{node} started on the damaged data, and the damage is still there")
@@ -221,19 +221,19 @@ impl Action for DamageAction {
             },
         };
         if !is_ready {
-            site.change(node, NodeChange::Kill).await?;
-            self.change_data(site, DataChange::RestoreUndamaged).await?;
+            ctx.change(node, NodeChange::Kill).await?;
+            self.change_data(ctx, DataChange::RestoreUndamaged).await?;
         }
         for copy in [DataDir::Undamaged, DataDir::Older] {
-            self.change_data(site, DataChange::Delete(copy)).await?;
+            self.change_data(ctx, DataChange::Delete(copy)).await?;
         }
-        site.change(node, NodeChange::Revive).await
+        ctx.change(node, NodeChange::Revive).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        self.before.evidence(site).await?;
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        self.before.evidence(ctx).await?;
         if self.differences.is_empty() {
-            return Err(self.why_unchanged(site).await);
+            return Err(self.why_unchanged(ctx).await);
         }
         let (shown, more) = self.differences.split_at(self.differences.len().min(FILES_SHOWN));
         let more = match more.len() {

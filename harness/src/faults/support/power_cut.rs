@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use splitbrain_reports::units;
 
-use super::disk_counters::{DiskWatch, order_disks};
+use super::disk_counters::{DiskCounters, order_disks};
 use super::process_snapshot::ProcessSnapshot;
 use crate::config::units::Time;
 use crate::faults::{Action, ActivePeriod, Evidence, FaultContext, Problem, Selector};
@@ -44,72 +44,72 @@ pub(crate) fn problems(down: Time) -> Vec<Problem> {
     Problem::found(&[(down > DOWN_MAX, &["down"], &what, help)])
 }
 
-pub(crate) struct Cutting {
+pub(crate) struct PowerCutAction {
     down: Duration,
     /// The seed that chooses the unsynced sectors that survive. With `None`, none survives.
     torn: Option<u64>,
     before: ProcessSnapshot,
-    watch: DiskWatch,
+    counters: DiskCounters,
 }
 
-impl Cutting {
-    pub(crate) fn new(down: Time, torn: Option<u64>) -> Cutting {
-        let (before, watch) = (ProcessSnapshot::default(), DiskWatch::default());
-        Cutting { down: down.duration(), torn, before, watch }
+impl PowerCutAction {
+    pub(crate) fn new(down: Time, torn: Option<u64>) -> PowerCutAction {
+        let (before, counters) = (ProcessSnapshot::default(), DiskCounters::default());
+        PowerCutAction { down: down.duration(), torn, before, counters }
     }
 }
 
 #[async_trait]
-impl Action for Cutting {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = ProcessSnapshot::take(site, site.victims).await;
-        self.watch = DiskWatch::look(site).await;
-        order_disks(site, DiskOrders { stall_syncs: true, ..DiskOrders::default() }).await
+impl Action for PowerCutAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
+        self.counters = DiskCounters::read(ctx).await;
+        order_disks(ctx, DiskOrders { stall_syncs: true, ..DiskOrders::default() }).await
     }
 
     async fn sustain(
         &mut self,
-        site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
-        force.end().await;
-        site.change_victims(NodeChange::Kill).await?;
-        for node in site.victims {
-            let done = site.disk_report(*node).await.unwrap_or_default().power_cuts;
+        period.end().await;
+        ctx.change_victims(NodeChange::Kill).await?;
+        for node in ctx.victims {
+            let done = ctx.disk_report(*node).await.unwrap_or_default().power_cuts;
             let cut = PowerCut {
                 number: done + 1,
                 // Give each node its own seed.
                 torn: self.torn.map(|seed| seed.wrapping_add(u64::from(node.0))),
             };
             let orders = DiskOrders { power_cut: Some(cut), ..DiskOrders::default() };
-            site.change(*node, NodeChange::Disk(orders)).await?;
+            ctx.change(*node, NodeChange::Disk(orders)).await?;
         }
         tokio::time::sleep(self.down).await;
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         // Restart concurrently: a node may not become ready until a majority is running.
-        site.change_victims(NodeChange::Restart).await
+        ctx.change_victims(NodeChange::Restart).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        let replaced = self.before.replacements(site).await;
-        self.watch.met_by_all(site, |now| now.power_cuts).await.map_err(
-            |node| match &replaced {
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let replaced = self.before.replacements(ctx).await;
+        self.counters.growth_of_each(ctx, |now| now.power_cuts).await.map_err(|node| {
+            match &replaced {
                 Err(why) => why.clone(),
                 Ok(_) => {
                     format!(
                         "{node} was killed, but its file layer did not simulate a power failure"
                     )
                 }
-            },
-        )?;
+            }
+        })?;
         // The fault also took effect if a node refuses to start on the remaining data.
         let mut seen = replaced.unwrap_or_else(|refused| vec![refused]);
-        let bytes = self.watch.total(site, |now| now.lost_bytes).await;
-        let names = self.watch.total(site, |now| now.lost_names).await;
-        let kept = self.watch.total(site, |now| now.kept_sectors).await;
+        let bytes = self.counters.total(ctx, |now| now.lost_bytes).await;
+        let names = self.counters.total(ctx, |now| now.lost_names).await;
+        let kept = self.counters.total(ctx, |now| now.kept_sectors).await;
         if bytes + names + kept == 0 {
             return Err("all data had been synced, so nothing was lost".to_string());
         }

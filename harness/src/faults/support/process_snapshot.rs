@@ -11,24 +11,21 @@ pub(crate) struct ProcessSnapshot(Vec<(NodeId, Option<ProcessInfo>)>);
 
 impl ProcessSnapshot {
     /// Records the current main processes of `nodes`.
-    pub(crate) async fn take(site: &FaultContext<'_>, nodes: &[NodeId]) -> ProcessSnapshot {
+    pub(crate) async fn take(ctx: &FaultContext<'_>, nodes: &[NodeId]) -> ProcessSnapshot {
         let mut processes = Vec::new();
         for &node in nodes {
-            processes.push((node, site.process(node).await));
+            processes.push((node, ctx.process(node).await));
         }
         ProcessSnapshot(processes)
     }
 
     /// Verifies that every node now has another process. Returns one line of evidence per node.
-    pub(crate) async fn replacements(
-        &self,
-        site: &FaultContext<'_>,
-    ) -> Result<Vec<String>, String> {
+    pub(crate) async fn replacements(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
         let mut lines = Vec::new();
         for &(node, old) in &self.0 {
             let old = old.ok_or_else(|| format!("{node} had no process to end"))?;
             let new =
-                site.process(node).await.ok_or_else(|| format!("{node} did not start again"))?;
+                ctx.process(node).await.ok_or_else(|| format!("{node} did not start again"))?;
             if (old.pid, old.started) == (new.pid, new.started) {
                 return Err(format!("{node} is still process {}", old.pid));
             }
@@ -41,7 +38,7 @@ impl ProcessSnapshot {
     }
 
     /// Joins the lines of [`ProcessSnapshot::replacements`].
-    pub(crate) async fn evidence(&self, site: &FaultContext<'_>) -> Evidence {
-        Ok(self.replacements(site).await?.join(", "))
+    pub(crate) async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        Ok(self.replacements(ctx).await?.join(", "))
     }
 }

@@ -7,7 +7,7 @@ use rand_xoshiro::rand_core::Rng;
 use splitbrain_workloads::seed::Stream;
 
 use super::links::NodeLinks;
-use super::traffic::{Counters, each_part};
+use super::traffic::{LinkCounters, check_every_part};
 use crate::faults::{Action, ClusterView, Evidence, FaultContext, ResolvedFault, Skip};
 use crate::testbed::LinkChange;
 use crate::testbed::network::{DelayStats, LinkProfile};
@@ -23,27 +23,27 @@ impl NodeLinks {
         rng: &mut Stream,
     ) -> Result<ResolvedFault, Skip> {
         let (victims, links) = self.resolve(view, rng)?;
-        let slowing = Slowing {
+        let action = SlowLinksAction {
             profile: LinkProfile { seed: rng.next_u64(), ..profile },
             judge,
-            before: Counters::default(),
+            before: LinkCounters::default(),
             began: Instant::now(),
-            seen: Err("nothing was measured".to_string()),
+            stats: Err("nothing was measured".to_string()),
             hit: Vec::new(),
             lasted: Duration::ZERO,
         };
-        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, slowing) })
+        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, action) })
     }
 }
 
-struct Slowing {
+struct SlowLinksAction {
     profile: LinkProfile,
     judge: Judge,
-    before: Counters,
+    before: LinkCounters,
     began: Instant,
     /// The delay statistics and the bytes passed, summed over all links, or the reason why they
     /// prove nothing.
-    seen: Result<(DelayStats, u64), String>,
+    stats: Result<(DelayStats, u64), String>,
     /// The links on which traffic was delayed.
     hit: Vec<Link>,
     lasted: Duration,
@@ -57,11 +57,11 @@ const IN_FLIGHT_BYTES: f64 = 256.0 * 1024.0;
 /// close was delayed.
 pub(crate) type Judge = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
 
-impl Slowing {
-    fn measure(&mut self, site: &FaultContext<'_>) -> Result<(DelayStats, u64), String> {
+impl SlowLinksAction {
+    fn measure(&mut self, ctx: &FaultContext<'_>) -> Result<(DelayStats, u64), String> {
         let mut all = DelayStats::default();
         let mut passed = 0;
-        for (link, since) in self.before.since(site)? {
+        for (link, since) in self.before.since(ctx)? {
             if let Some(limit) = self.profile.bytes_per_second
                 && since.passed as f64 > limit as f64 * self.lasted.as_secs_f64() + IN_FLIGHT_BYTES
             {
@@ -84,22 +84,22 @@ impl Slowing {
 }
 
 #[async_trait]
-impl Action for Slowing {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        site.change_links(site.links, LinkChange::AddProfile(self.profile)).await?;
-        self.before = Counters::look(site, site.links);
+impl Action for SlowLinksAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change_links(ctx.links, LinkChange::AddProfile(self.profile)).await?;
+        self.before = LinkCounters::read(ctx, ctx.links);
         self.began = Instant::now();
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.lasted = self.began.elapsed();
-        self.seen = self.measure(site);
-        site.change_links(site.links, LinkChange::RemoveProfile(self.profile)).await
+        self.stats = self.measure(ctx);
+        ctx.change_links(ctx.links, LinkChange::RemoveProfile(self.profile)).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        match self.seen.clone()? {
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        match self.stats.clone()? {
             (DelayStats { chunks: 0, ends: 0, .. }, 0) => {
                 Err("no bytes were sent on the links".to_string())
             }
@@ -107,14 +107,14 @@ impl Action for Slowing {
                 Err(format!("{passed} bytes passed, and none were delayed"))
             }
             (slowed, _) => {
-                let seen = (self.judge)(&self.profile, slowed, self.lasted)?;
-                each_part(
-                    site,
-                    site.links,
+                let stats = (self.judge)(&self.profile, slowed, self.lasted)?;
+                check_every_part(
+                    ctx,
+                    ctx.links,
                     |link| self.hit.contains(&link),
                     "nothing was delayed",
                 )?;
-                Ok(seen)
+                Ok(stats)
             }
         }
     }

@@ -59,17 +59,17 @@ pub(crate) struct StoredByte {
 impl StoredByte {
     /// Chooses a byte in the matching files. Returns `None` if none of them has `minimum` non-zero bytes.
     pub(crate) async fn choose(
-        site: &FaultContext<'_>,
+        ctx: &FaultContext<'_>,
         node: NodeId,
         (pattern, minimum): (Option<&FilePattern>, usize),
         kind: Bytes,
         random: u64,
     ) -> anyhow::Result<Option<StoredByte>> {
         let mut fullest: Option<(usize, FileName, Vec<u8>)> = None;
-        let files = site.list_data(node, DataDir::Live).await?.unwrap_or_default().files;
+        let files = ctx.list_data(node, DataDir::Live).await?.unwrap_or_default().files;
         for file in files.into_iter().filter(|file| file.matches(pattern)) {
             // If the kill had no effect, the node may have deleted the file.
-            let Some(contents) = site.read_data(node, DataDir::Live, &file).await? else {
+            let Some(contents) = ctx.read_data(node, DataDir::Live, &file).await? else {
                 continue;
             };
             let count = move || (contents.iter().filter(|byte| **byte != 0).count(), contents);
@@ -87,8 +87,8 @@ impl StoredByte {
     }
 
     /// Returns whether the byte has its original value.
-    pub(crate) async fn is_intact(&self, site: &FaultContext<'_>, node: NodeId) -> bool {
-        let contents = site.read_data(node, DataDir::Live, &self.file).await.ok().flatten();
+    pub(crate) async fn is_intact(&self, ctx: &FaultContext<'_>, node: NodeId) -> bool {
+        let contents = ctx.read_data(node, DataDir::Live, &self.file).await.ok().flatten();
         contents.is_some_and(|contents| contents.get(self.offset as usize) == Some(&self.value))
     }
 }

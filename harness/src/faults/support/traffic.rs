@@ -10,21 +10,21 @@ use crate::testbed::network::LinkEvidence;
 
 /// A snapshot of the counters of some links.
 #[derive(Default)]
-pub(crate) struct Counters(BTreeMap<Link, Option<LinkEvidence>>);
+pub(crate) struct LinkCounters(BTreeMap<Link, Option<LinkEvidence>>);
 
-impl Counters {
+impl LinkCounters {
     /// Reads the current counters of `links`.
-    pub(crate) fn look(site: &FaultContext<'_>, links: &[Link]) -> Counters {
-        Counters(links.iter().map(|link| (*link, site.traffic(*link))).collect())
+    pub(crate) fn read(ctx: &FaultContext<'_>, links: &[Link]) -> LinkCounters {
+        LinkCounters(links.iter().map(|link| (*link, ctx.traffic(*link))).collect())
     }
 
     /// Returns the growth of each link's counters since the snapshot.
     pub(crate) fn since(
         &self,
-        site: &FaultContext<'_>,
+        ctx: &FaultContext<'_>,
     ) -> Result<BTreeMap<Link, LinkEvidence>, String> {
         let since = self.0.iter().map(|(link, before)| {
-            let (now, before) = site.traffic(*link).zip(*before).ok_or(link)?;
+            let (now, before) = ctx.traffic(*link).zip(*before).ok_or(link)?;
             Ok((*link, now.since(before)))
         });
         let since: Result<_, &Link> = since.collect();
@@ -35,8 +35,8 @@ impl Counters {
 /// Verifies that a fault affected traffic in each of its parts: between nodes, and for each victim
 /// on its links to nodes and on its links to clients. `was_hit` returns whether traffic on a link
 /// was affected. `nothing` starts the error message, such as "no connection was reset".
-pub(crate) fn each_part(
-    site: &FaultContext<'_>,
+pub(crate) fn check_every_part(
+    ctx: &FaultContext<'_>,
     links: &[Link],
     was_hit: impl Fn(Link) -> bool,
     nothing: &str,
@@ -48,10 +48,10 @@ pub(crate) fn each_part(
     if is_missed(&Link::is_between_nodes) {
         return Err(format!("{nothing} between nodes"));
     }
-    for &victim in site.victims {
+    for &victim in ctx.victims {
         let is_own = |link: &Link| [link.from, link.to].contains(&Party::Node(victim));
         if is_missed(&|link| is_own(link) && link.is_between_nodes())
-            && !talks_on_its_side(site, links, victim)
+            && !uses_spared_link(ctx, links, victim)
         {
             return Err(format!("{nothing} between {victim} and other nodes"));
         }
@@ -64,18 +64,18 @@ pub(crate) fn each_part(
 
 /// Returns whether `node` uses the proxies to reach a node on its own side of the fault. A follower
 /// that is cut off together with its leader has no reason to contact the other side.
-fn talks_on_its_side(site: &FaultContext<'_>, links: &[Link], node: NodeId) -> bool {
+fn uses_spared_link(ctx: &FaultContext<'_>, links: &[Link], node: NodeId) -> bool {
     let own = (1..).map(|other| Link::peers(node, NodeId(other)));
-    let mut own = own.map_while(|link| Some((link, site.traffic(link)?)));
+    let mut own = own.map_while(|link| Some((link, ctx.traffic(link)?)));
     own.any(|(link, seen)| {
         let is_spared = !links.contains(&link) && !links.contains(&link.reverse());
-        link.from != link.to && is_spared && (seen.passed > 0 || has_carried(site, link.reverse()))
+        link.from != link.to && is_spared && (seen.passed > 0 || has_carried(ctx, link.reverse()))
     })
 }
 
 /// Returns whether `link` has ever carried a byte.
-pub(crate) fn has_carried(site: &FaultContext<'_>, link: Link) -> bool {
-    site.traffic(link).is_some_and(|seen| seen.passed > 0)
+pub(crate) fn has_carried(ctx: &FaultContext<'_>, link: Link) -> bool {
+    ctx.traffic(link).is_some_and(|seen| seen.passed > 0)
 }
 
 /// Sums a per-link count of connections. A connection counts on both of its links, but only once in

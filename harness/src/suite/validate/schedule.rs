@@ -113,11 +113,11 @@ const TRIALS: u64 = 16;
 
 /// Checks that a fault with `keep: majority` can leave a majority when no other fault is active.
 fn check_keep(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
-    let whole = ClusterView::whole(nodes);
+    let whole = ClusterView::healthy(nodes);
     let leaves_one = |trial| {
         let mut rng = Seed(trial).stream("validate");
         let action = spec.fault.randomized(nodes, &mut rng).resolve(&whole, &mut rng);
-        action.is_ok_and(|action| Keep::Majority.leaves(&whole, &action))
+        action.is_ok_and(|action| Keep::Majority.allows(&whole, &action))
     };
     if spec.schedule.keep == Some(Keep::Majority) && !(0..TRIALS).any(leaves_one) {
         let kind = spec.fault.kind();

@@ -8,7 +8,7 @@ use splitbrain_reports::record::Link;
 use splitbrain_reports::units;
 
 use super::Flap;
-use crate::faults::support::traffic::{Counters, each_part, has_carried};
+use crate::faults::support::traffic::{LinkCounters, check_every_part, has_carried};
 use crate::faults::{Action, ActivePeriod, Evidence, FaultContext};
 use crate::testbed::LinkChange;
 use crate::testbed::network::{DialPolicy, LinkEvidence};
@@ -16,20 +16,20 @@ use crate::testbed::network::{DialPolicy, LinkEvidence};
 /// Chooses the links of the next cut at random.
 pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send + Sync>;
 
-pub(super) struct Cutting {
+pub(super) struct PartitionAction {
     /// The links of the current or most recent cut.
     cut: Vec<Link>,
     dials: DialPolicy,
     flap: Option<Flap>,
     redraw: Option<Redraw>,
     /// The counters at the start of the current cut. `None` while the links are healed.
-    begun: Option<Counters>,
-    seen: Seen,
+    counters: Option<LinkCounters>,
+    stats: CutStats,
 }
 
 /// Statistics summed over all cuts.
 #[derive(Debug, Default)]
-struct Seen {
+struct CutStats {
     cuts: u32,
     offered: u64,
     dials: u64,
@@ -43,55 +43,55 @@ struct Seen {
     used: BTreeSet<Link>,
 }
 
-impl Cutting {
+impl PartitionAction {
     /// Creates an action that cuts `cut`, or the links that `redraw` returns for each cut.
     pub(super) fn new(
         cut: Vec<Link>,
         dials: DialPolicy,
         flap: Option<Flap>,
         redraw: Option<Redraw>,
-    ) -> Cutting {
-        Cutting { cut, dials, flap, redraw, begun: None, seen: Seen::default() }
+    ) -> PartitionAction {
+        PartitionAction { cut, dials, flap, redraw, counters: None, stats: CutStats::default() }
     }
 
-    async fn cut(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
+    async fn cut_links(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         if let Some(redraw) = &mut self.redraw {
             self.cut = redraw();
         }
-        site.change_links(&self.cut, LinkChange::Cut(self.dials)).await?;
-        self.begun = Some(Counters::look(site, &self.cut));
+        ctx.change_links(&self.cut, LinkChange::Cut(self.dials)).await?;
+        self.counters = Some(LinkCounters::read(ctx, &self.cut));
         Ok(())
     }
 
     /// Records the statistics of the current cut, if there is one, and heals its links.
-    async fn heal(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        let Some(begun) = self.begun.take() else { return Ok(()) };
-        self.seen.cuts += 1;
-        match begun.since(site) {
-            Ok(links) => links.into_iter().for_each(|(link, seen)| self.seen.add(link, seen)),
-            Err(why) => self.seen.unknown = Some(why),
+    async fn heal_links(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let Some(counters) = self.counters.take() else { return Ok(()) };
+        self.stats.cuts += 1;
+        match counters.since(ctx) {
+            Ok(links) => links.into_iter().for_each(|(link, stats)| self.stats.add(link, stats)),
+            Err(why) => self.stats.unknown = Some(why),
         }
-        site.change_links(&self.cut, LinkChange::Heal(self.dials)).await
+        ctx.change_links(&self.cut, LinkChange::Heal(self.dials)).await
     }
 }
 
-impl Seen {
+impl CutStats {
     /// Adds the counters of one link for one cut.
-    fn add(&mut self, link: Link, seen: LinkEvidence) {
+    fn add(&mut self, link: Link, stats: LinkEvidence) {
         self.cut.insert(link);
-        if seen.passed > 0 {
-            *self.passed.entry(link).or_default() += seen.passed;
+        if stats.passed > 0 {
+            *self.passed.entry(link).or_default() += stats.passed;
         }
-        if seen.offered_while_cut + seen.dials_held + seen.dials_turned_away > 0 {
+        if stats.offered_while_cut + stats.dials_held + stats.dials_turned_away > 0 {
             self.used.insert(link);
         }
-        self.offered += seen.offered_while_cut;
-        self.dials += seen.dials_held;
-        self.turned_away += seen.dials_turned_away;
+        self.offered += stats.offered_while_cut;
+        self.dials += stats.dials_held;
+        self.turned_away += stats.dials_turned_away;
     }
 
     /// Requires that bytes were sent on every part of the cut, and that none passed.
-    fn effect(&self, site: &FaultContext<'_>, flap: Option<Flap>) -> Evidence {
+    fn evidence(&self, ctx: &FaultContext<'_>, flap: Option<Flap>) -> Evidence {
         if let Some(why) = &self.unknown {
             return Err(why.clone());
         }
@@ -103,10 +103,10 @@ impl Seen {
         }
         // A client that is waiting for a response may send nothing during the whole cut.
         let was_hit = |link: Link| {
-            self.used.contains(&link) || !link.is_between_nodes() && has_carried(site, link)
+            self.used.contains(&link) || !link.is_between_nodes() && has_carried(ctx, link)
         };
         let cut: Vec<Link> = self.cut.iter().copied().collect();
-        each_part(site, &cut, was_hit, "no bytes were sent on a cut link")?;
+        check_every_part(ctx, &cut, was_hit, "no bytes were sent on a cut link")?;
         if flap.is_some() && self.cuts < 2 {
             return Err("the links were cut only once".to_string());
         }
@@ -132,35 +132,35 @@ impl Seen {
 }
 
 #[async_trait]
-impl Action for Cutting {
-    async fn inject(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.cut(site).await
+impl Action for PartitionAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.cut_links(ctx).await
     }
 
     async fn sustain(
         &mut self,
-        site: &FaultContext<'_>,
-        force: &mut ActivePeriod,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         let Some(flap) = self.flap else {
-            force.end().await;
+            period.end().await;
             return Ok(());
         };
-        while force.lasts(flap.cut.duration()).await {
-            self.heal(site).await?;
-            if !force.lasts(flap.healed.duration()).await {
+        while period.continues_after(flap.cut.duration()).await {
+            self.heal_links(ctx).await?;
+            if !period.continues_after(flap.healed.duration()).await {
                 break;
             }
-            self.cut(site).await?;
+            self.cut_links(ctx).await?;
         }
         Ok(())
     }
 
-    async fn undo(&mut self, site: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.heal(site).await
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.heal_links(ctx).await
     }
 
-    async fn effect(&self, site: &FaultContext<'_>) -> Evidence {
-        self.seen.effect(site, self.flap)
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        self.stats.evidence(ctx, self.flap)
     }
 }

@@ -17,7 +17,7 @@ use splitbrain_reports::record::{Link, OnLinks, Party};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use self::action::{Cutting, Redraw};
+use self::action::{PartitionAction, Redraw};
 use self::keys::Keys;
 use self::layout::Layout;
 use self::listed::{group_problems, link_problems, ring_problems, side_problems};
@@ -237,8 +237,8 @@ impl Fault for Partition {
             let (victims, links) = self.choose_cut(view, rng)?;
             (victims, links, None)
         };
-        let cutting = Cutting::new(links.clone(), self.dials, self.flap, redraw);
-        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, cutting) })
+        let action = PartitionAction::new(links.clone(), self.dials, self.flap, redraw);
+        Ok(ResolvedFault { links, ..ResolvedFault::new(victims, action) })
     }
 }
 

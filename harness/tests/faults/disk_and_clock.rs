@@ -1,8 +1,7 @@
-//! Faults of disks and clocks on real nodes of the built-in store: what they do is seen by the node's
-//! file layer, the kernel, the file system and the node's own word for its time, and an injection
-//! that was turned into a no-op is reported as "no effect".
+//! Disk and clock faults on a real node of the built-in store: each proves its effect, and has none
+//! as a no-op.
 //!
-//! Each node is a cluster of its own, so that it acknowledges by itself and one is enough.
+//! The cluster has a single node, which acknowledges writes by itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -15,12 +14,8 @@ use splitbrain::faults::{ActivePeriod, ClusterView, Evidence};
 use splitbrain::results::directory::SuiteDirectory;
 use splitbrain::store::MemberChange;
 use splitbrain::store::clock::{ClockControl, ClockReading, NodeClock};
-use splitbrain::store::description::Description;
 use splitbrain::store::disk::DiskReport;
 use splitbrain::store::files::{FilePattern, FileRole};
-use splitbrain::store::spec::TargetKind;
-use splitbrain::suite;
-use splitbrain::suite::plan;
 use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
 use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::files::LocalFiles;
@@ -33,35 +28,34 @@ use splitbrain::testbed::{
     DataDir, ExitStatus, FileName, LinkChange, Listing, NodeChange, ProcessInfo, Program, Testbed,
 };
 use splitbrain_reports::record::Link;
-use splitbrain_workloads::operation::{Capability, NodeId};
-use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::operation::NodeId;
 
 const NODE: NodeId = NodeId(1);
 
-/// How many keys are written by turns.
+/// The number of keys, which are written in turn.
 const KEYS: u64 = 16;
 
 /// How long a node may take to answer on a busy machine.
-const BOUND: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A node of the store that takes writes all the time.
+/// A testbed with one node of the built-in store.
 struct Store {
     processes: Processes,
     running: Mutex<Option<Process>>,
     files: LocalFiles,
     _out: tempfile::TempDir,
     address: SocketAddr,
-    _kept: RunAddress,
+    _guard: RunAddress,
     client: reqwest::Client,
     clock: Mutex<ClockControl>,
-    /// Whether it is started with a file layer that takes orders.
+    /// Whether the node is started with a file layer.
     layered: bool,
-    /// Whether what is asked is done. Looking is never turned off.
-    acts: bool,
+    /// Whether changes are applied. Observations always work.
+    applies_changes: bool,
 }
 
 impl Store {
-    async fn start(acts: bool, layered: bool) -> Arc<Store> {
+    async fn start(applies_changes: bool, layered: bool) -> Arc<Store> {
         let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
         let address = RunAddress::take().unwrap();
         // reqwest needs a TLS provider even for plain HTTP.
@@ -76,7 +70,7 @@ impl Store {
             files: LocalFiles(run),
             _out: out,
             address: address.port("client").unwrap(),
-            _kept: address,
+            _guard: address,
             client: reqwest::Client::builder()
                 .tls_certs_only([])
                 .timeout(Duration::from_secs(1))
@@ -84,10 +78,10 @@ impl Store {
                 .unwrap(),
             clock: Mutex::default(),
             layered,
-            acts,
+            applies_changes,
         });
         store.spawn().await;
-        store.answers().await;
+        store.await_ready().await;
         store
     }
 
@@ -128,8 +122,8 @@ impl Store {
         self.running.lock().unwrap().clone().unwrap()
     }
 
-    /// Writes a number under one of a few keys, so that snapshots stay due; whether it was
-    /// acknowledged.
+    /// Writes `number` to one of a few keys, so that the node keeps taking snapshots. Returns
+    /// whether it was acknowledged.
     async fn put(&self, number: u64) -> bool {
         self.write(&format!("k{}", number % KEYS), format!("{number:0200}")).await
     }
@@ -141,16 +135,16 @@ impl Store {
         answer.is_ok_and(|answer| answer.status().is_success())
     }
 
-    /// The number under the key of another one; 0 where there is none.
+    /// Returns the value of the key to which `number` was written, or 0 if there is none.
     async fn get(&self, number: u64) -> u64 {
         let url = format!("http://{}/kv/k{}", self.address, number % KEYS);
-        let answer = self.client.get(url).timeout(BOUND).send().await.unwrap();
+        let answer = self.client.get(url).timeout(TIMEOUT).send().await.unwrap();
         let body: serde_json::Value = answer.json().await.unwrap();
         body["value"].as_str().map_or(0, |text| text.parse().unwrap())
     }
 
-    /// Every acknowledged number is there, or a later one of its key.
-    async fn holds(&self, fault: &str, acknowledged: &BTreeSet<u64>) {
+    /// Asserts that each key holds its last acknowledged number, or a later one.
+    async fn assert_holds(&self, fault: &str, acknowledged: &BTreeSet<u64>) {
         assert!(!acknowledged.is_empty(), "{fault}: nothing was acknowledged");
         for number in acknowledged.iter().rev().take(KEYS as usize) {
             let found = self.get(*number).await;
@@ -158,9 +152,9 @@ impl Store {
         }
     }
 
-    /// Waits until it takes writes.
-    async fn answers(&self) {
-        let deadline = tokio::time::Instant::now() + BOUND;
+    /// Waits until the node acknowledges writes.
+    async fn await_ready(&self) {
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         while !self.write("ready", String::new()).await {
             let log = std::fs::read_to_string(self.files.0.node(NODE).join("stderr.log"));
             assert!(tokio::time::Instant::now() < deadline, "{}", log.unwrap_or_default());
@@ -173,18 +167,18 @@ impl Store {
 impl Testbed for Store {
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
         match change {
-            _ if !self.acts => {}
+            _ if !self.applies_changes => {}
             NodeChange::Kill => self.running().kill().await.map(drop)?,
             NodeChange::Pause => self.running().pause().await?,
             NodeChange::Resume => self.running().resume().await?,
             NodeChange::Start => self.spawn().await,
             NodeChange::Restart => {
                 self.spawn().await;
-                self.answers().await;
+                self.await_ready().await;
             }
             NodeChange::ExpectExit => {}
             NodeChange::Revive => {
-                let deadline = tokio::time::Instant::now() + BOUND;
+                let deadline = tokio::time::Instant::now() + TIMEOUT;
                 while !self.is_ready(node).await {
                     if self.running().exit_status().is_some() {
                         self.spawn().await;
@@ -311,46 +305,18 @@ impl Testbed for Store {
     }
 }
 
-/// Where the store has its snapshot.
+/// Returns the pattern of the store's snapshot file.
 fn snapshots() -> FilePattern {
     FilePattern::try_from("snapshot".to_string()).unwrap()
 }
 
-/// The fault of a line of a suite, as the plan has it.
-fn planned(fault: &str) -> plan::PlannedRun {
-    let kind = TargetKind {
-        name: "one".to_string(),
-        capabilities: vec![Capability::AtomicList],
-        description: Arc::new(Description {
-            leader: Some(String::new()),
-            on_disk: BTreeMap::from([(FileRole::Snapshot, snapshots())]),
-            ..Description::default()
-        }),
-        ..TargetKind::default()
-    };
-    let text = format!(
-        "suite: faults\ntarget: {{ one: {{ nodes: 1 }} }}\nruns:\n  - name: it\n    \
-         workload: set\n    duration: 5s\n    faults: [{fault}]\n"
-    );
-    let suite = suite::parse("faults.yaml", &text, std::slice::from_ref(&kind)).unwrap();
-    plan::expand(&suite, &[kind], Seed(1), None).unwrap().remove(0)
-}
-
-/// Carries out a fault under writes, heals it, and says what came of it and which writes were
-/// acknowledged.
-async fn carry_out(store: &Arc<Store>, fault: &str) -> (Evidence, BTreeSet<u64>) {
-    let plan = planned(fault);
+/// Injects and heals a fault under write load. Returns its evidence and the acknowledged writes.
+async fn run_fault(store: &Arc<Store>, fault: &str) -> (Evidence, BTreeSet<u64>) {
+    let plan = super::plan_faults("nodes: 1", fault);
     let mut rng = plan.fault_plan().rng(plan.faults[0].id);
-    let view = ClusterView {
-        spares: Vec::new(),
-        nodes: vec![NODE],
-        leader: Some(NODE),
-        followers: Vec::new(),
-        faulted: BTreeSet::new(),
-        regions: BTreeMap::new(),
-    };
+    let view = ClusterView::healthy(1);
     let mut resolved = plan.faults[0].fault.resolve(&view, &mut rng).unwrap();
-    let (action, site) = resolved.on(&**store);
+    let (action, ctx) = resolved.on(&**store);
     let writing = store.clone();
     let (stop, stopped) = tokio::sync::watch::channel(false);
     let over = stopped.clone();
@@ -370,37 +336,41 @@ async fn carry_out(store: &Arc<Store>, fault: &str) -> (Evidence, BTreeSet<u64>)
         }
         acknowledged
     });
-    // Enough is stored for a byte to be changed, and a snapshot is due while the fault is in force.
+    // Wait until there is enough data to damage, and a snapshot is due during the fault.
     let enough = counted.wait_for(|count| *count >= 2 * KEYS as usize);
-    tokio::time::timeout(BOUND, enough).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, enough).await.unwrap().unwrap();
     let before = store.disk_report(NODE).await;
-    action.inject(&site).await.unwrap();
+    action.inject(&ctx).await.unwrap();
     let (end, is_over) = tokio::sync::watch::channel(false);
-    let mut force = ActivePeriod::until(is_over);
+    let mut period = ActivePeriod::until(is_over);
     tokio::time::sleep(Duration::from_millis(800)).await;
-    // What is only counted when the node runs into it is waited for.
+    // These faults only have an effect once the node hits them, so wait for that.
     let is_counted =
         ["disk-full", "disk-error", "disk-slow"].iter().any(|kind| fault.starts_with(kind));
-    let deadline = tokio::time::Instant::now() + BOUND;
-    let is_met = async || match store.layered {
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    let was_hit = async || match store.layered {
         true => store.disk_report(NODE).await != before,
         false => store.running().exit_status().is_some(),
     };
-    while is_counted && store.acts && !is_met().await && tokio::time::Instant::now() < deadline {
+    while is_counted
+        && store.applies_changes
+        && !was_hit().await
+        && tokio::time::Instant::now() < deadline
+    {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     end.send_replace(true);
-    action.sustain(&site, &mut force).await.unwrap();
-    action.undo(&site).await.unwrap();
+    action.sustain(&ctx, &mut period).await.unwrap();
+    action.heal(&ctx).await.unwrap();
     stop.send_replace(true);
     drop(over);
     let acknowledged = writer.await.unwrap();
-    store.answers().await;
-    (action.effect(&site).await, acknowledged)
+    store.await_ready().await;
+    (action.evidence(&ctx).await, acknowledged)
 }
 
-/// Every fault, what is seen of it, and what a no-op of it is betrayed by. Where calls fail it is
-/// one of the log, one of the snapshot, or both: two threads write them.
+/// Faults, each with its expected evidence, and with the expected reason if it is a no-op. The
+/// number of failed calls varies, because separate threads write the log and the snapshot.
 const FAULTS: [(&str, &str, &str); 15] = [
     ("disk-loss: { node: n1, at: 1s, for: 1s }", "lost that were not synced", "still process"),
     ("disk-torn: { node: n1, at: 1s, for: 1s }", "sectors had reached the disk", "still process"),
@@ -457,43 +427,43 @@ const FAULTS: [(&str, &str, &str); 15] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_fault_of_disks_and_clocks_is_seen_and_loses_no_acknowledged_write() {
+async fn disk_and_clock_faults_are_proven_and_lose_no_acknowledged_write() {
     for (fault, seen, _) in FAULTS {
         let store = Store::start(true, true).await;
-        let (effect, acknowledged) = carry_out(&store, fault).await;
+        let (effect, acknowledged) = run_fault(&store, fault).await;
         let Ok(evidence) = &effect else { panic!("{fault}: {effect:?}") };
         assert!(evidence.contains(seen), "{fault}: {evidence}");
-        store.holds(fault, &acknowledged).await;
+        store.assert_holds(fault, &acknowledged).await;
         store.processes.shutdown().await.unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_fault_of_disks_and_clocks_turned_into_a_no_op_has_no_effect() {
-    for (fault, _, betrayed_by) in FAULTS {
+async fn no_op_disk_and_clock_faults_have_no_effect() {
+    for (fault, _, reason) in FAULTS {
         let store = Store::start(false, true).await;
-        let (effect, _) = carry_out(&store, fault).await;
+        let (effect, _) = run_fault(&store, fault).await;
         let Err(why) = &effect else { panic!("{fault}: {effect:?}") };
-        assert!(why.contains(betrayed_by), "{fault}: {why}");
+        assert!(why.contains(reason), "{fault}: {why}");
         store.processes.shutdown().await.unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_without_a_file_layer_is_kept_from_writing_by_the_kernel() {
+async fn without_a_file_layer_the_kernel_makes_writes_fail() {
     let fault = "disk-full: { node: n1, refuses: writes, at: 1s, for: 1s }";
-    for (acts, expected) in [
+    for (applies_changes, expected) in [
         (true, "n1 was not allowed to write files, and n1 ended with"),
         (false, "n1 was always allowed to write files"),
     ] {
-        let store = Store::start(acts, false).await;
-        let (effect, acknowledged) = carry_out(&store, fault).await;
-        let text = match (&effect, acts) {
+        let store = Store::start(applies_changes, false).await;
+        let (effect, acknowledged) = run_fault(&store, fault).await;
+        let text = match (&effect, applies_changes) {
             (Ok(text), true) | (Err(text), false) => text,
             _ => panic!("{effect:?}"),
         };
         assert!(text.contains(expected), "{text}");
-        store.holds(fault, &acknowledged).await;
+        store.assert_holds(fault, &acknowledged).await;
         store.processes.shutdown().await.unwrap();
     }
 }
