@@ -22,7 +22,7 @@ use super::{
     Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, MAX_WAIT, ResolvedFault,
     Resource, Skip, catch_up,
 };
-use crate::faults::schedule::{Condition, End, FaultPlan, Follow, PlannedFault, Start};
+use crate::faults::schedule::{Condition, End, FaultPlan, FollowRule, PlannedFault, Start};
 use crate::store::GroupId;
 use crate::testbed::Testbed;
 use crate::testbed::clock::{Clock, micros};
@@ -61,7 +61,7 @@ impl Injector {
     /// Starts executing `plan`. Its times count from now.
     pub fn start(self, plan: &FaultPlan) -> Injection {
         let (over, is_over) = watch::channel(false);
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(SharedState {
             began: self.clock.now(),
             faulted: Mutex::default(),
             in_order: plan.in_order,
@@ -113,7 +113,7 @@ impl Injection {
 }
 
 /// State shared by the fault tasks of a run.
-struct Shared {
+struct SharedState {
     injector: Injector,
     began: Micros,
     faulted: Mutex<BTreeSet<(Resource, NodeId)>>,
@@ -121,7 +121,7 @@ struct Shared {
     regions: BTreeMap<String, Vec<NodeId>>,
 }
 
-impl Shared {
+impl SharedState {
     /// Resolves a fault and reserves its nodes atomically, so that no other fault can take them in
     /// between.
     fn reserve(
@@ -181,7 +181,7 @@ struct Baseline {
 
 /// The task that executes one fault.
 struct FaultTask {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     over: watch::Receiver<bool>,
     fault: PlannedFault,
     rng: Stream,
@@ -493,7 +493,7 @@ impl FaultTask {
             status.leader(GroupId::DEFAULT).is_some_and(|leader| !victims.contains(&leader))
         };
         match self.fault.follow {
-            Some(Follow::Leader) if status.wait_for(moved).await.is_ok() => {}
+            Some(FollowRule::Leader) if status.wait_for(moved).await.is_ok() => {}
             _ => std::future::pending().await,
         }
     }

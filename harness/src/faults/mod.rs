@@ -41,7 +41,7 @@ use crate::config::units::Time;
 use crate::config::{Check, Problem};
 pub use action::{Action, ActivePeriod, Evidence, FaultContext, ResolvedFault};
 pub use injector::{Injection, Injector};
-pub use needs::{Feature, Needs, Refusal, Resource, Victims};
+pub use needs::{Feature, Needs, Refusal, Resource, VictimKinds};
 pub use network::bandwidth::BytesPerSecond;
 pub use registry::{AnyFault, KINDS, Kind};
 pub use selector::Selector;

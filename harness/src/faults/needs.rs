@@ -26,7 +26,7 @@ pub struct Needs {
     /// The time between the start of the fault and the moment it becomes active.
     pub preparation: Time,
     /// The processes that a suite may name as victims.
-    pub victims: Victims,
+    pub victims: VictimKinds,
     /// Whether the victims cannot acknowledge writes while the fault is active.
     pub blocks_clients: bool,
 }
@@ -62,7 +62,7 @@ pub enum Feature {
 
 /// The processes that a suite may name as the victims of a fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Victims {
+pub enum VictimKinds {
     /// Nodes and services.
     #[default]
     Nodes,

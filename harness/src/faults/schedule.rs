@@ -47,10 +47,10 @@ pub struct Schedule {
     pub weight: Option<u32>,
     /// The part of the cluster that must stay free of faults. Otherwise this fault is skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub keep: Option<Keep>,
+    pub keep: Option<KeepRule>,
     /// Moves the fault to the new leader whenever the leader changes.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub follow: Option<Follow>,
+    pub follow: Option<FollowRule>,
     /// The node to hit if no node with the selected role can be hit at the planned time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub otherwise: Option<NodeId>,
@@ -63,7 +63,7 @@ pub struct Schedule {
 /// The part of the cluster that must stay free of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Keep {
+pub enum KeepRule {
     /// More than half of the nodes, counting all active faults.
     Majority,
 }
@@ -71,7 +71,7 @@ pub enum Keep {
 /// The role that a fault follows from node to node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Follow {
+pub enum FollowRule {
     /// When another node becomes the leader, the old victim is healed and the new leader is hit.
     Leader,
 }
@@ -159,9 +159,9 @@ pub struct PlannedFault {
     /// See [`Schedule::before`].
     pub before: Option<Time>,
     /// See [`Schedule::keep`].
-    pub keep: Option<Keep>,
+    pub keep: Option<KeepRule>,
     /// See [`Schedule::follow`].
-    pub follow: Option<Follow>,
+    pub follow: Option<FollowRule>,
     /// See [`Schedule::otherwise`].
     pub otherwise: Option<NodeId>,
     /// See [`Schedule::drawn`].
@@ -205,10 +205,10 @@ impl PlannedFault {
         if let Some(before) = self.before {
             text.push_str(&format!(", healed by {before}"));
         }
-        if let Some(Keep::Majority) = self.keep {
+        if let Some(KeepRule::Majority) = self.keep {
             text.push_str(", if a majority is left");
         }
-        if let Some(Follow::Leader) = self.follow {
+        if let Some(FollowRule::Leader) = self.follow {
             text.push_str(", following the leader");
         }
         if let Some(node) = self.otherwise {

@@ -6,7 +6,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::ResolvedFault;
 use super::selector::minority;
-use crate::faults::schedule::Keep;
+use crate::faults::schedule::KeepRule;
 
 /// The latest known state of the cluster at the time of an injection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,11 +25,11 @@ pub struct ClusterView {
     pub regions: BTreeMap<String, Vec<NodeId>>,
 }
 
-impl Keep {
+impl KeepRule {
     /// Returns whether this rule still holds if `fault` is added to the active faults.
     pub(crate) fn allows(self, view: &ClusterView, fault: &ResolvedFault) -> bool {
         match self {
-            Keep::Majority => {
+            KeepRule::Majority => {
                 let hit: BTreeSet<&NodeId> = view.faulted.iter().chain(&fault.victims).collect();
                 hit.len() <= minority(view.nodes.len())
             }

@@ -39,7 +39,7 @@ const KEYS: u64 = 16;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A testbed with one node of the built-in store.
-struct Store {
+struct StoreNode {
     processes: Processes,
     running: Mutex<Option<Process>>,
     files: LocalFiles,
@@ -54,8 +54,8 @@ struct Store {
     applies_changes: bool,
 }
 
-impl Store {
-    async fn start(applies_changes: bool, layered: bool) -> Arc<Store> {
+impl StoreNode {
+    async fn start(applies_changes: bool, layered: bool) -> Arc<StoreNode> {
         let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
         let address = RunAddress::take().unwrap();
         // reqwest needs a TLS provider even for plain HTTP.
@@ -64,7 +64,7 @@ impl Store {
         let out = tempfile::tempdir().unwrap();
         let run = SuiteDirectory::at(out.path()).run("run");
         std::fs::create_dir_all(run.disk(NODE)).unwrap();
-        let store = Arc::new(Store {
+        let store = Arc::new(StoreNode {
             processes: reaper.into_async().unwrap(),
             running: Mutex::default(),
             files: LocalFiles(run),
@@ -164,7 +164,7 @@ impl Store {
 }
 
 #[async_trait]
-impl Testbed for Store {
+impl Testbed for StoreNode {
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
         match change {
             _ if !self.applies_changes => {}
@@ -311,7 +311,7 @@ fn snapshots() -> FilePattern {
 }
 
 /// Injects and heals a fault under write load. Returns its evidence and the acknowledged writes.
-async fn run_fault(store: &Arc<Store>, fault: &str) -> (Evidence, BTreeSet<u64>) {
+async fn run_fault(store: &Arc<StoreNode>, fault: &str) -> (Evidence, BTreeSet<u64>) {
     let plan = super::plan_faults("nodes: 1", fault);
     let mut rng = plan.fault_plan().rng(plan.faults[0].id);
     let view = ClusterView::healthy(1);
@@ -429,7 +429,7 @@ const FAULTS: [(&str, &str, &str); 15] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn disk_and_clock_faults_are_proven_and_lose_no_acknowledged_write() {
     for (fault, seen, _) in FAULTS {
-        let store = Store::start(true, true).await;
+        let store = StoreNode::start(true, true).await;
         let (effect, acknowledged) = run_fault(&store, fault).await;
         let Ok(evidence) = &effect else { panic!("{fault}: {effect:?}") };
         assert!(evidence.contains(seen), "{fault}: {evidence}");
@@ -441,7 +441,7 @@ async fn disk_and_clock_faults_are_proven_and_lose_no_acknowledged_write() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_op_disk_and_clock_faults_have_no_effect() {
     for (fault, _, reason) in FAULTS {
-        let store = Store::start(false, true).await;
+        let store = StoreNode::start(false, true).await;
         let (effect, _) = run_fault(&store, fault).await;
         let Err(why) = &effect else { panic!("{fault}: {effect:?}") };
         assert!(why.contains(reason), "{fault}: {why}");
@@ -456,7 +456,7 @@ async fn without_a_file_layer_the_kernel_makes_writes_fail() {
         (true, "n1 was not allowed to write files, and n1 ended with"),
         (false, "n1 was always allowed to write files"),
     ] {
-        let store = Store::start(applies_changes, false).await;
+        let store = StoreNode::start(applies_changes, false).await;
         let (effect, acknowledged) = run_fault(&store, fault).await;
         let text = match (&effect, applies_changes) {
             (Ok(text), true) | (Err(text), false) => text,

@@ -9,7 +9,7 @@ use splitbrain_workloads::operation::NodeId;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use super::sleepers::{Sleepers, inject, sink};
+use super::sleep_cluster::{SleepCluster, inject, sink};
 
 /// Network faults, each with its expected evidence, and with the expected reason if it is a no-op.
 const NETWORK_FAULTS: [(&str, &str, &str); 7] = [
@@ -54,38 +54,38 @@ const NETWORK_FAULTS: [(&str, &str, &str); 7] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn network_faults_are_proven_by_the_traffic_counters() {
-    let sleepers = Sleepers::start(true).await;
-    let clients = start_client(&sleepers).await;
+    let cluster = SleepCluster::start(true).await;
+    let clients = start_client(&cluster).await;
     for (fault, seen, _) in NETWORK_FAULTS {
-        let record = inject(&sleepers, fault).await;
+        let record = inject(&cluster, fault).await;
         let Effect::Seen(evidence) = &record.effect else { panic!("{fault}: {record:?}") };
         assert!(evidence.contains(seen), "{fault}: {evidence}");
     }
     clients.abort();
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_op_network_faults_have_no_effect() {
-    let sleepers = Sleepers::start(false).await;
-    let clients = start_client(&sleepers).await;
+    let cluster = SleepCluster::start(false).await;
+    let clients = start_client(&cluster).await;
     for (fault, _, reason) in NETWORK_FAULTS {
-        let record = inject(&sleepers, fault).await;
+        let record = inject(&cluster, fault).await;
         let Effect::None(why) = &record.effect else { panic!("{fault}: {record:?}") };
         assert!(why.contains(reason), "{fault}: {why}");
     }
     clients.abort();
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 const SLOW_CLOSE: &str =
     "slow-close: { node: n1, by: 30ms, scope: clients, at: 100ms, for: 600ms }";
 
 /// Starts a client that closes each connection after one message.
-async fn start_closing_client(sleepers: &Arc<Sleepers>) -> [tokio::task::JoinHandle<()>; 2] {
+async fn start_closing_client(cluster: &Arc<SleepCluster>) -> [tokio::task::JoinHandle<()>; 2] {
     // `start_client` also adds the nodes and their links.
-    let clients = start_client(sleepers).await;
-    let proxy = sleepers.network.client_proxy(NodeId(1)).await.unwrap();
+    let clients = start_client(cluster).await;
+    let proxy = cluster.network.client_proxy(NodeId(1)).await.unwrap();
     let closing = tokio::spawn(async move {
         while let Ok(mut stream) = TcpStream::connect(proxy.addr()).await {
             stream.write_all(b"a word").await.ok();
@@ -98,55 +98,55 @@ async fn start_closing_client(sleepers: &Arc<Sleepers>) -> [tokio::task::JoinHan
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_close_is_proven_by_delayed_closes() {
-    let sleepers = Sleepers::start(true).await;
-    let clients = start_closing_client(&sleepers).await;
-    let record = inject(&sleepers, SLOW_CLOSE).await;
+    let cluster = SleepCluster::start(true).await;
+    let clients = start_closing_client(&cluster).await;
+    let record = inject(&cluster, SLOW_CLOSE).await;
     let Effect::Seen(evidence) = &record.effect else { panic!("{record:?}") };
     assert!(evidence.contains(" ends of connections were delayed by "), "{evidence}");
     clients.iter().for_each(tokio::task::JoinHandle::abort);
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_close_has_no_effect_without_a_close_or_as_a_no_op() {
-    let sleepers = Sleepers::start(true).await;
-    let clients = start_client(&sleepers).await;
-    let record = inject(&sleepers, SLOW_CLOSE).await;
+    let cluster = SleepCluster::start(true).await;
+    let clients = start_client(&cluster).await;
+    let record = inject(&cluster, SLOW_CLOSE).await;
     let why = "no connection over these links ended with a delay".to_string();
     assert_eq!(record.effect, Effect::None(why));
     clients.abort();
-    sleepers.processes.shutdown().await.unwrap();
-    let sleepers = Sleepers::start(false).await;
-    let clients = start_closing_client(&sleepers).await;
-    let record = inject(&sleepers, SLOW_CLOSE).await;
+    cluster.processes.shutdown().await.unwrap();
+    let cluster = SleepCluster::start(false).await;
+    let clients = start_closing_client(&cluster).await;
+    let record = inject(&cluster, SLOW_CLOSE).await;
     let Effect::None(why) = &record.effect else { panic!("{record:?}") };
     assert!(why.contains("bytes passed, and none were delayed"), "{why}");
     clients.iter().for_each(tokio::task::JoinHandle::abort);
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_links_without_traffic_have_no_effect() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     let silent = "127.0.0.1:1".parse().unwrap();
     for node in NodeId::first(3) {
-        sleepers.network.add_node(node, silent, silent);
+        cluster.network.add_node(node, silent, silent);
     }
-    let record = inject(&sleepers, "delay: { node: all, by: 5ms, at: 100ms, for: 500ms }").await;
+    let record = inject(&cluster, "delay: { node: all, by: 5ms, at: 100ms, for: 500ms }").await;
     let why = "no bytes were sent on the links".to_string();
     assert_eq!(record.effect, Effect::None(why));
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 /// Starts a client that keeps writing to `n1`, and reconnects after a reset.
-async fn start_client(sleepers: &Arc<Sleepers>) -> tokio::task::JoinHandle<()> {
+async fn start_client(cluster: &Arc<SleepCluster>) -> tokio::task::JoinHandle<()> {
     let address = RunAddress::take().unwrap();
     let (peer, client) = (address.port("peer").unwrap(), address.port("client").unwrap());
     let acceptor = sink(client).await;
     for node in NodeId::first(3) {
-        sleepers.network.add_node(node, peer, client);
+        cluster.network.add_node(node, peer, client);
     }
-    let proxy = sleepers.network.client_proxy(NodeId(1)).await.unwrap();
+    let proxy = cluster.network.client_proxy(NodeId(1)).await.unwrap();
     tokio::spawn(async move {
         let _guards = (address, acceptor);
         loop {
@@ -164,22 +164,22 @@ const CUT: &str = "partition: { isolate: n1, scope: clients, at: 100ms, for: 500
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cut_is_proven_by_the_bytes_that_it_held() {
-    let sleepers = Sleepers::start(true).await;
-    let clients = start_client(&sleepers).await;
-    let record = inject(&sleepers, CUT).await;
+    let cluster = SleepCluster::start(true).await;
+    let clients = start_client(&cluster).await;
+    let record = inject(&cluster, CUT).await;
     let Effect::Seen(evidence) = &record.effect else { panic!("{:?}", record.effect) };
     assert!(
         evidence.contains("nothing passed") && evidence.contains("nothing was sent on "),
         "{evidence}"
     );
     clients.abort();
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn client_traffic_does_not_prove_a_fault_between_nodes() {
-    let sleepers = Sleepers::start(true).await;
-    let clients = start_client(&sleepers).await;
+    let cluster = SleepCluster::start(true).await;
+    let clients = start_client(&cluster).await;
     for fault in [
         "partition: { isolate: n1",
         "delay: { node: n1, by: 20ms",
@@ -187,36 +187,36 @@ async fn client_traffic_does_not_prove_a_fault_between_nodes() {
         "half-open: { node: n1",
     ] {
         let fault = format!("{fault}, scope: peers+clients, at: 100ms, for: 500ms }}");
-        let effect = inject(&sleepers, &fault).await.effect;
+        let effect = inject(&cluster, &fault).await.effect;
         assert!(
             matches!(&effect, Effect::None(why) if why.ends_with("between nodes")),
             "{effect:?}"
         );
     }
     clients.abort();
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_no_op_cut_is_exposed_by_the_bytes_that_pass() {
-    let sleepers = Sleepers::start(false).await;
-    let clients = start_client(&sleepers).await;
-    let record = inject(&sleepers, CUT).await;
+    let cluster = SleepCluster::start(false).await;
+    let clients = start_client(&cluster).await;
+    let record = inject(&cluster, CUT).await;
     let is_exposed = |why: &str| why.contains("bytes passed on client->n1");
     assert!(matches!(&record.effect, Effect::None(why) if is_exposed(why)), "{record:?}");
     clients.abort();
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cut_without_traffic_has_no_effect() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     let silent = "127.0.0.1:1".parse().unwrap();
     for node in NodeId::first(3) {
-        sleepers.network.add_node(node, silent, silent);
+        cluster.network.add_node(node, silent, silent);
     }
-    let record = inject(&sleepers, CUT).await;
+    let record = inject(&cluster, CUT).await;
     let why = "no bytes were sent on a cut link".to_string();
     assert_eq!(record.effect, Effect::None(why));
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }

@@ -6,7 +6,7 @@ mod links;
 mod partitions;
 mod processes;
 mod schedule;
-mod sleepers;
+mod sleep_cluster;
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use splitbrain::store::spec::TargetKind;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain_workloads::seed::Seed;
 
-use sleepers::{Sleepers, start_traffic};
+use sleep_cluster::{SleepCluster, start_traffic};
 
 /// Plans `faults` for the built-in store, which supports all of them.
 fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
@@ -32,12 +32,12 @@ fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
 /// Covers every registered fault, including one that has no test of its own yet.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_example_of_any_fault_has_an_effect_as_a_no_op() {
-    let sleepers = Sleepers::start(false).await;
-    let _traffic = start_traffic(&sleepers).await;
+    let cluster = SleepCluster::start(false).await;
+    let _traffic = start_traffic(&cluster).await;
     for fault in KINDS.iter().flat_map(|kind| (kind.examples)()) {
         let mut resolved =
             fault.resolve(&ClusterView::healthy(3), &mut Seed(1).stream("test")).unwrap();
-        let (action, ctx) = resolved.on(&*sleepers);
+        let (action, ctx) = resolved.on(&*cluster);
         action.inject(&ctx).await.unwrap();
         let (end, has_ended) = tokio::sync::watch::channel(false);
         tokio::spawn(async move {
@@ -49,5 +49,5 @@ async fn no_example_of_any_fault_has_an_effect_as_a_no_op() {
         let evidence = action.evidence(&ctx).await;
         assert!(evidence.is_err(), "{fault:?}: {evidence:?}");
     }
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }

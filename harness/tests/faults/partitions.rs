@@ -4,7 +4,7 @@ use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 
-use super::sleepers::{Sleepers, inject, start_traffic};
+use super::sleep_cluster::{SleepCluster, inject, start_traffic};
 
 /// Every form, combined with the keys that change which links are cut.
 const FORMS: [&str; 21] = [
@@ -37,26 +37,26 @@ fn partition(form: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_form_of_partition_is_proven_by_the_traffic_counters() {
-    let sleepers = Sleepers::start(true).await;
-    let _traffic = start_traffic(&sleepers).await;
+    let cluster = SleepCluster::start(true).await;
+    let _traffic = start_traffic(&cluster).await;
     for form in FORMS {
-        let record = inject(&sleepers, &partition(form)).await;
+        let record = inject(&cluster, &partition(form)).await;
         let Effect::Seen(evidence) = &record.effect else { panic!("{form}: {record:?}") };
         assert!(evidence.contains("passed"), "{form}: {evidence}");
     }
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_form_of_no_op_partition_is_exposed_by_the_bytes_that_pass() {
-    let sleepers = Sleepers::start(false).await;
-    let _traffic = start_traffic(&sleepers).await;
+    let cluster = SleepCluster::start(false).await;
+    let _traffic = start_traffic(&cluster).await;
     for form in FORMS {
-        let record = inject(&sleepers, &partition(form)).await;
+        let record = inject(&cluster, &partition(form)).await;
         let Effect::None(why) = &record.effect else { panic!("{form}: {record:?}") };
         assert!(why.contains(" bytes passed on "), "{form}: {why}");
     }
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 const SELECTORS: [&str; 7] = ["leader", "follower", "random", "minority", "majority", "all", "n3"];
@@ -67,11 +67,11 @@ const KINDS: [&str; 3] = ["kill: { ", "stop: { ", "pause: { "];
 #[tokio::test(flavor = "multi_thread")]
 async fn every_selector_hits_its_victims_and_a_no_op_has_no_effect() {
     for applies_changes in [true, false] {
-        let sleepers = Sleepers::start(applies_changes).await;
+        let cluster = SleepCluster::start(applies_changes).await;
         for kind in KINDS {
             for node in SELECTORS {
                 let fault = format!("{kind}node: {node}, at: 50ms, for: 50ms }}");
-                let record = inject(&sleepers, &fault).await;
+                let record = inject(&cluster, &fault).await;
                 let hit = match node {
                     "majority" => 2,
                     "all" => 3,
@@ -90,11 +90,11 @@ async fn every_selector_hits_its_victims_and_a_no_op_has_no_effect() {
                 );
                 for node in NodeId::first(3) {
                     let alive =
-                        sleepers.process(node).await.is_some_and(|process| !process.is_stopped);
+                        cluster.process(node).await.is_some_and(|process| !process.is_stopped);
                     assert!(alive, "{fault}: {node} was not healed");
                 }
             }
         }
-        sleepers.processes.shutdown().await.unwrap();
+        cluster.processes.shutdown().await.unwrap();
     }
 }

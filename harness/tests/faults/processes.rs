@@ -4,35 +4,35 @@ use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 
-use super::sleepers::{Sleepers, inject};
+use super::sleep_cluster::{SleepCluster, inject};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kill_is_proven_by_the_new_process() {
-    let sleepers = Sleepers::start(true).await;
-    let record = inject(&sleepers, "kill: { node: leader, at: 100ms, for: 500ms }").await;
+    let cluster = SleepCluster::start(true).await;
+    let record = inject(&cluster, "kill: { node: leader, at: 100ms, for: 500ms }").await;
     let Effect::Seen(evidence) = &record.effect else { panic!("{:?}", record.effect) };
     assert!(evidence.starts_with("process "), "{evidence}");
     assert_eq!(record.leaders, [NodeId(1)]);
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pause_is_proven_by_the_process_table() {
-    let sleepers = Sleepers::start(true).await;
-    let record = inject(&sleepers, "pause: { node: n2, at: 100ms, for: 500ms }").await;
+    let cluster = SleepCluster::start(true).await;
+    let record = inject(&cluster, "pause: { node: n2, at: 100ms, for: 500ms }").await;
     assert_eq!(record.effect, Effect::Seen("the kernel reported n2 as stopped".to_string()));
-    assert!(sleepers.process(NodeId(2)).await.is_some_and(|process| !process.is_stopped));
-    sleepers.processes.shutdown().await.unwrap();
+    assert!(cluster.process(NodeId(2)).await.is_some_and(|process| !process.is_stopped));
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_no_op_kill_or_pause_has_no_effect() {
-    let sleepers = Sleepers::start(false).await;
-    let kill = inject(&sleepers, "kill: { node: n1, at: 100ms, for: 500ms }").await;
+    let cluster = SleepCluster::start(false).await;
+    let kill = inject(&cluster, "kill: { node: n1, at: 100ms, for: 500ms }").await;
     assert!(matches!(&kill.effect, Effect::None(why) if why.contains("still process")), "{kill:?}");
-    let pause = inject(&sleepers, "pause: { node: n1, at: 100ms, for: 500ms }").await;
+    let pause = inject(&cluster, "pause: { node: n1, at: 100ms, for: 500ms }").await;
     assert!(matches!(&pause.effect, Effect::None(why) if why.contains("not stopped")), "{pause:?}");
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 /// The reason that is reported for a no-op membership change.
@@ -87,69 +87,69 @@ const PROCESS_FAULTS: [(&str, &str, &str); 11] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn process_and_admin_faults_are_proven_and_healed() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     for (fault, seen, _) in PROCESS_FAULTS {
-        let record = inject(&sleepers, fault).await;
+        let record = inject(&cluster, fault).await;
         let Effect::Seen(evidence) = &record.effect else { panic!("{fault}: {record:?}") };
         assert!(evidence.contains(seen), "{fault}: {evidence}");
         for node in NodeId::first(3) {
-            let alive = sleepers.process(node).await.is_some_and(|process| !process.is_stopped);
+            let alive = cluster.process(node).await.is_some_and(|process| !process.is_stopped);
             assert!(alive, "{fault}: {node} was not healed");
         }
-        let voters: Vec<NodeId> = sleepers.voters.lock().unwrap().iter().copied().collect();
+        let voters: Vec<NodeId> = cluster.voters.lock().unwrap().iter().copied().collect();
         assert_eq!(voters, NodeId::first(3).collect::<Vec<_>>(), "{fault}");
     }
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_op_process_and_admin_faults_have_no_effect() {
-    let sleepers = Sleepers::start(false).await;
+    let cluster = SleepCluster::start(false).await;
     for (fault, _, reason) in PROCESS_FAULTS {
-        let record = inject(&sleepers, fault).await;
+        let record = inject(&cluster, fault).await;
         let Effect::None(why) = &record.effect else { panic!("{fault}: {record:?}") };
         assert!(why.contains(reason), "{fault}: {why}");
     }
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_promotion_is_proven_by_a_leader_in_a_later_epoch() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     for (node, seen) in [("n2", "n2 leads epoch 2"), ("n3", "n2 leads epoch 3 instead of n3")] {
         let record =
-            inject(&sleepers, &format!("promote: {{ node: {node}, at: 100ms, for: 1s }}")).await;
+            inject(&cluster, &format!("promote: {{ node: {node}, at: 100ms, for: 1s }}")).await;
         assert_eq!(record.effect, Effect::Seen(seen.to_string()));
     }
-    sleepers.processes.shutdown().await.unwrap();
-    let sleepers = Sleepers::start(false).await;
-    let record = inject(&sleepers, "promote: { node: n2, at: 100ms, for: 200ms }").await;
+    cluster.processes.shutdown().await.unwrap();
+    let cluster = SleepCluster::start(false).await;
+    let record = inject(&cluster, "promote: { node: n2, at: 100ms, for: 200ms }").await;
     let why = "no node led in a later epoch than 1 (n1 led in it already); \
                `promote` ended with status 503: busy";
     assert_eq!(record.effect, Effect::None(why.to_string()));
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kill_of_all_nodes_replaces_every_process() {
-    let sleepers = Sleepers::start(true).await;
-    let record = inject(&sleepers, "kill: { node: all, at: 100ms, for: 200ms }").await;
+    let cluster = SleepCluster::start(true).await;
+    let record = inject(&cluster, "kill: { node: all, at: 100ms, for: 200ms }").await;
     let Effect::Seen(evidence) = &record.effect else { panic!("{record:?}") };
     assert_eq!(evidence.matches(" ended, process ").count(), 3, "{evidence}");
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_restart_that_is_cut_short_has_no_effect_and_leaves_all_nodes_up() {
-    let sleepers = Sleepers::start(true).await;
-    let record = inject(&sleepers, "rolling-restart: { down: 2s, at: 100ms, for: 4s }").await;
+    let cluster = SleepCluster::start(true).await;
+    let record = inject(&cluster, "rolling-restart: { down: 2s, at: 100ms, for: 4s }").await;
     // The time runs out at about the moment when the second node is due to start.
     let cut_short =
         |after| format!("only {after} of 3 nodes were restarted in time; `for` is too short");
     let effect = &record.effect;
     assert!([1, 2].map(|after| Effect::None(cut_short(after))).contains(effect), "{effect:?}");
     for node in NodeId::first(3) {
-        assert!(sleepers.process(node).await.is_some());
+        assert!(cluster.process(node).await.is_some());
     }
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }

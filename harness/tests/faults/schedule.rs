@@ -7,8 +7,8 @@ use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 
-use super::sleepers::{
-    Sleepers, inject, inject_all, inject_while, planned, run_plan, status, status_led_by,
+use super::sleep_cluster::{
+    SleepCluster, inject, inject_all, inject_while, planned, run_plan, status, status_led_by,
 };
 
 /// How often the test of simultaneous faults is repeated.
@@ -16,20 +16,20 @@ const ROUNDS: usize = 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_is_healed_by_its_before_time() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     let fault = "pause: { node: n2, at: 1s, for: 5s, before: 1200ms }";
-    let record = inject(&sleepers, fault).await;
+    let record = inject(&cluster, fault).await;
     let lasted = record.heal_requested.unwrap().0 - record.in_force.unwrap().0;
     assert!(lasted < 3_000_000, "healed after {lasted} us, by itself and not at the moment");
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn follow_heals_the_old_leader_and_hits_the_new_one() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     let fault = "pause: { node: leader, follow: leader, at: 1s, for: 1s }";
-    let watched = sleepers.clone();
-    let (record, notes) = inject_while(&sleepers, fault, |roles| async move {
+    let watched = cluster.clone();
+    let (record, notes) = inject_while(&cluster, fault, |roles| async move {
         while !watched.process(NodeId(1)).await.is_some_and(|process| process.is_stopped) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -41,31 +41,31 @@ async fn follow_heals_the_old_leader_and_hits_the_new_one() {
     assert_eq!(record.effect, Effect::Seen(seen.to_string()));
     assert!(notes.contains("follows the leader, now n2"), "{notes}");
     for node in NodeId::first(3) {
-        assert!(sleepers.process(node).await.is_some_and(|process| !process.is_stopped));
+        assert!(cluster.process(node).await.is_some_and(|process| !process.is_stopped));
     }
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keep_majority_skips_a_fault_that_would_leave_none() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     let faults = "pause: { node: n1, at: 1s, for: 3s }, \
                   kill: { node: n2, keep: majority, at: 1500ms, before: 2s, for: 100ms }";
-    let records = inject_all(&sleepers, faults).await;
+    let records = inject_all(&cluster, faults).await;
     assert!(matches!(&records[0].effect, Effect::Seen(_)), "{records:?}");
     let why = "it could not begin before 2s".to_string();
     assert_eq!(records[1].effect, Effect::Skipped(why));
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 /// All faults wait for a follower, and race for it when one appears.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn keep_majority_holds_for_simultaneous_faults() {
-    let sleepers = Sleepers::start(false).await;
+    let cluster = SleepCluster::start(false).await;
     let fault = "pause: { node: follower, keep: majority, at: 1ms, for: 1ms }";
     let plan = planned(&[fault; 12].join(", "));
     for round in 0..ROUNDS {
-        let (records, _) = run_plan(&sleepers, plan.clone(), |roles| async move {
+        let (records, _) = run_plan(&cluster, plan.clone(), |roles| async move {
             let silent = NodeId::first(3).map(|node| (node, None)).collect();
             let led = roles.send_replace(silent);
             tokio::time::sleep(Duration::from_millis(30)).await;
@@ -81,18 +81,18 @@ async fn keep_majority_holds_for_simultaneous_faults() {
             assert!(pair[0].1 <= pair[1].0, "round {round}: two of three nodes at once: {pair:?}");
         }
     }
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_on_a_reserved_node_waits_for_the_heal() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     let faults = "pause: { node: n1, at: 1s, for: 400ms }, \
                   kill: { node: n1, at: 1200ms, for: 100ms }, \
                   kill: { node: n2, keep: majority, at: 1250ms, for: 100ms }";
     // Enforce the plan's order, however late a busy machine fires the timers.
     let plan = PlannedRun { in_order: true, ..planned(faults) };
-    let (records, events) = run_plan(&sleepers, plan, |_| async {}).await;
+    let (records, events) = run_plan(&cluster, plan, |_| async {}).await;
     let healed = records[0].healed.unwrap();
     for waited in &records[1..] {
         assert!(matches!(&waited.effect, Effect::Seen(_)), "{waited:?}");
@@ -100,46 +100,46 @@ async fn a_fault_on_a_reserved_node_waits_for_the_heal() {
     }
     assert!(events.contains("fault 2 kill waited "), "{events}");
     assert!(events.contains(" ms: another fault is active on n1"), "{events}");
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn simultaneous_faults_start_in_plan_order() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     let faults: Vec<String> = (0..24)
         .map(|number| format!("pause: {{ node: n{}, at: 1s, for: 1ms }}", number % 3 + 1))
         .collect();
     // With eight faults waiting for each node, only `in_order` guarantees the order.
-    let records = inject_all(&sleepers, &faults[..3].join(", ")).await;
+    let records = inject_all(&cluster, &faults[..3].join(", ")).await;
     let began: Vec<_> = records.iter().map(|record| record.requested.unwrap()).collect();
     assert!(began.is_sorted(), "{began:?}");
     let plan = PlannedRun { in_order: true, ..planned(&faults.join(", ")) };
-    let (records, _) = run_plan(&sleepers, plan, |_| async {}).await;
+    let (records, _) = run_plan(&cluster, plan, |_| async {}).await;
     let began: Vec<_> = records.iter().map(|record| record.requested.unwrap()).collect();
     assert!(began.is_sorted(), "{began:?}");
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_leader_the_otherwise_node_is_hit() {
-    let sleepers = Sleepers::start(true).await;
+    let cluster = SleepCluster::start(true).await;
     let fault = "pause: { node: leader, otherwise: n3, at: 1s, for: 100ms }";
-    let (record, _) = inject_while(&sleepers, fault, |roles| async move {
+    let (record, _) = inject_while(&cluster, fault, |roles| async move {
         let leaderless = status(NodeId(1), NodeId(9), 1);
         roles.send_replace(NodeId::first(3).map(|node| (node, Some(leaderless.clone()))).collect());
     })
     .await;
     assert_eq!(record.victims, [NodeId(3)]);
     assert!(matches!(&record.effect, Effect::Seen(_)), "{record:?}");
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_no_op_fault_that_follows_the_leader_has_no_effect() {
-    let sleepers = Sleepers::start(false).await;
+    let cluster = SleepCluster::start(false).await;
     let fault = "pause: { node: leader, follow: leader, at: 1s, for: 1s }";
-    let events = sleepers.directory.path().join("events.jsonl");
-    let (record, notes) = inject_while(&sleepers, fault, |roles| async move {
+    let events = cluster.directory.path().join("events.jsonl");
+    let (record, notes) = inject_while(&cluster, fault, |roles| async move {
         // The no-op changes no process, so watch the events instead.
         while !std::fs::read_to_string(&events).is_ok_and(|text| text.contains("\"in-force\"")) {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -150,5 +150,5 @@ async fn a_no_op_fault_that_follows_the_leader_has_no_effect() {
     assert_eq!(record.victims, [NodeId(1), NodeId(2)]);
     assert_eq!(record.effect, Effect::None("n1 was not stopped after the pause began".to_string()));
     assert!(notes.contains("follows the leader, now n2"), "{notes}");
-    sleepers.processes.shutdown().await.unwrap();
+    cluster.processes.shutdown().await.unwrap();
 }

@@ -13,7 +13,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Needs, ResolvedFault, Selector, Skip,
-    Victims,
+    VictimKinds,
 };
 
 /// How long `proof` may keep succeeding after `heal` has finished.
@@ -50,7 +50,7 @@ impl Fault for Command {
     fn needs(&self) -> Needs {
         let mut commands = vec![("inject", self.inject.clone()), ("proof", self.proof.clone())];
         commands.extend(self.heal.clone().map(|heal| ("heal", heal)));
-        Needs { commands, victims: Victims::Processes, ..Needs::default() }
+        Needs { commands, victims: VictimKinds::Processes, ..Needs::default() }
     }
 
     fn describe(&self) -> String {

@@ -31,7 +31,7 @@ const RESTORE_TIMEOUT: Duration = Duration::from_secs(12);
 #[serde(deny_unknown_fields)]
 pub struct Membership {
     /// The kind of change.
-    pub change: Change,
+    pub change: ChangeKind,
     /// The member to remove or replace. With `abandon`, the member that stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
@@ -40,7 +40,7 @@ pub struct Membership {
 /// A kind of membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Change {
+pub enum ChangeKind {
     /// Adds a spare node.
     Add,
     /// Removes a member.
@@ -51,28 +51,30 @@ pub enum Change {
     Abandon,
 }
 
-impl fmt::Display for Change {
+impl fmt::Display for ChangeKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Change::Add => "add",
-            Change::Remove => "remove",
-            Change::Replace => "replace",
-            Change::Abandon => "abandon all but",
+            ChangeKind::Add => "add",
+            ChangeKind::Remove => "remove",
+            ChangeKind::Replace => "replace",
+            ChangeKind::Abandon => "abandon all but",
         })
     }
 }
 
 impl Fault for Membership {
     fn examples() -> Vec<Self> {
-        Selector::ROLES.map(|node| Membership { change: Change::Remove, node: Some(node) }).into()
+        Selector::ROLES
+            .map(|node| Membership { change: ChangeKind::Remove, node: Some(node) })
+            .into()
     }
 
     fn needs(&self) -> Needs {
         let features: &[Feature] = match self.change {
-            Change::Add | Change::Replace => &[Feature::Membership, Feature::SpareNode],
-            Change::Remove | Change::Abandon => &[Feature::Membership],
+            ChangeKind::Add | ChangeKind::Replace => &[Feature::Membership, Feature::SpareNode],
+            ChangeKind::Remove | ChangeKind::Abandon => &[Feature::Membership],
         };
-        let blocks_clients = matches!(self.change, Change::Remove | Change::Replace);
+        let blocks_clients = matches!(self.change, ChangeKind::Remove | ChangeKind::Replace);
         Needs { blocks_clients, ..Needs::of(features) }
     }
 
@@ -85,17 +87,17 @@ impl Fault for Membership {
 
     fn form(&self) -> Option<&'static str> {
         Some(match self.change {
-            Change::Add => "add",
-            Change::Remove => "remove",
-            Change::Replace => "replace",
-            Change::Abandon => "abandon",
+            ChangeKind::Add => "add",
+            ChangeKind::Remove => "remove",
+            ChangeKind::Replace => "replace",
+            ChangeKind::Abandon => "abandon",
         })
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let (message, help) = match (self.change, &self.node) {
-            (Change::Add, None) => return Vec::new(),
-            (Change::Add, Some(_)) => {
+            (ChangeKind::Add, None) => return Vec::new(),
+            (ChangeKind::Add, Some(_)) => {
                 ("`add` adds a spare node, so it selects no member".to_string(), "remove `node`")
             }
             (change, None) => (format!("`{change}` needs a `node`"), "for example `node: leader`"),
@@ -103,7 +105,7 @@ impl Fault for Membership {
                 node.several(&format!("`{change}` needs exactly one")),
                 "members are changed one at a time: name one node or a role",
             ),
-            (Change::Remove | Change::Abandon, Some(_)) if nodes < 3 => (
+            (ChangeKind::Remove | ChangeKind::Abandon, Some(_)) if nodes < 3 => (
                 format!("a cluster of {nodes} is too small to lose a member"),
                 "raise `nodes` of the target to 3 or more",
             ),
@@ -115,8 +117,8 @@ impl Fault for Membership {
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victim = self.node.as_ref().map(|node| node.pick_one(view, rng)).transpose()?;
         let spare = match self.change {
-            Change::Add | Change::Replace => Some(view.free_spare()?),
-            Change::Remove | Change::Abandon => None,
+            ChangeKind::Add | ChangeKind::Replace => Some(view.free_spare()?),
+            ChangeKind::Remove | ChangeKind::Abandon => None,
         };
         // Adding a member changes the majority for all nodes, so all count as victims.
         let victims = victim.map_or_else(|| view.nodes.clone(), |victim| vec![victim]);
@@ -136,7 +138,7 @@ impl Fault for Membership {
 }
 
 struct MembershipAction {
-    change: Change,
+    change: ChangeKind,
     victim: Option<NodeId>,
     spare: Option<NodeId>,
     /// The voters before the fault.
@@ -155,7 +157,7 @@ impl MembershipAction {
         let mut wanted = self.before.clone();
         wanted.extend(self.spare);
         match (self.change, self.victim) {
-            (Change::Abandon, Some(victim)) => wanted.retain(|node| *node == victim),
+            (ChangeKind::Abandon, Some(victim)) => wanted.retain(|node| *node == victim),
             (_, Some(victim)) => drop(wanted.remove(&victim)),
             (_, None) => {}
         }
@@ -212,7 +214,7 @@ impl Action for MembershipAction {
         if let Some(spare) = self.spare {
             ctx.change(spare, NodeChange::Restart).await?;
         }
-        if let (Change::Abandon, Some(stays)) = (self.change, self.victim) {
+        if let (ChangeKind::Abandon, Some(stays)) = (self.change, self.victim) {
             let others = self.before.iter().filter(|node| **node != stays);
             let asked = others.map(|node| ctx.change_members(stays, MemberChange::Remove(*node)));
             join_all(asked).await;
@@ -234,7 +236,7 @@ impl Action for MembershipAction {
             let done = match (self.change, self.victim) {
                 // The requests were sent once, in `inject`. Any change at the remaining node
                 // counts, because a careful store starts only one removal.
-                (Change::Abandon, Some(stays)) => {
+                (ChangeKind::Abandon, Some(stays)) => {
                     let status = ctx.fresh_status().await;
                     let voters =
                         status.replica(stays, GroupId::DEFAULT).map(|replica| &replica.voters);

@@ -7,7 +7,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::is_default;
 use crate::faults::support::damage::{self, Damage, DamageAction};
-use crate::faults::support::stored_byte::Bytes;
+use crate::faults::support::stored_byte::ByteKind;
 use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 use crate::store::files::Files;
 
@@ -22,7 +22,7 @@ pub struct DiskFlip {
     pub seed: Option<u32>,
     /// The bytes that may be chosen.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub of: Bytes,
+    pub of: ByteKind,
     /// The files that may be chosen. All by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
@@ -30,7 +30,7 @@ pub struct DiskFlip {
 
 impl Fault for DiskFlip {
     fn examples() -> Vec<Self> {
-        vec![DiskFlip { node: Selector::Random, seed: None, of: Bytes::Any, files: None }]
+        vec![DiskFlip { node: Selector::Random, seed: None, of: ByteKind::Any, files: None }]
     }
 
     fn needs(&self) -> Needs {
@@ -39,8 +39,8 @@ impl Fault for DiskFlip {
 
     fn describe(&self) -> String {
         let of = match self.of {
-            Bytes::Any => "",
-            Bytes::Digits => ", a digit",
+            ByteKind::Any => "",
+            ByteKind::Digits => ", a digit",
         };
         format!("{}{of}{}", self.node, damage::in_files(self.files.as_ref()))
     }

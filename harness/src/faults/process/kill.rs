@@ -9,7 +9,7 @@ use splitbrain_workloads::seed::Stream;
 use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
-    Skip, Victims,
+    Skip, VictimKinds,
 };
 use crate::testbed::NodeChange;
 
@@ -29,7 +29,11 @@ impl Fault for Kill {
     }
 
     fn needs(&self) -> Needs {
-        Needs { blocks_clients: true, victims: Victims::Processes, ..Needs::of(&[Feature::Kill]) }
+        Needs {
+            blocks_clients: true,
+            victims: VictimKinds::Processes,
+            ..Needs::of(&[Feature::Kill])
+        }
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

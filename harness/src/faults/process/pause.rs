@@ -8,7 +8,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
-    Skip, Victims,
+    Skip, VictimKinds,
 };
 use crate::testbed::NodeChange;
 
@@ -26,7 +26,11 @@ impl Fault for Pause {
     }
 
     fn needs(&self) -> Needs {
-        Needs { blocks_clients: true, victims: Victims::Processes, ..Needs::of(&[Feature::Pause]) }
+        Needs {
+            blocks_clients: true,
+            victims: VictimKinds::Processes,
+            ..Needs::of(&[Feature::Pause])
+        }
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

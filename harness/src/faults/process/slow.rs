@@ -10,7 +10,7 @@ use splitbrain_workloads::seed::Stream;
 use crate::config::units::Time;
 use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
-    ResolvedFault, Selector, Skip, Victims,
+    ResolvedFault, Selector, Skip, VictimKinds,
 };
 use crate::testbed::NodeChange;
 
@@ -40,7 +40,7 @@ impl Fault for Slow {
     }
 
     fn needs(&self) -> Needs {
-        Needs { victims: Victims::Processes, ..Needs::of(&[Feature::OwnProcesses]) }
+        Needs { victims: VictimKinds::Processes, ..Needs::of(&[Feature::OwnProcesses]) }
     }
 
     fn describe(&self) -> String {

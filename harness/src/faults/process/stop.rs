@@ -9,7 +9,7 @@ use splitbrain_workloads::seed::Stream;
 use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
-    Skip, Victims,
+    Skip, VictimKinds,
 };
 use crate::testbed::{ExitStatus, NodeChange};
 
@@ -29,7 +29,7 @@ impl Fault for Stop {
     fn needs(&self) -> Needs {
         Needs {
             blocks_clients: true,
-            victims: Victims::Processes,
+            victims: VictimKinds::Processes,
             ..Needs::of(&[Feature::OwnProcesses])
         }
     }

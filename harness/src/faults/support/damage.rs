@@ -13,7 +13,7 @@ use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
 
 use super::process_snapshot::ProcessSnapshot;
-use super::stored_byte::{Bytes, StoredByte};
+use super::stored_byte::{ByteKind, StoredByte};
 use crate::faults::{Action, Evidence, FaultContext, Feature, Needs, Problem, Selector};
 use crate::store::files::{FilePattern, FileRole, Files};
 use crate::testbed::{DataChange, DataDir, NodeChange};
@@ -31,7 +31,7 @@ const FILES_SHOWN: usize = 2;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Damage {
     /// Flip one bit, chosen by the seed.
-    Flip(Bytes, u32),
+    Flip(ByteKind, u32),
     /// Truncate a file at a byte in its first half, chosen by the seed.
     Truncate(u32),
     /// Restore a copy of this age.
@@ -102,7 +102,7 @@ impl DamageAction {
     ) -> anyhow::Result<Option<DataChange>> {
         let (kind, seed) = match self.damage {
             Damage::Flip(kind, seed) => (kind, seed),
-            Damage::Truncate(seed) => (Bytes::Any, seed),
+            Damage::Truncate(seed) => (ByteKind::Any, seed),
             Damage::Rollback(_) => return Ok(Some(DataChange::Rollback(self.pattern.clone()))),
         };
         let minimum = match self.files.as_ref().and_then(Files::role) {
@@ -113,11 +113,11 @@ impl DamageAction {
         let files = (self.pattern.as_ref(), minimum);
         self.byte = StoredByte::choose(ctx, self.node, files, kind, u64::from(seed >> 3)).await?;
         Ok(self.byte.clone().map(|StoredByte { file, offset, value }| match self.damage {
-            Damage::Flip(Bytes::Any, _) => {
+            Damage::Flip(ByteKind::Any, _) => {
                 DataChange::WriteByte(file, offset, value ^ (1 << (seed & 7)))
             }
             // Flipping the lowest bit turns a digit into another digit.
-            Damage::Flip(Bytes::Digits, _) => DataChange::WriteByte(file, offset, value ^ 1),
+            Damage::Flip(ByteKind::Digits, _) => DataChange::WriteByte(file, offset, value ^ 1),
             _ => DataChange::Truncate(file, offset),
         }))
     }

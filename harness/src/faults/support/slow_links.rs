@@ -18,14 +18,14 @@ impl NodeLinks {
     pub(crate) fn slow_down(
         &self,
         profile: LinkProfile,
-        judge: Judge,
+        evaluate: EvidenceFn,
         view: &ClusterView,
         rng: &mut Stream,
     ) -> Result<ResolvedFault, Skip> {
         let (victims, links) = self.resolve(view, rng)?;
         let action = SlowLinksAction {
             profile: LinkProfile { seed: rng.next_u64(), ..profile },
-            judge,
+            evaluate,
             before: LinkCounters::default(),
             began: Instant::now(),
             stats: Err("nothing was measured".to_string()),
@@ -38,7 +38,7 @@ impl NodeLinks {
 
 struct SlowLinksAction {
     profile: LinkProfile,
-    judge: Judge,
+    evaluate: EvidenceFn,
     before: LinkCounters,
     began: Instant,
     /// The delay statistics and the bytes passed, summed over all links, or the reason why they
@@ -55,7 +55,7 @@ const IN_FLIGHT_BYTES: f64 = 256.0 * 1024.0;
 
 /// Judges the delay statistics of a fault that lasted for the given time. At least one chunk or
 /// close was delayed.
-pub(crate) type Judge = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
+pub(crate) type EvidenceFn = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
 
 impl SlowLinksAction {
     fn measure(&mut self, ctx: &FaultContext<'_>) -> Result<(DelayStats, u64), String> {
@@ -107,7 +107,7 @@ impl Action for SlowLinksAction {
                 Err(format!("{passed} bytes passed, and none were delayed"))
             }
             (slowed, _) => {
-                let stats = (self.judge)(&self.profile, slowed, self.lasted)?;
+                let stats = (self.evaluate)(&self.profile, slowed, self.lasted)?;
                 check_every_part(
                     ctx,
                     ctx.links,

@@ -20,7 +20,7 @@ const DIGITS: usize = 3;
 /// The kind of byte that may be damaged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub enum Bytes {
+pub enum ByteKind {
     /// Any non-zero byte.
     #[default]
     Any,
@@ -28,13 +28,13 @@ pub enum Bytes {
     Digits,
 }
 
-impl Bytes {
+impl ByteKind {
     /// Picks the offset of such a byte from the first half of all that `contents` has.
     fn pick(self, contents: &[u8], random: u64) -> Option<usize> {
         let mut offsets = Vec::new();
         match self {
-            Bytes::Any => offsets.extend((0..contents.len()).filter(|at| contents[*at] != 0)),
-            Bytes::Digits => {
+            ByteKind::Any => offsets.extend((0..contents.len()).filter(|at| contents[*at] != 0)),
+            ByteKind::Digits => {
                 let mut start = 0;
                 for run in contents.split(|byte| !byte.is_ascii_digit()) {
                     if run.len() >= DIGITS {
@@ -62,7 +62,7 @@ impl StoredByte {
         ctx: &FaultContext<'_>,
         node: NodeId,
         (pattern, minimum): (Option<&FilePattern>, usize),
-        kind: Bytes,
+        kind: ByteKind,
         random: u64,
     ) -> anyhow::Result<Option<StoredByte>> {
         let mut fullest: Option<(usize, FileName, Vec<u8>)> = None;
@@ -100,10 +100,10 @@ mod tests {
     #[test]
     fn the_byte_is_in_the_first_half_of_the_non_zero_bytes() {
         let mut log = vec![0; 50_000];
-        assert_eq!(Bytes::Any.pick(&log, 1), None);
+        assert_eq!(ByteKind::Any.pick(&log, 1), None);
         log[4096..6096].fill(9);
         for random in [0, 1, 999, 1000, u64::MAX] {
-            assert!((4096..5096).contains(&Bytes::Any.pick(&log, random).unwrap()), "{random}");
+            assert!((4096..5096).contains(&ByteKind::Any.pick(&log, random).unwrap()), "{random}");
         }
     }
 
@@ -111,11 +111,11 @@ mod tests {
     fn a_digit_is_part_of_a_decimal_number() {
         let mut log = vec![200; 2000];
         log[100..102].copy_from_slice(b"17");
-        assert_eq!(Bytes::Digits.pick(&log, 1), None);
+        assert_eq!(ByteKind::Digits.pick(&log, 1), None);
         log[300..305].copy_from_slice(b"12345");
         log[900..903].copy_from_slice(b"678");
         for random in 0..20 {
-            assert!((300..304).contains(&Bytes::Digits.pick(&log, random).unwrap()), "{random}");
+            assert!((300..304).contains(&ByteKind::Digits.pick(&log, random).unwrap()), "{random}");
         }
     }
 }

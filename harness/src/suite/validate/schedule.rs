@@ -5,8 +5,8 @@ use splitbrain_workloads::seed::Seed;
 
 use crate::config::units::Time;
 use crate::config::{Path, Problems};
-use crate::faults::schedule::{Condition, Keep};
-use crate::faults::{ClusterView, Selector, Victims};
+use crate::faults::schedule::{Condition, KeepRule};
+use crate::faults::{ClusterView, Selector, VictimKinds};
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
 use crate::suite::fault::FaultSpec;
@@ -31,12 +31,12 @@ pub(super) fn check(
         let last_node = match spec.fault.selector() {
             Some(Selector::Node(node))
                 if others.get(&node).is_some_and(|process| {
-                    process.of.is_none() || victims == Victims::Processes
+                    process.of.is_none() || victims == VictimKinds::Processes
                 }) =>
             {
                 node.0
             }
-            _ if victims == Victims::LinkEnds => members + description.services.len() as u16,
+            _ if victims == VictimKinds::LinkEnds => members + description.services.len() as u16,
             _ => nodes,
         };
         check_parameters(problems, &path, spec, last_node);
@@ -117,9 +117,9 @@ fn check_keep(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16
     let leaves_one = |trial| {
         let mut rng = Seed(trial).stream("validate");
         let action = spec.fault.randomized(nodes, &mut rng).resolve(&whole, &mut rng);
-        action.is_ok_and(|action| Keep::Majority.allows(&whole, &action))
+        action.is_ok_and(|action| KeepRule::Majority.allows(&whole, &action))
     };
-    if spec.schedule.keep == Some(Keep::Majority) && !(0..TRIALS).any(leaves_one) {
+    if spec.schedule.keep == Some(KeepRule::Majority) && !(0..TRIALS).any(leaves_one) {
         let kind = spec.fault.kind();
         let none = format!("this {kind} can never leave a majority of {nodes} nodes");
         problems

@@ -64,23 +64,23 @@ pub(super) struct UnixSocket {
 }
 
 /// A netlink socket that sees the sockets of one network namespace.
-pub(super) struct Diag {
+pub(super) struct SockDiag {
     netlink: OwnedFd,
     buffer: Vec<u8>,
 }
 
-impl Diag {
+impl SockDiag {
     /// Opens the tables of our own network namespace.
-    pub(super) fn open() -> io::Result<Diag> {
-        Diag::over(SocketKind::Diag.open()?)
+    pub(super) fn open() -> io::Result<SockDiag> {
+        SockDiag::over(SocketKind::Diag.open()?)
     }
 
     /// Uses the tables of the namespace in which `netlink` was created.
-    pub(super) fn over(netlink: OwnedFd) -> io::Result<Diag> {
+    pub(super) fn over(netlink: OwnedFd) -> io::Result<SockDiag> {
         // The kernel answers synchronously; the timeout is only a safeguard.
         setsockopt(&netlink, ReceiveTimeout, &TimeVal::seconds(1))?;
         // The kernel fills at most 32 KiB at a time.
-        Ok(Diag { netlink, buffer: vec![0; 32 << 10] })
+        Ok(SockDiag { netlink, buffer: vec![0; 32 << 10] })
     }
 
     /// Returns the TCP socket from `local` to `remote`, if a process holds it.
@@ -242,7 +242,7 @@ mod tests {
         let (mut accepted, _) = listener.accept().unwrap();
         accepted.write_all(&[0; 700]).unwrap();
         stream.read_exact(&mut [0; 700]).unwrap();
-        let all = Diag::open().unwrap().tcp(CONNECTED).unwrap();
+        let all = SockDiag::open().unwrap().tcp(CONNECTED).unwrap();
         let ends = (stream.local_addr().unwrap(), stream.peer_addr().unwrap());
         let ours = all.iter().find(|socket| (socket.local, socket.remote) == ends).unwrap();
         // The SYN counts as one acknowledged byte.

@@ -27,7 +27,7 @@ pub struct LinkProfile {
 
 /// The time at which a chunk is to be forwarded.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Due {
+pub(super) struct DueTime {
     pub(super) at: Instant,
     /// Whether the chunk had to wait for the bandwidth limit of a fault.
     pub(super) waited: bool,
@@ -86,7 +86,7 @@ impl Shaper {
     }
 
     /// Returns the due time of a chunk of `bytes` that was read at `now`.
-    pub(super) fn due(&mut self, bytes: usize, now: Instant) -> Due {
+    pub(super) fn due(&mut self, bytes: usize, now: Instant) -> DueTime {
         let distance = self.distance.delay;
         let mut delay = distance;
         for (profile, rng) in &mut self.profiles {
@@ -97,20 +97,20 @@ impl Shaper {
         }
         let has_fault = !self.profiles.is_empty();
         let Some(rate) = self.bandwidth() else {
-            return Due { at: now + delay, waited: false, distance, has_fault };
+            return DueTime { at: now + delay, waited: false, distance, has_fault };
         };
         let waited = self.free > now && self.distance.bytes_per_second != Some(rate);
         let nanos = u128::from(bytes as u64) * 1_000_000_000 / u128::from(rate.max(1));
         let transmission = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
         self.free = self.free.max(now) + transmission;
-        Due { at: self.free + delay, waited, distance, has_fault }
+        DueTime { at: self.free + delay, waited, distance, has_fault }
     }
 
     /// Returns the due time of a close that was seen at `now`.
-    pub(super) fn end_due(&mut self, now: Instant) -> Due {
+    pub(super) fn end_due(&mut self, now: Instant) -> DueTime {
         let close: Duration = self.profiles.iter().map(|(profile, _)| profile.close).sum();
         let due = self.due(0, now);
-        Due { at: due.at + close, ..due }
+        DueTime { at: due.at + close, ..due }
     }
 
     fn bandwidth(&self) -> Option<u64> {
@@ -145,7 +145,7 @@ mod tests {
         let mut shaper = Shaper::default();
         shaper.add(LinkProfile { bytes_per_second: Some(1000), ..LinkProfile::default() });
         let now = Instant::now();
-        let dues: Vec<Due> = (0..3).map(|_| shaper.due(100, now)).collect();
+        let dues: Vec<DueTime> = (0..3).map(|_| shaper.due(100, now)).collect();
         assert_eq!(dues[0].at - now, 100 * MS);
         assert_eq!(dues[2].at - now, 300 * MS);
         assert_eq!(dues.iter().filter(|due| due.waited).count(), 2);

@@ -15,7 +15,7 @@ use splitbrain_reports::record::{Link, Party};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::link_profile::{Due, LinkProfile, Shaper};
+use super::link_profile::{DueTime, LinkProfile, Shaper};
 
 /// The treatment of a new connection over a cut link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -314,17 +314,17 @@ impl LinkState {
     }
 
     /// Returns the due time of a chunk that was read at `now`.
-    pub(super) fn due(&self, bytes: usize, now: StdInstant) -> Due {
+    pub(super) fn due(&self, bytes: usize, now: StdInstant) -> DueTime {
         self.shaper().due(bytes, now)
     }
 
     /// Returns the due time of a close that was seen at `now`.
-    pub(super) fn end_due(&self, now: StdInstant) -> Due {
+    pub(super) fn end_due(&self, now: StdInstant) -> DueTime {
         self.shaper().end_due(now)
     }
 
     /// Counts a close that was just forwarded over a slow link.
-    pub(super) fn count_end(&self, read: StdInstant, due: Due) {
+    pub(super) fn count_end(&self, read: StdInstant, due: DueTime) {
         let late = StdInstant::now().saturating_duration_since(read + due.distance).as_micros();
         if due.has_fault {
             self.count(|counters| {
@@ -335,7 +335,7 @@ impl LinkState {
     }
 
     /// Counts a chunk that was just forwarded over a slow link.
-    pub(super) fn count_slowed(&self, bytes: usize, read: StdInstant, due: Due) {
+    pub(super) fn count_slowed(&self, bytes: usize, read: StdInstant, due: DueTime) {
         let now = StdInstant::now();
         let near = read + due.distance;
         let micros = |to: StdInstant| to.saturating_duration_since(near).as_micros() as u64;

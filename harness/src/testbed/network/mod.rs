@@ -112,11 +112,11 @@ pub struct HalfOpen {
 /// All links of a run. Cheap to clone.
 #[derive(Clone)]
 pub struct Network {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
 }
 
 /// State shared by all listeners and connections.
-pub(crate) struct Shared {
+pub(crate) struct SharedState {
     address: Arc<RunAddress>,
     pub(crate) peers: PeerIdentifier,
     unknown_peers: mpsc::Sender<UnknownPeer>,
@@ -124,11 +124,11 @@ pub(crate) struct Shared {
     exhausted: OnceLock<String>,
     /// The connections that the proxies have opened to nodes. Port reuse bounds its size.
     dialled: Mutex<HashSet<monitor::Endpoints>>,
-    table: Mutex<Table>,
+    routes: Mutex<Routes>,
 }
 
 #[derive(Default)]
-struct Table {
+struct Routes {
     nodes: BTreeMap<NodeId, Ports>,
     /// The network namespaces of the nodes that have their own.
     namespaces: BTreeMap<NodeId, Namespace>,
@@ -147,13 +147,13 @@ struct Ports {
     client: SocketAddr,
 }
 
-impl Shared {
+impl SharedState {
     pub(crate) fn link_state(&self, link: Link) -> Option<Arc<LinkState>> {
-        self.table().states.get(&link).cloned()
+        self.routes().states.get(&link).cloned()
     }
 
     pub(crate) fn namespace(&self, node: NodeId) -> Option<Namespace> {
-        self.table().namespaces.get(&node).cloned()
+        self.routes().namespaces.get(&node).cloned()
     }
 
     /// Connects a proxy to a node. The connection is recorded before the first `await`, so that the
@@ -175,8 +175,8 @@ impl Shared {
 
     /// Returns the nodes whose peer address differs from their client address, by peer address.
     fn peer_addresses(&self) -> BTreeMap<SocketAddr, NodeId> {
-        let table = self.table();
-        let separate = table.nodes.iter().filter(|(_, ports)| ports.peer != ports.client);
+        let routes = self.routes();
+        let separate = routes.nodes.iter().filter(|(_, ports)| ports.peer != ports.client);
         separate.map(|(node, ports)| (ports.peer, *node)).collect()
     }
 
@@ -204,8 +204,8 @@ impl Shared {
         }
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    fn routes(&self) -> MutexGuard<'_, Routes> {
+        self.routes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -213,13 +213,13 @@ impl Network {
     /// Creates an empty network on the run's address, and the receiver of reports of unknown peers.
     pub fn new(address: Arc<RunAddress>) -> (Network, mpsc::Receiver<UnknownPeer>) {
         let (unknown_peers, reports) = mpsc::channel(UNKNOWN_PEER_QUEUE);
-        let shared = Shared {
+        let shared = SharedState {
             address,
             peers: PeerIdentifier::default(),
             unknown_peers,
             exhausted: OnceLock::new(),
             dialled: Mutex::default(),
-            table: Mutex::new(Table::default()),
+            routes: Mutex::new(Routes::default()),
         };
         (Network { shared: Arc::new(shared) }, reports)
     }
@@ -227,23 +227,23 @@ impl Network {
     /// Adds a node with its real addresses, and its links to and from the clients and all nodes
     /// added so far. Adding a node again keeps its links.
     pub fn add_node(&self, node: NodeId, peer: SocketAddr, client: SocketAddr) {
-        let mut table = self.shared.table();
+        let mut routes = self.shared.routes();
         let others: Vec<NodeId> =
-            table.nodes.keys().copied().filter(|other| *other != node).collect();
+            routes.nodes.keys().copied().filter(|other| *other != node).collect();
         // Some stores connect to themselves at their advertised address.
         let mut links = vec![Link::to_node(node), Link::to_clients(node), Link::peers(node, node)];
         for other in others {
             links.extend([Link::peers(node, other), Link::peers(other, node)]);
         }
         for link in links {
-            table.states.entry(link).or_insert_with(|| Arc::new(LinkState::new(link)));
+            routes.states.entry(link).or_insert_with(|| Arc::new(LinkState::new(link)));
         }
-        table.nodes.insert(node, Ports { peer, client });
+        routes.nodes.insert(node, Ports { peer, client });
     }
 
     /// Records that a node runs in its own network namespace.
     pub fn set_namespace(&self, node: NodeId, namespace: Namespace) {
-        self.shared.table().namespaces.insert(node, namespace);
+        self.shared.routes().namespaces.insert(node, namespace);
     }
 
     /// Returns the network namespace of a node, if it has its own.
@@ -331,7 +331,7 @@ impl Network {
         let config = ListenerConfig { dialler, acceptor: node, upstream, kind };
         let forwarded = Arc::new(AtomicU64::new(0));
         let proxy = self.listen(config, forwarded.clone()).await?;
-        self.shared.table().client_proxies.push(proxy.clone());
+        self.shared.routes().client_proxies.push(proxy.clone());
         Ok(ClientProxy { node, proxy, forwarded })
     }
 
@@ -354,8 +354,8 @@ impl Network {
 
     /// Returns the proxy addresses that have received datagrams so far.
     pub fn dropped_udp(&self) -> Vec<DroppedUdp> {
-        let table = self.shared.table();
-        let hit = table.sinks.iter().filter(|(_, sink)| sink.peek(&mut [0]).is_ok());
+        let routes = self.shared.routes();
+        let hit = routes.sinks.iter().filter(|(_, sink)| sink.peek(&mut [0]).is_ok());
         hit.map(|(dropped, _)| *dropped).collect()
     }
 
@@ -460,7 +460,7 @@ impl Network {
     /// Resets the connections of all client proxies, so that no held request can arrive later. The
     /// proxies stay usable.
     pub async fn close_clients(&self) -> io::Result<()> {
-        let client_proxies = self.shared.table().client_proxies.clone();
+        let client_proxies = self.shared.routes().client_proxies.clone();
         for proxy in client_proxies {
             proxy.abandon().await?;
         }
@@ -471,9 +471,9 @@ impl Network {
     /// runtime ends.
     pub async fn shutdown(&self) {
         let proxies: Vec<Proxy> = {
-            let mut table = self.shared.table();
-            let listeners = std::mem::take(&mut table.listeners);
-            let client_proxies = std::mem::take(&mut table.client_proxies);
+            let mut routes = self.shared.routes();
+            let listeners = std::mem::take(&mut routes.listeners);
+            let client_proxies = std::mem::take(&mut routes.client_proxies);
             listeners.into_values().chain(client_proxies).collect()
         };
         for proxy in proxies {
@@ -489,7 +489,7 @@ impl Network {
         kind: ListenerKind,
     ) -> Result<SocketAddr, NetworkError> {
         let key = (dialler, upstream);
-        if let Some(proxy) = self.shared.table().listeners.get(&key) {
+        if let Some(proxy) = self.shared.routes().listeners.get(&key) {
             return Ok(proxy.address);
         }
         let config = ListenerConfig {
@@ -501,10 +501,10 @@ impl Network {
         let proxy = self.listen(config, Arc::default()).await?;
         // Without the sink, datagrams are dropped all the same; only the explanation is missing.
         if let Some(sink) = kind.udp_sink(proxy.address) {
-            self.shared.table().sinks.push((DroppedUdp { from: dialler, to: acceptor }, sink));
+            self.shared.routes().sinks.push((DroppedUdp { from: dialler, to: acceptor }, sink));
         }
         // If two were opened concurrently, the first is kept and the other is dropped.
-        Ok(self.shared.table().listeners.entry(key).or_insert(proxy).address)
+        Ok(self.shared.routes().listeners.entry(key).or_insert(proxy).address)
     }
 
     async fn listen(
@@ -524,7 +524,7 @@ impl Network {
     }
 
     fn ports(&self, node: NodeId) -> Result<Ports, NetworkError> {
-        self.shared.table().nodes.get(&node).copied().ok_or(NetworkError::NoNode(node))
+        self.shared.routes().nodes.get(&node).copied().ok_or(NetworkError::NoNode(node))
     }
 
     fn link_states(&self, links: &[Link]) -> Result<Vec<Arc<LinkState>>, NetworkError> {

@@ -18,8 +18,8 @@ use nix::time::ClockId;
 use splitbrain_reports::record::{Bypass, Party};
 use splitbrain_workloads::operation::NodeId;
 
-use super::Shared;
-use super::diag::{CONNECTED, Diag, InetSocket, LISTENING, TIME_WAIT, UnixSocket};
+use super::SharedState;
+use super::diag::{CONNECTED, InetSocket, LISTENING, SockDiag, TIME_WAIT, UnixSocket};
 use crate::testbed::host::local::address::ephemeral_range;
 use crate::testbed::host::local::namespace::SocketKind;
 use crate::testbed::host::local::process_table::{self, ProcessTable};
@@ -48,7 +48,7 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    pub(super) fn start(shared: Arc<Shared>) -> io::Result<Monitor> {
+    pub(super) fn start(shared: Arc<SharedState>) -> io::Result<Monitor> {
         let (end, ended) = mpsc::channel();
         let watch = move || Sampler::new(shared)?.run(&ended);
         Ok(Monitor { end, thread: thread::Builder::new().name("monitor".into()).spawn(watch)? })
@@ -68,10 +68,10 @@ impl Monitor {
 }
 
 struct Sampler {
-    shared: Arc<Shared>,
-    diag: Diag,
+    shared: Arc<SharedState>,
+    diag: SockDiag,
     /// The network namespaces of nodes. Only Unix sockets with a path can cross them.
-    inside: Vec<Diag>,
+    inside: Vec<SockDiag>,
     owners: SocketOwners,
     /// The listening addresses of nodes, as of the last survey.
     listeners: Listeners,
@@ -99,7 +99,7 @@ struct SocketOwners {
 }
 
 impl SocketOwners {
-    fn survey(&mut self, shared: &Shared) {
+    fn survey(&mut self, shared: &SharedState) {
         let (processes, roots) = (ProcessTable::read(), shared.peers.known());
         let started: Vec<u32> = roots.iter().map(|(_, root)| root.pid).collect();
         self.processes.clear();
@@ -155,12 +155,13 @@ impl Listeners {
 }
 
 impl Sampler {
-    fn new(shared: Arc<Shared>) -> io::Result<Sampler> {
-        let namespaces: Vec<_> = shared.table().namespaces.values().cloned().collect();
-        let inside = namespaces.iter().map(|inside| Diag::over(inside.socket(SocketKind::Diag)?));
+    fn new(shared: Arc<SharedState>) -> io::Result<Sampler> {
+        let namespaces: Vec<_> = shared.routes().namespaces.values().cloned().collect();
+        let inside =
+            namespaces.iter().map(|inside| SockDiag::over(inside.socket(SocketKind::Diag)?));
         Ok(Sampler {
             shared,
-            diag: Diag::open()?,
+            diag: SockDiag::open()?,
             inside: inside.collect::<io::Result<_>>()?,
             owners: SocketOwners::default(),
             listeners: Listeners::default(),
@@ -311,7 +312,7 @@ impl Sampler {
         if self.inside.is_empty() {
             return self.diag.unix();
         }
-        Ok(self.inside.iter_mut().map(Diag::unix).collect::<io::Result<Vec<_>>>()?.concat())
+        Ok(self.inside.iter_mut().map(SockDiag::unix).collect::<io::Result<Vec<_>>>()?.concat())
     }
 
     fn is_proxy(&self, ends: Endpoints) -> bool {

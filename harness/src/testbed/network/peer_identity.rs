@@ -18,7 +18,7 @@ use nix::errno::Errno;
 use nix::sys::socket::{SockaddrIn, getpeername, getsockname};
 use splitbrain_reports::record::Party;
 
-use super::diag::Diag;
+use super::diag::SockDiag;
 use crate::testbed::host::local::process_table::{ProcessTable, Root, holds};
 
 /// The source of a connection.
@@ -43,8 +43,8 @@ pub(crate) struct PeerIdentifier {
 impl PeerIdentifier {
     /// Registers the root processes of a party. Their descendants are looked up when needed.
     pub(crate) fn set(&self, party: Party, roots: &[Root]) {
-        let mut table = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
-        table.insert(party, roots.to_vec());
+        let mut roots_by_party = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
+        roots_by_party.insert(party, roots.to_vec());
     }
 
     /// Treats unknown processes as clients from now on.
@@ -98,9 +98,9 @@ impl PeerIdentifier {
 
     /// Returns all root processes. The harness itself counts as a client.
     pub(super) fn known(&self) -> Vec<(Party, Root)> {
-        let table = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
+        let roots_by_party = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
         let mut known = Vec::new();
-        for (party, roots) in table.iter() {
+        for (party, roots) in roots_by_party.iter() {
             known.extend(roots.iter().map(|root| (*party, root.clone())));
         }
         // Last, because it has the most descriptors to search.
@@ -187,7 +187,7 @@ fn describe(socket: SocketOwner, holder: Option<u32>) -> String {
 
 /// Looks up the socket from `local` to `remote`. Returns `None` if no process holds one.
 fn look_up(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<Option<SocketOwner>> {
-    let socket = Diag::open()?.look_up(local, remote)?;
+    let socket = SockDiag::open()?.look_up(local, remote)?;
     Ok(socket.and_then(|socket| Some(SocketOwner { inode: socket.inode?, uid: socket.uid })))
 }
 

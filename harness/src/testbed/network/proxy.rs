@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use super::link_state::LinkState;
 use super::peer_identity::{PeerIdentity, is_own_socket};
 use super::pump::{self, LinkPair, Upstream};
-use super::{Shared, UnknownPeer};
+use super::{SharedState, UnknownPeer};
 use crate::testbed::host::local::namespace::{Namespace, SocketKind};
 
 /// The limit on open connections per listener. A node needs a few; far more indicates a leak in the
@@ -101,7 +101,7 @@ enum Command {
 impl Proxy {
     /// Starts a listener at `address`.
     pub(crate) async fn open(
-        shared: Arc<Shared>,
+        shared: Arc<SharedState>,
         config: ListenerConfig,
         forwarded: Arc<AtomicU64>,
         address: SocketAddr,
@@ -163,7 +163,7 @@ fn listen_again(listener: std::net::TcpListener) -> io::Result<TcpListener> {
 /// The state of a listener's task.
 #[derive(Clone)]
 struct Listener {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     config: Arc<ListenerConfig>,
     /// The bytes forwarded from diallers to the acceptor.
     forwarded: Arc<AtomicU64>,

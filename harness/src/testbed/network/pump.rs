@@ -24,8 +24,8 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
-use super::Shared;
-use super::link_profile::Due;
+use super::SharedState;
+use super::link_profile::DueTime;
 use super::link_state::{Disconnect, LinkState};
 use super::splice::SplicePipe;
 use super::timer;
@@ -63,7 +63,7 @@ pub(crate) struct LinkPair {
 
 /// The real address of an acceptor.
 pub(crate) struct Upstream {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<SharedState>,
     pub(crate) address: SocketAddr,
     /// The network namespace of `address`, if it is not ours.
     pub(crate) namespace: Option<Namespace>,
@@ -354,9 +354,9 @@ impl<'a> Pump<'a> {
             let first = match read {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
                 read if self.state.is_slow() => match read {
-                    Ok(0) => Item::End,
-                    Ok(bytes) => Item::Bytes(chunk[..bytes].to_vec()),
-                    Err(_) => Item::Failure,
+                    Ok(0) => QueueItem::End,
+                    Ok(bytes) => QueueItem::Bytes(chunk[..bytes].to_vec()),
+                    Err(_) => QueueItem::Failure,
                 },
                 Ok(0) => break,
                 Ok(bytes) => {
@@ -380,8 +380,8 @@ impl<'a> Pump<'a> {
     }
 
     /// Forwards each chunk at its due time, until the queue is empty.
-    async fn run_slow(&mut self, first: Item) -> Result<SlowPathExit, FailedEnd> {
-        let mut queue = Queue::default();
+    async fn run_slow(&mut self, first: QueueItem) -> Result<SlowPathExit, FailedEnd> {
+        let mut queue = DelayQueue::default();
         queue.push(self.state, first);
         let mut blocked = false;
         loop {
@@ -396,24 +396,24 @@ impl<'a> Pump<'a> {
                 }
                 ready = self.source.readable(), if can_read => {
                     match ready.and_then(|()| self.read_slow()) {
-                        Ok(bytes) if bytes.is_empty() => queue.push(self.state, Item::End),
-                        Ok(bytes) => queue.push(self.state, Item::Bytes(bytes)),
+                        Ok(bytes) if bytes.is_empty() => queue.push(self.state, QueueItem::End),
+                        Ok(bytes) => queue.push(self.state, QueueItem::Bytes(bytes)),
                         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                        Err(_) => queue.push(self.state, Item::Failure),
+                        Err(_) => queue.push(self.state, QueueItem::Failure),
                     }
                     continue;
                 }
             }
             match queue.front() {
-                Some(Item::End) => {
+                Some(QueueItem::End) => {
                     queue.count_end(self.state);
                     return Ok(SlowPathExit::End);
                 }
-                Some(Item::Failure) => {
+                Some(QueueItem::Failure) => {
                     queue.count_end(self.state);
                     return self.report_source_failure().await.map(|()| SlowPathExit::End);
                 }
-                Some(Item::Bytes(bytes)) => match self.try_pass(&bytes[queue.from..]) {
+                Some(QueueItem::Bytes(bytes)) => match self.try_pass(&bytes[queue.from..]) {
                     Some(Ok(written)) => queue.passed(self.state, written),
                     Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => blocked = true,
                     Some(Err(_)) => return Err(FailedEnd::Sink),
@@ -574,7 +574,7 @@ enum SlowPathExit {
 }
 
 /// An entry in the queue of a slow link.
-enum Item {
+enum QueueItem {
     Bytes(Vec<u8>),
     /// A graceful close of the source.
     End,
@@ -584,8 +584,8 @@ enum Item {
 
 /// The chunks of one direction of a connection, each with its read time and its due time.
 #[derive(Default)]
-struct Queue {
-    items: VecDeque<(Instant, Due, Item)>,
+struct DelayQueue {
+    items: VecDeque<(Instant, DueTime, QueueItem)>,
     /// The total bytes of all items, and the bytes of the first item that were already written.
     bytes: usize,
     from: usize,
@@ -595,13 +595,13 @@ struct Queue {
     alarm: Option<oneshot::Receiver<()>>,
 }
 
-impl Queue {
+impl DelayQueue {
     /// Adds an item that was just read. It is never due before the previous item.
-    fn push(&mut self, state: &LinkState, item: Item) {
+    fn push(&mut self, state: &LinkState, item: QueueItem) {
         let now = Instant::now();
         let (bytes, mut due) = match &item {
-            Item::Bytes(bytes) => (bytes.len(), state.due(bytes.len(), now)),
-            Item::End | Item::Failure => (0, state.end_due(now)),
+            QueueItem::Bytes(bytes) => (bytes.len(), state.due(bytes.len(), now)),
+            QueueItem::End | QueueItem::Failure => (0, state.end_due(now)),
         };
         self.ends |= bytes == 0;
         if let Some((_, before, _)) = self.items.back() {
@@ -633,13 +633,13 @@ impl Queue {
         }
     }
 
-    fn front(&self) -> Option<&Item> {
+    fn front(&self) -> Option<&QueueItem> {
         self.items.front().map(|(_, _, item)| item)
     }
 
     fn passed(&mut self, state: &LinkState, written: usize) {
         self.from += written;
-        let Some((read, due, Item::Bytes(bytes))) = self.items.front() else { return };
+        let Some((read, due, QueueItem::Bytes(bytes))) = self.items.front() else { return };
         if self.from == bytes.len() {
             state.count_slowed(bytes.len(), *read, *due);
             self.bytes -= self.from;
@@ -652,7 +652,7 @@ impl Queue {
     fn into_bytes(self) -> (Vec<u8>, bool) {
         let mut all = Vec::with_capacity(self.bytes);
         for (_, _, item) in self.items {
-            if let Item::Bytes(bytes) = item {
+            if let QueueItem::Bytes(bytes) = item {
                 all.extend(bytes);
             }
         }

@@ -5,26 +5,26 @@ use serde::Deserialize;
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 
-use super::{Direction, Flap, Members, OneWay, Partition, PartitionForm, Scope, Side};
+use super::{Direction, Flap, ListOrRandom, OneWay, Partition, PartitionForm, Scope, Side};
 use crate::faults::Selector;
 use crate::testbed::network::DialPolicy;
 
 /// Cuts links between nodes, or between nodes and clients.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
-pub(super) struct Keys {
+pub(super) struct PartitionKeys {
     /// Cuts each selected node off from every other node.
     isolate: Option<Selector>,
     /// Cuts the smaller half of the nodes, or the listed nodes, off from the rest.
-    halves: Option<Members>,
+    halves: Option<ListOrRandom>,
     /// Groups of nodes that do not reach each other. A list must name every node.
-    groups: Option<Members<Vec<NodeId>>>,
+    groups: Option<ListOrRandom<Vec<NodeId>>>,
     /// Cuts exactly these links, each in one direction.
-    links: Option<Members<Link>>,
+    links: Option<ListOrRandom<Link>>,
     /// Splits off the largest minority, with the leader on this side.
     leader_side: Option<Side>,
     /// Lets each node hear a different majority. A list gives the order of the ring.
-    majorities_ring: Option<Members>,
+    majorities_ring: Option<ListOrRandom>,
     /// Splits the other nodes into two sides, which both still reach this node.
     bridge: Option<Selector>,
     /// Cuts only what a node sends, or only what it receives.
@@ -33,17 +33,17 @@ pub(super) struct Keys {
     direction: Option<Direction>,
     /// The links to cut: between nodes, to clients, or both.
     scope: Scope,
-    /// The fate of a new connection over a cut link.
+    /// The treatment of a new connection over a cut link.
     dials: DialPolicy,
     /// Cuts and heals the links in turns.
     flap: Option<Flap>,
 }
 
-impl TryFrom<Keys> for Partition {
+impl TryFrom<PartitionKeys> for Partition {
     type Error = String;
 
-    fn try_from(keys: Keys) -> Result<Self, String> {
-        let Keys { direction, scope, dials, flap, .. } = keys;
+    fn try_from(keys: PartitionKeys) -> Result<Self, String> {
+        let PartitionKeys { direction, scope, dials, flap, .. } = keys;
         let forms = [
             keys.isolate.map(PartitionForm::Isolate),
             keys.halves.map(PartitionForm::Halves),

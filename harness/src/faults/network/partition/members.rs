@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::NodeId;
 /// A list of nodes, groups or links, or `random` or `redrawn` for a random one.
 #[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
 #[schemars(rename_all = "lowercase", inline)]
-pub enum Members<T = NodeId> {
+pub enum ListOrRandom<T = NodeId> {
     /// Random, chosen when the plan is made.
     Random,
     /// Random, chosen again for each cut of a flapping partition.
@@ -22,25 +22,25 @@ pub enum Members<T = NodeId> {
     Listed(Vec<T>),
 }
 
-impl<T: Clone> Members<T> {
-    /// Replaces [`Members::Random`] with the list that `draw` returns.
+impl<T: Clone> ListOrRandom<T> {
+    /// Replaces [`ListOrRandom::Random`] with the list that `draw` returns.
     pub(super) fn draw(&mut self, draw: impl FnOnce() -> Vec<T>) {
-        if matches!(self, Members::Random) {
-            *self = Members::Listed(draw());
+        if matches!(self, ListOrRandom::Random) {
+            *self = ListOrRandom::Listed(draw());
         }
     }
 
     /// Returns the explicit list, or else the list that `draw` returns.
     pub(super) fn listed_or(&self, draw: impl FnOnce() -> Vec<T>) -> Vec<T> {
         match self {
-            Members::Listed(members) => members.clone(),
-            Members::Random | Members::Redrawn => draw(),
+            ListOrRandom::Listed(members) => members.clone(),
+            ListOrRandom::Random | ListOrRandom::Redrawn => draw(),
         }
     }
 }
 
-/// An element of [`Members`].
-pub trait Member: Serialize + DeserializeOwned {
+/// An element of [`ListOrRandom`].
+pub trait ListElement: Serialize + DeserializeOwned {
     /// The accepted values, for error messages.
     const EXPECTED: &'static str;
     /// The separator between two elements in a description.
@@ -50,7 +50,7 @@ pub trait Member: Serialize + DeserializeOwned {
     fn describe(&self) -> String;
 }
 
-impl Member for NodeId {
+impl ListElement for NodeId {
     const EXPECTED: &'static str = "`random`, `redrawn` or a list of nodes such as `[n1, n2]`";
     const SEPARATOR: &'static str = "+";
 
@@ -59,7 +59,7 @@ impl Member for NodeId {
     }
 }
 
-impl Member for Vec<NodeId> {
+impl ListElement for Vec<NodeId> {
     const EXPECTED: &'static str =
         "`random`, `redrawn` or a list of groups such as `[[n1, n2], [n3]]`";
     const SEPARATOR: &'static str = " | ";
@@ -70,7 +70,7 @@ impl Member for Vec<NodeId> {
     }
 }
 
-impl Member for Link {
+impl ListElement for Link {
     const EXPECTED: &'static str =
         "`random`, `redrawn` or a list of links such as `[n1->n2, client->n3]`";
     const SEPARATOR: &'static str = " ";
@@ -80,56 +80,56 @@ impl Member for Link {
     }
 }
 
-impl<T: Member> fmt::Display for Members<T> {
+impl<T: ListElement> fmt::Display for ListOrRandom<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Members::Random => f.write_str("random"),
-            Members::Redrawn => f.write_str("redrawn"),
-            Members::Listed(members) => {
-                let parts: Vec<String> = members.iter().map(Member::describe).collect();
+            ListOrRandom::Random => f.write_str("random"),
+            ListOrRandom::Redrawn => f.write_str("redrawn"),
+            ListOrRandom::Listed(members) => {
+                let parts: Vec<String> = members.iter().map(ListElement::describe).collect();
                 f.write_str(&parts.join(T::SEPARATOR))
             }
         }
     }
 }
 
-impl<T: Member> Serialize for Members<T> {
+impl<T: ListElement> Serialize for ListOrRandom<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            Members::Random | Members::Redrawn => serializer.collect_str(self),
-            Members::Listed(members) => members.serialize(serializer),
+            ListOrRandom::Random | ListOrRandom::Redrawn => serializer.collect_str(self),
+            ListOrRandom::Listed(members) => members.serialize(serializer),
         }
     }
 }
 
-impl<'de, T: Member> Deserialize<'de> for Members<T> {
+impl<'de, T: ListElement> Deserialize<'de> for ListOrRandom<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(MembersVisitor(PhantomData))
+        deserializer.deserialize_any(ListVisitor(PhantomData))
     }
 }
 
-struct MembersVisitor<T>(PhantomData<T>);
+struct ListVisitor<T>(PhantomData<T>);
 
-impl<'de, T: Member> Visitor<'de> for MembersVisitor<T> {
-    type Value = Members<T>;
+impl<'de, T: ListElement> Visitor<'de> for ListVisitor<T> {
+    type Value = ListOrRandom<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(T::EXPECTED)
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<Members<T>, E> {
+    fn visit_str<E: Error>(self, text: &str) -> Result<ListOrRandom<T>, E> {
         match text {
-            "random" => Ok(Members::Random),
-            "redrawn" => Ok(Members::Redrawn),
+            "random" => Ok(ListOrRandom::Random),
+            "redrawn" => Ok(ListOrRandom::Redrawn),
             _ => Err(E::custom(format!("expected {}, got `{text}`", T::EXPECTED))),
         }
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Members<T>, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<ListOrRandom<T>, A::Error> {
         let mut members = Vec::new();
         while let Some(member) = seq.next_element()? {
             members.push(member);
         }
-        Ok(Members::Listed(members))
+        Ok(ListOrRandom::Listed(members))
     }
 }

@@ -18,7 +18,7 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
 use self::action::{PartitionAction, Redraw};
-use self::keys::Keys;
+use self::keys::PartitionKeys;
 use self::layout::Layout;
 use self::listed::{group_problems, link_problems, ring_problems, side_problems};
 use self::random::{all_but_the_largest, ends_of, half_of, random_groups, random_links, shuffled};
@@ -28,16 +28,16 @@ use crate::faults::selector::{minority, some_free};
 use crate::faults::support::links::{Direction, Scope};
 use crate::faults::{
     ClusterView, Fault, Feature, HasSelector, Needs, Problem, ResolvedFault, Selector, Skip,
-    Victims,
+    VictimKinds,
 };
 use crate::testbed::network::DialPolicy;
 
-use self::members::Members;
+use self::members::ListOrRandom;
 
 /// Cuts links between nodes, or between nodes and clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(try_from = "Keys")]
-#[schemars(with = "Keys")]
+#[serde(try_from = "PartitionKeys")]
+#[schemars(with = "PartitionKeys")]
 pub struct Partition {
     /// The nodes that are separated.
     #[serde(flatten)]
@@ -47,7 +47,7 @@ pub struct Partition {
     pub direction: Option<Direction>,
     /// The links to cut.
     pub scope: Scope,
-    /// What happens to new connections over a cut link.
+    /// The treatment of new connections over a cut link.
     #[serde(skip_serializing_if = "is_default")]
     pub dials: DialPolicy,
     /// Cuts and heals the links repeatedly.
@@ -62,15 +62,15 @@ pub enum PartitionForm {
     /// Cuts each selected node off from every other node.
     Isolate(Selector),
     /// Cuts some nodes off from the rest.
-    Halves(Members),
+    Halves(ListOrRandom),
     /// Cuts groups of nodes off from each other.
-    Groups(Members<Vec<NodeId>>),
+    Groups(ListOrRandom<Vec<NodeId>>),
     /// Cuts exactly these directed links.
-    Links(Members<Link>),
+    Links(ListOrRandom<Link>),
     /// Splits the nodes into a minority and a majority, with the leader on the given side.
     LeaderSide(Side),
     /// Arranges the nodes in a ring in which each receives from a different majority.
-    MajoritiesRing(Members),
+    MajoritiesRing(ListOrRandom),
     /// Splits the other nodes in two, while the selected node reaches both sides.
     Bridge(Selector),
     /// Cuts what a node sends, or what it receives.
@@ -130,10 +130,10 @@ impl Fault for Partition {
         let flap = Some(Flap { cut: Time::from_millis(300), healed: Time::from_millis(100) });
         let mut examples = vec![
             plain(PartitionForm::LeaderSide(Side::Minority)),
-            plain(PartitionForm::MajoritiesRing(Members::Random)),
-            plain(PartitionForm::Groups(Members::Random)),
-            plain(PartitionForm::Links(Members::Random)),
-            Partition { flap, ..plain(PartitionForm::Halves(Members::Redrawn)) },
+            plain(PartitionForm::MajoritiesRing(ListOrRandom::Random)),
+            plain(PartitionForm::Groups(ListOrRandom::Random)),
+            plain(PartitionForm::Links(ListOrRandom::Random)),
+            Partition { flap, ..plain(PartitionForm::Halves(ListOrRandom::Redrawn)) },
         ];
         for node in Selector::ROLES {
             let isolate = plain(PartitionForm::Isolate(node.clone()));
@@ -161,7 +161,7 @@ impl Fault for Partition {
         Needs {
             features,
             blocks_clients: self.scope.has_clients(),
-            victims: if is_list { Victims::LinkEnds } else { Victims::Nodes },
+            victims: if is_list { VictimKinds::LinkEnds } else { VictimKinds::Nodes },
             ..Needs::proxies(if self.flap.is_some() { OnLinks::CutByTurns } else { OnLinks::Cut })
         }
     }
@@ -169,11 +169,13 @@ impl Fault for Partition {
     fn describe(&self) -> String {
         let mut text = match &self.form {
             PartitionForm::Isolate(node) => format!("{node} alone"),
-            PartitionForm::Halves(side @ Members::Listed(_)) => format!("{side} from the rest"),
+            PartitionForm::Halves(side @ ListOrRandom::Listed(_)) => {
+                format!("{side} from the rest")
+            }
             PartitionForm::Halves(members) => format!("{members} halves"),
-            PartitionForm::Groups(groups @ Members::Listed(_)) => format!("groups {groups}"),
+            PartitionForm::Groups(groups @ ListOrRandom::Listed(_)) => format!("groups {groups}"),
             PartitionForm::Groups(members) => format!("{members} groups"),
-            PartitionForm::Links(links @ Members::Listed(_)) => format!("links {links}"),
+            PartitionForm::Links(links @ ListOrRandom::Listed(_)) => format!("links {links}"),
             PartitionForm::Links(members) => format!("{members} links"),
             PartitionForm::LeaderSide(Side::Minority) => "leader in a minority".to_string(),
             PartitionForm::LeaderSide(Side::Majority) => "leader in the majority".to_string(),
@@ -320,10 +322,10 @@ impl PartitionForm {
     fn redrawn(&self) -> bool {
         matches!(
             self,
-            PartitionForm::Halves(Members::Redrawn)
-                | PartitionForm::Groups(Members::Redrawn)
-                | PartitionForm::Links(Members::Redrawn)
-                | PartitionForm::MajoritiesRing(Members::Redrawn)
+            PartitionForm::Halves(ListOrRandom::Redrawn)
+                | PartitionForm::Groups(ListOrRandom::Redrawn)
+                | PartitionForm::Links(ListOrRandom::Redrawn)
+                | PartitionForm::MajoritiesRing(ListOrRandom::Redrawn)
         )
     }
 
@@ -334,7 +336,7 @@ impl PartitionForm {
             | PartitionForm::MajoritiesRing(_)
             | PartitionForm::Bridge(_) => 3,
             // A cut between a node and its clients needs no other node.
-            PartitionForm::Links(Members::Listed(links)) if links.iter().all(of_clients) => 1,
+            PartitionForm::Links(ListOrRandom::Listed(links)) if links.iter().all(of_clients) => 1,
             _ => 2,
         }
     }
@@ -349,10 +351,10 @@ impl PartitionForm {
                 Problem::found(&[(true, &["bridge"], &many, help)])
             }
             PartitionForm::Bridge(node) => node.problems(nodes, &["bridge"]),
-            PartitionForm::Halves(Members::Listed(side)) => side_problems(side, nodes),
-            PartitionForm::Groups(Members::Listed(groups)) => group_problems(groups, nodes),
-            PartitionForm::Links(Members::Listed(links)) => link_problems(links, nodes),
-            PartitionForm::MajoritiesRing(Members::Listed(ring)) => ring_problems(ring, nodes),
+            PartitionForm::Halves(ListOrRandom::Listed(side)) => side_problems(side, nodes),
+            PartitionForm::Groups(ListOrRandom::Listed(groups)) => group_problems(groups, nodes),
+            PartitionForm::Links(ListOrRandom::Listed(links)) => link_problems(links, nodes),
+            PartitionForm::MajoritiesRing(ListOrRandom::Listed(ring)) => ring_problems(ring, nodes),
             _ => Vec::new(),
         }
     }
@@ -371,7 +373,7 @@ impl PartitionForm {
             PartitionForm::Isolate(node) | PartitionForm::OneWay(OneWay { node, .. }) => {
                 (node.pick(view, rng)?, Layout::Isolate)
             }
-            PartitionForm::Halves(Members::Listed(side)) => {
+            PartitionForm::Halves(ListOrRandom::Listed(side)) => {
                 (view.all_free(side.iter().copied())?, Layout::Split)
             }
             PartitionForm::Halves(_) => {

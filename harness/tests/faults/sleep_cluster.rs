@@ -35,7 +35,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// A testbed of three `sleep` processes. It can ignore all changes, which turns faults into no-ops.
-pub(crate) struct Sleepers {
+pub(crate) struct SleepCluster {
     pub(crate) processes: Processes,
     pub(crate) network: Network,
     running: Mutex<BTreeMap<NodeId, Process>>,
@@ -50,12 +50,12 @@ pub(crate) struct Sleepers {
     applies_changes: bool,
 }
 
-impl Sleepers {
-    pub(crate) async fn start(applies_changes: bool) -> Arc<Sleepers> {
+impl SleepCluster {
+    pub(crate) async fn start(applies_changes: bool) -> Arc<SleepCluster> {
         let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
         let processes = reaper.into_async().unwrap();
         let (network, _unknown_peers) = Network::new(Arc::new(RunAddress::take().unwrap()));
-        let sleepers = Sleepers {
+        let cluster = SleepCluster {
             processes,
             network,
             running: Mutex::default(),
@@ -66,9 +66,9 @@ impl Sleepers {
             applies_changes,
         };
         for node in NodeId::first(3) {
-            sleepers.spawn(node).await;
+            cluster.spawn(node).await;
         }
-        Arc::new(sleepers)
+        Arc::new(cluster)
     }
 
     fn files(&self) -> LocalFiles {
@@ -118,7 +118,7 @@ impl Sleepers {
 }
 
 #[async_trait]
-impl Testbed for Sleepers {
+impl Testbed for SleepCluster {
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
         match change {
             _ if !self.applies_changes => {}
@@ -269,8 +269,8 @@ pub(crate) fn status(node: NodeId, leader: NodeId, epoch: u64) -> Replica {
 }
 
 /// Runs `faults` to their end, and returns the record of the first.
-pub(crate) async fn inject(sleepers: &Arc<Sleepers>, faults: &str) -> FaultRecord {
-    let (mut records, events) = run_plan(sleepers, planned(faults), |_| async {}).await;
+pub(crate) async fn inject(cluster: &Arc<SleepCluster>, faults: &str) -> FaultRecord {
+    let (mut records, events) = run_plan(cluster, planned(faults), |_| async {}).await;
     let record = records.remove(0);
     assert!(
         events.contains(&expected_note(&record)),
@@ -281,17 +281,17 @@ pub(crate) async fn inject(sleepers: &Arc<Sleepers>, faults: &str) -> FaultRecor
 }
 
 /// Runs `faults` to their end, and returns all records.
-pub(crate) async fn inject_all(sleepers: &Arc<Sleepers>, faults: &str) -> Vec<FaultRecord> {
-    run_plan(sleepers, planned(faults), |_| async {}).await.0
+pub(crate) async fn inject_all(cluster: &Arc<SleepCluster>, faults: &str) -> Vec<FaultRecord> {
+    run_plan(cluster, planned(faults), |_| async {}).await.0
 }
 
 /// Like [`inject`], while `meanwhile` changes the status. Also returns the event log.
 pub(crate) async fn inject_while<F: Future<Output = ()> + Send + 'static>(
-    sleepers: &Arc<Sleepers>,
+    cluster: &Arc<SleepCluster>,
     faults: &str,
     meanwhile: impl FnOnce(watch::Sender<ClusterStatus>) -> F,
 ) -> (FaultRecord, String) {
-    let (mut records, events) = run_plan(sleepers, planned(faults), meanwhile).await;
+    let (mut records, events) = run_plan(cluster, planned(faults), meanwhile).await;
     (records.remove(0), events)
 }
 
@@ -308,12 +308,12 @@ fn expected_note(record: &FaultRecord) -> String {
 const LOAD_MAX: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run_plan<F: Future<Output = ()> + Send + 'static>(
-    sleepers: &Arc<Sleepers>,
+    cluster: &Arc<SleepCluster>,
     plan: PlannedRun,
     meanwhile: impl FnOnce(watch::Sender<ClusterStatus>) -> F,
 ) -> (Vec<FaultRecord>, String) {
     let clock = Clock::start();
-    let directory = sleepers.directory.path();
+    let directory = cluster.directory.path();
 
     let path = directory.join("events.jsonl");
     let events = EventLog::create(&path, clock).unwrap();
@@ -322,7 +322,7 @@ pub(crate) async fn run_plan<F: Future<Output = ()> + Send + 'static>(
     let (roles, status) = watch::channel(status_led_by(NodeId(1), 1));
     let acknowledged = Box::new(|_| 0);
     let injector =
-        Injector { testbed: sleepers.clone(), status, acknowledged, events: events.clone(), clock };
+        Injector { testbed: cluster.clone(), status, acknowledged, events: events.clone(), clock };
     let last = plan.faults.iter().map(|fault| fault.start.earliest().duration()).max().unwrap();
     let injection = injector.start(&plan.fault_plan());
     let meanwhile = tokio::spawn(meanwhile(roles.clone()));
@@ -354,7 +354,7 @@ pub(crate) async fn sink(address: SocketAddr) -> tokio::task::JoinHandle<()> {
 
 /// Starts writing on the links from the clients to every node, and from every node to every other.
 /// This process plays all parties; the network attributes each connection to the expected one.
-pub(crate) async fn start_traffic(sleepers: &Arc<Sleepers>) -> Traffic {
+pub(crate) async fn start_traffic(cluster: &Arc<SleepCluster>) -> Traffic {
     let address = RunAddress::take().unwrap();
     let mut tasks = JoinSet::new();
     for node in NodeId::first(3) {
@@ -362,14 +362,14 @@ pub(crate) async fn start_traffic(sleepers: &Arc<Sleepers>) -> Traffic {
         for address in [peer, client] {
             tasks.spawn(async move { drop(sink(address).await.await) });
         }
-        sleepers.network.add_node(node, peer, client);
-        sleepers.network.set_processes(node, &[Root::alone(std::process::id())]);
+        cluster.network.add_node(node, peer, client);
+        cluster.network.set_processes(node, &[Root::alone(std::process::id())]);
     }
     let mut addresses = Vec::new();
     for from in NodeId::first(3) {
-        addresses.push(sleepers.network.client_proxy(from).await.unwrap().addr());
+        addresses.push(cluster.network.client_proxy(from).await.unwrap().addr());
         for to in NodeId::first(3).filter(|to| *to != from) {
-            addresses.push(sleepers.network.peer_port(from, to).await.unwrap());
+            addresses.push(cluster.network.peer_port(from, to).await.unwrap());
         }
     }
     for address in addresses {
