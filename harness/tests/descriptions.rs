@@ -64,7 +64,7 @@ impl Project {
 
     fn description(&self) -> Description {
         let target = self.parse().unwrap_or_else(|error| panic!("{error}")).target.unwrap();
-        Description::clone(&target.own.unwrap().description)
+        Description::clone(&target.own.unwrap())
     }
 
     fn files(&self) -> Vec<PathBuf> {

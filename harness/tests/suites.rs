@@ -3,21 +3,19 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
 
 use splitbrain::config::units::Time;
 use splitbrain::store::description::Description;
 use splitbrain::store::kinds_of;
-use splitbrain::store::spec::TargetKind;
 use splitbrain::suite::plan;
 use splitbrain_workloads::seed::Seed;
 
 /// Returns the kinds of target of the program under test.
-pub(crate) fn kinds() -> Vec<TargetKind> {
+pub(crate) fn kinds() -> Vec<Description> {
     let mut kinds = kinds_of(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     for kind in &mut kinds {
         // The `check` command would run this test binary.
-        kind.description = Arc::new(Description { check: None, ..(*kind.description).clone() });
+        kind.check = None;
     }
     kinds
 }
@@ -206,8 +204,8 @@ fn every_store_directory_is_embedded_and_equals_its_description_on_disk() {
             splitbrain::suite::parse(&directory.join("s").display().to_string(), text, &kinds);
         let on_disk =
             suite.unwrap_or_else(|error| panic!("{name}: {error}")).target.unwrap().own.unwrap();
-        let embedded = kinds.iter().find(|kind| kind.name == name).expect(name);
-        assert_eq!(embedded.description.files, on_disk.description.files, "{name}");
+        let embedded = kinds.iter().find(|kind| kind.name() == name).expect(name);
+        assert_eq!(embedded.files, on_disk.files, "{name}");
         assert!(splitbrain::suite::named(name).is_some(), "{name} has no suite of that name");
     }
 }

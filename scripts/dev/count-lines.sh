@@ -22,6 +22,6 @@ count() { # folder or file
 for crate in workloads reports harness node; do
   printf '%-24s %6d\n' "$crate" "$(count "$crate/src")"
 done
-for room in harness/src/*; do
-  printf '  %-22s %6d\n' "${room#harness/src/}" "$(count "$room")"
+for directory in harness/src/*; do
+  printf '  %-22s %6d\n' "${directory#harness/src/}" "$(count "$directory")"
 done

@@ -90,9 +90,9 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
         topics.push(topic(name, move || workload(name, summary)));
     }
     for kind in catalog::kinds()? {
-        topics.push(topic(kind.name.clone(), move || {
-            let name = &kind.name;
-            let about = kind.description.about.as_deref().unwrap_or_default();
+        topics.push(topic(kind.name(), move || {
+            let name = kind.name();
+            let about = kind.about.as_deref().unwrap_or_default();
             let example = format!("\n  target: {{ {name}: {{ nodes: 3 }} }}\n");
             paragraph(&format!("target {name}: "), about)
                 + "\nSettings: splitbrain list targets\n"

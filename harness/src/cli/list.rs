@@ -117,8 +117,8 @@ pub(super) fn introduction(suite: &str) -> String {
 pub(super) fn targets() -> Result<Rows, Failure> {
     let mut rows = Vec::new();
     for kind in catalog::kinds()? {
-        rows.push((kind.name.clone(), kind.description.about.clone().unwrap_or_default()));
-        for (name, setting) in &kind.settings {
+        rows.push((kind.name(), kind.about.clone().unwrap_or_default()));
+        for (name, setting) in &kind.set {
             let values = match name.as_str() {
                 "profile" => "one of `splitbrain list profiles`".to_string(),
                 "bug" => "one of `splitbrain list bugs`".to_string(),

@@ -15,7 +15,7 @@ use crate::run::batch::Targets;
 use crate::run::batch::selection::{self, Part};
 use crate::run::pool::{Aborted, Pool};
 use crate::store;
-use crate::store::spec::TargetKind;
+use crate::store::description::Description;
 use crate::suite::Suite;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::settings::{self, Assignment};
@@ -103,7 +103,7 @@ fn prepare(
     args: &Args,
     suite: Suite,
     sha256: String,
-    kinds: &[TargetKind],
+    kinds: &[Description],
 ) -> Result<PlannedSuite, Failure> {
     let fixed_seed = args.seed.or(suite.seed);
     let seed = fixed_seed.unwrap_or_else(sources::random_seed);

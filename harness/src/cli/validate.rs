@@ -28,9 +28,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
         let controls = if has_controls { ", controls and fault-free runs included" } else { "" };
         let runs = units::counted(planned.len() as u64, "run");
         lines.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
-        let obstacle = planned
-            .iter()
-            .find_map(|run| machine::forbids(run, &run.target.kind_in(&kinds)?.description));
+        let obstacle =
+            planned.iter().find_map(|run| machine::forbids(run, run.target.kind_in(&kinds)?));
         if let Some(obstacle) = obstacle {
             lines.push_str(&format!("but it cannot run on this machine: {obstacle}\n"));
         }

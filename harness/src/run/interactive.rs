@@ -92,7 +92,7 @@ impl Run<'_> {
         }
         let (topology, description) = (self.cluster.topology(), self.target.description());
         let listening =
-            topology.beside.iter().filter(|(_, sidecar)| description.listens(&sidecar.name));
+            topology.sidecars.iter().filter(|(_, sidecar)| description.listens(&sidecar.name));
         endpoints.extend(listening.map(|(process, sidecar)| Endpoint {
             name: sidecar.to_string(),
             address: topology.nodes[process].client,

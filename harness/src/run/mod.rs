@@ -109,7 +109,7 @@ async fn begin(
     directory
         .create(target.processes())
         .and_then(|()| {
-            let mut sidecars = target.beside().into_iter();
+            let mut sidecars = target.sidecars().into_iter();
             sidecars.try_for_each(|(process, name)| directory.call(process, &name.to_string()))
         })
         .with_context(|| format!("cannot create {}", directory.path().display()))?;

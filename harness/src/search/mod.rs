@@ -12,7 +12,7 @@ pub mod shrink;
 use splitbrain_workloads::seed::Seed;
 
 use crate::config::usage::usage;
-use crate::store::spec::TargetKind;
+use crate::store::description::Description;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self};
 
@@ -22,7 +22,7 @@ fn to_yaml(plan: &PlannedRun) -> String {
 }
 
 /// Parses the output of [`to_yaml`]. `file` names the source in error messages.
-fn from_yaml(file: &str, yaml: &str, kinds: &[TargetKind]) -> anyhow::Result<PlannedRun> {
+fn from_yaml(file: &str, yaml: &str, kinds: &[Description]) -> anyhow::Result<PlannedRun> {
     let suite = suite::parse(file, yaml, kinds)?;
     // A serialized plan has its own seed and no random choices left.
     let runs = plan::expand(&suite, kinds, Seed(0), None);

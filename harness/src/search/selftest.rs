@@ -11,7 +11,7 @@ use splitbrain_workloads::verdict::AnomalyKind;
 use super::replay::first_anomaly;
 use crate::config::usage::usage;
 use crate::run::batch::Batch;
-use crate::store::spec::TargetKind;
+use crate::store::description::Description;
 use crate::suite;
 use crate::suite::plan::{self, PlannedRun};
 
@@ -27,7 +27,7 @@ pub struct Canary {
 
 /// Plans the built-in canaries whose name matches `only`.
 pub fn canaries(
-    kinds: &[TargetKind],
+    kinds: &[Description],
     seed: Seed,
     only: Option<&str>,
 ) -> anyhow::Result<Vec<Canary>> {

@@ -12,7 +12,7 @@ use super::description::{Description, to_json};
 use super::like::inline_files;
 use super::{SetupError, Target};
 use crate::config::{embedded, from_json};
-use crate::store::spec::{TargetKind, TargetSpec};
+use crate::store::spec::TargetSpec;
 
 /// The name of the built-in store.
 const BUILTIN: &str = "store";
@@ -36,7 +36,7 @@ fn known() -> impl Iterator<Item = Description> {
 
 /// Prepares a suite's target for runs: finds its programs, and runs its `version` and `check`.
 pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, SetupError> {
-    let own = spec.own.as_ref().map(|own| Description::clone(&own.description));
+    let own = spec.own.as_ref().map(|own| Description::clone(own));
     let description = own.or_else(|| known().find(|known| known.name() == spec.kind));
     let description = description.ok_or_else(|| SetupError {
         what: format!("unknown target {}", spec.kind),
@@ -46,20 +46,20 @@ pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, SetupError> {
 }
 
 /// Returns the embedded descriptions, with the profiles, bugs and switches of the built-in store.
-pub fn kinds() -> Result<Vec<TargetKind>, SetupError> {
+pub fn kinds() -> Result<Vec<Description>, SetupError> {
     kinds_of(&program()?)
 }
 
 /// Like [`kinds`], but asks `program` for the metadata. A test binary does not contain the store.
-pub fn kinds_of(program: &Path) -> Result<Vec<TargetKind>, SetupError> {
-    let mut kinds: Vec<TargetKind> = known().map(TargetKind::of).collect();
+pub fn kinds_of(program: &Path) -> Result<Vec<Description>, SetupError> {
+    let mut kinds: Vec<Description> = known().collect();
     let store = described_by(program)?;
     let names = [
         ("profile", store.profiles.into_iter().map(|profile| profile.name).collect::<Vec<_>>()),
         ("bug", store.bugs.into_iter().map(|bug| bug.name).collect()),
     ];
     for (setting, names) in names {
-        kinds[0].settings.entry(setting.to_string()).or_default().values = names;
+        kinds[0].set.entry(setting.to_string()).or_default().values = names;
     }
     kinds[0].switches = Some(store.switches.into_iter().map(|switch| switch.name).collect());
     Ok(kinds)

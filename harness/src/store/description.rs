@@ -192,6 +192,10 @@ pub struct Description {
     pub driver: Option<String>,
     /// The driver's capabilities in addition to reads and writes.
     pub can: Vec<Capability>,
+
+    /// The switches of the built-in store, which it reports itself; `None` for other stores.
+    #[serde(skip)]
+    pub switches: Option<Vec<String>>,
 }
 
 /// The way in which traffic between nodes is routed through proxies.
@@ -332,12 +336,12 @@ impl Description {
     }
 
     /// Returns the services and then the sidecars, numbered after `members` members and spares.
-    pub fn beside(&self, members: u16) -> BTreeMap<NodeId, Sidecar> {
+    pub fn numbered_sidecars(&self, members: u16) -> BTreeMap<NodeId, Sidecar> {
         let services = self.services.keys().map(|name| Sidecar { name: name.clone(), of: None });
-        let agents = self.sidecars.keys().flat_map(|name| {
+        let sidecars = self.sidecars.keys().flat_map(|name| {
             NodeId::first(members).map(|node| Sidecar { name: name.clone(), of: Some(node) })
         });
-        (members + 1..).map(NodeId).zip(services.chain(agents)).collect()
+        (members + 1..).map(NodeId).zip(services.chain(sidecars)).collect()
     }
 
     /// Returns `start_timeout`, but at least `usual`.

@@ -77,7 +77,7 @@ pub fn settle(data: &Path) -> io::Result<()> {
 /// The faults that the layer injects, from the next file system call on. The default is none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct DiskOrders {
+pub struct DiskControl {
     /// The format version, 1.
     pub version: u32,
     /// A power cut: unsynced changes are undone at the next start.
@@ -85,10 +85,10 @@ pub struct DiskOrders {
     pub power_cut: Option<PowerCut>,
     /// The writes that fail with `ENOSPC`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub full: Option<Refuses>,
+    pub full: Option<FullDiskMode>,
     /// The calls that fail with `EIO`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub fail: Option<Fails>,
+    pub fail: Option<FailingCall>,
     /// The delay of every sync, in milliseconds.
     pub sync_delay_ms: u64,
     /// Whether syncs block.
@@ -108,7 +108,7 @@ pub struct PowerCut {
 /// The writes that fail on a full disk.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Refuses {
+pub enum FullDiskMode {
     /// Writes that need new space, as on file systems that overwrite in place, such as ext4 and
     /// XFS.
     #[default]
@@ -120,16 +120,16 @@ pub enum Refuses {
 /// The kind of call that fails with an I/O error.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Fails {
+pub enum FailingCall {
     /// Writes fail.
     Writes,
     /// Syncs fail.
     Syncs,
 }
 
-impl Default for DiskOrders {
-    fn default() -> DiskOrders {
-        DiskOrders {
+impl Default for DiskControl {
+    fn default() -> DiskControl {
+        DiskControl {
             version: 1,
             power_cut: None,
             full: None,

@@ -9,7 +9,6 @@ use crate::results::nofollow::{Access, Dir};
 use crate::store::description::{Description, to_json};
 use crate::store::keys::anchor_files;
 use crate::store::merge::merge;
-use crate::store::spec::TargetKind;
 
 /// An unresolved description and its position in a file.
 pub(crate) struct Source<'a> {
@@ -26,7 +25,7 @@ impl Source<'_> {
     /// to detect cycles.
     pub(crate) fn whole(
         &self,
-        kinds: &[TargetKind],
+        kinds: &[Description],
         including: &[PathBuf],
     ) -> Result<Description, DocumentError> {
         let directory = Path::new(&self.document.file).parent().unwrap_or(Path::new(""));
@@ -60,11 +59,11 @@ impl Source<'_> {
         &self,
         like: &str,
         directory: &Path,
-        kinds: &[TargetKind],
+        kinds: &[Description],
         including: &[PathBuf],
     ) -> Result<Description, DocumentError> {
-        if let Some(kind) = kinds.iter().find(|kind| kind.name == like) {
-            return Ok(Description::clone(&kind.description));
+        if let Some(kind) = kinds.iter().find(|kind| kind.name() == like) {
+            return Ok(kind.clone());
         }
         let file = directory.join(like);
         let including =
@@ -74,13 +73,13 @@ impl Source<'_> {
             return Err(self.error("like", message, "remove one `like` of the cycle".into()));
         }
         in_file(&file, kinds, &including)?.ok_or_else(|| {
-            let names = kinds.iter().map(|kind| kind.name.as_str());
+            let names: Vec<String> = kinds.iter().map(Description::name).collect();
             let help =
                 "name a target of `splitbrain list targets`, or a .yaml file beside this one";
             self.error(
                 "like",
                 format!("there is no description `{like}`"),
-                similar(like, names, help).unwrap_or_default(),
+                similar(like, names.iter().map(String::as_str), help).unwrap_or_default(),
             )
         })
     }
@@ -94,7 +93,7 @@ impl Source<'_> {
 /// Reads and resolves the description in a file; `None` if there is no such file.
 pub(crate) fn in_file(
     file: &Path,
-    kinds: &[TargetKind],
+    kinds: &[Description],
     including: &[PathBuf],
 ) -> Result<Option<Description>, DocumentError> {
     if file.extension().is_none_or(|extension| extension != "yaml") || !file.is_file() {

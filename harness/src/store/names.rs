@@ -69,7 +69,7 @@ impl Names<'_> {
             "member" => self.member?,
             // The node that the others join. It is empty for the first node itself.
             "seed" => Some(NodeId(1)).filter(|seed| *seed != self.node)?,
-            name => self.topology.beside(name, self.node).or(name.parse().ok())?,
+            name => self.topology.sidecar(name, self.node).or(name.parse().ok())?,
         };
         self.of_node(node, name)
     }
@@ -77,7 +77,7 @@ impl Names<'_> {
     fn of_node(&self, node: NodeId, name: &str) -> Option<String> {
         let endpoints = self.topology.nodes.get(&node)?;
         let (name, part) = name.split_once('.').unwrap_or((name, ""));
-        if let Some(agent) = self.topology.beside(name, node) {
+        if let Some(agent) = self.topology.sidecar(name, node) {
             return self.of_node(agent, part);
         }
         let address: SocketAddr = match name {
@@ -115,7 +115,8 @@ impl Names<'_> {
         }
         let (group, name) = name.split_once('.')?;
         let is_member = |node: &NodeId| node.0 <= self.spec.nodes;
-        let is_spare = |node: &NodeId| !is_member(node) && !self.topology.beside.contains_key(node);
+        let is_spare =
+            |node: &NodeId| !is_member(node) && !self.topology.sidecars.contains_key(node);
         let is_meant: &dyn Fn(&NodeId) -> bool = match group {
             "all" => &is_member,
             "others" => &|node| is_member(node) && *node != self.node,
@@ -352,14 +353,14 @@ mod tests {
             ..Endpoints::at(address(node.0 * 10), address(node.0 * 10 + 1))
         };
         let nodes: BTreeMap<_, _> = NodeId::first(7).map(|node| (node, endpoints(node))).collect();
-        let beside = |name: &str, of| Sidecar { name: name.to_string(), of };
-        let beside = BTreeMap::from([
-            (NodeId(4), beside("locks", None)),
-            (NodeId(5), beside("agent", Some(NodeId(1)))),
-            (NodeId(6), beside("agent", Some(NodeId(2)))),
-            (NodeId(7), beside("agent", Some(NodeId(3)))),
+        let sidecar = |name: &str, of| Sidecar { name: name.to_string(), of };
+        let sidecars = BTreeMap::from([
+            (NodeId(4), sidecar("locks", None)),
+            (NodeId(5), sidecar("agent", Some(NodeId(1)))),
+            (NodeId(6), sidecar("agent", Some(NodeId(2)))),
+            (NodeId(7), sidecar("agent", Some(NodeId(3)))),
         ]);
-        let topology = Topology { token: "it".to_string(), nodes, beside, ..Topology::default() };
+        let topology = Topology { token: "it".to_string(), nodes, sidecars, ..Topology::default() };
         let mut spec = TargetSpec::of_kind("kv");
         let settings = [("bug", ""), ("options", "--sync=no --name 'a b'")];
         let settings = settings.map(|(name, value)| (name.to_string(), value.to_string()));

@@ -10,12 +10,9 @@ use super::description::{Description, Links, VARS_FILE, to_json};
 use super::keys::{self, Scope};
 use super::request::Request;
 use super::{shell, template};
-use crate::config::nearest;
+use crate::config::{self, Problem, nearest};
 use crate::results::nofollow;
 use crate::store::spec::TargetSpec;
-
-/// The path of keys to a problem, and its message.
-pub(crate) type Problem = (Vec<String>, String);
 
 /// Validates a description with the target's settings, and with each patch of `when`. `switches`
 /// are the names that `{set}` passes on.
@@ -26,7 +23,7 @@ pub(crate) fn problems(
 ) -> Vec<Problem> {
     let of = |settings: &BTreeMap<String, String>| match description.with(settings) {
         Ok(description) => NameChecker { description: &description, spec, switches }.problems(),
-        Err(why) => vec![(vec!["when".to_string()], why)],
+        Err(why) => vec![problem(&["when"], why)],
     };
     let mut all = of(&spec.all_settings());
     for (name, patches) in &description.when {
@@ -43,13 +40,25 @@ pub(crate) fn problems(
                 }
                 _ => None,
             };
-            let never = never.map(|why| (Vec::new(), format!("this never applies: {why}")));
-            let at = ["when", name, value].map(str::to_string);
+            let never = never.map(|why| problem(&[], format!("this never applies: {why}")));
+            let at = config::Path::of(&["when", name, value]);
             let found = found.into_iter().chain(never);
-            all.extend(found.map(|(keys, what)| ([&at, &keys[..]].concat(), what)));
+            all.extend(found.map(|found| Problem { path: at.join(&found.path), ..found }));
         }
     }
     all
+}
+
+fn problem(keys: &[&str], message: String) -> Problem {
+    let is_list = matches!(keys, ["before" | "after", ..]);
+    let path = keys.iter().fold(config::Path::root(), |path, key| match key.parse() {
+        Ok(index) if is_list => path.index(index),
+        _ => path.key(key),
+    });
+    Problem {
+        help: Some("docs/targets.md explains every key".into()),
+        ..Problem::new(path, message)
+    }
 }
 
 /// Checks the keys and placeholders of one target.
@@ -70,7 +79,7 @@ impl NameChecker<'_> {
     fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut add = |keys: &[&str], what: String| {
-            let problem = (keys.iter().map(|key| key.to_string()).collect(), what);
+            let problem = problem(keys, what);
             if !problems.contains(&problem) {
                 problems.push(problem);
             }
@@ -294,7 +303,7 @@ impl NameChecker<'_> {
     fn is_of_a_process(&self, name: &str, has_member: bool) -> bool {
         let Description { services, sidecars, .. } = self.description;
         let members = self.spec.nodes + self.spec.spares();
-        let processes = usize::from(members) + self.description.beside(members).len();
+        let processes = usize::from(members) + self.description.numbered_sidecars(members).len();
         let is_node = |word: &str| {
             LISTS.contains(&word)
                 || word == "seed"
@@ -303,8 +312,8 @@ impl NameChecker<'_> {
         };
         let parts: Vec<&str> = name.split('.').collect();
         let parts = &parts[usize::from(is_node(parts[0]))..];
-        let is_beside = |word: &&str| services.contains_key(*word) || sidecars.contains_key(*word);
-        match parts[usize::from(parts.first().is_some_and(is_beside))..] {
+        let is_sidecar = |word: &&str| services.contains_key(*word) || sidecars.contains_key(*word);
+        match parts[usize::from(parts.first().is_some_and(is_sidecar))..] {
             [property] => ADDRESSES.contains(&property) || OF_A_PROCESS.contains(&property),
             [address, "host" | "port"] => ADDRESSES.contains(&address),
             _ => false,

@@ -16,10 +16,9 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use splitbrain_workloads::operation::Capability;
 
 use crate::config::Either;
-use crate::store::description::{Description, Setting, to_json};
+use crate::store::description::{Description, to_json};
 
 /// A target as a suite specifies it: a description, a cluster size and settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +32,7 @@ pub struct TargetSpec {
     /// Values for switches of the built-in store.
     pub set: BTreeMap<String, String>,
     /// The description, if the suite provides it instead of naming an embedded one.
-    pub own: Option<Arc<TargetKind>>,
+    pub own: Option<Arc<Description>>,
 }
 
 /// The default cluster size: the smallest with a minority.
@@ -41,34 +40,6 @@ pub const DEFAULT_NODES: u16 = 3;
 
 /// The setting for the number of nodes that can join later.
 pub const SPARES: &str = "spares";
-
-/// What a kind of target accepts and can do, as its description says.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TargetKind {
-    /// Its name in suites.
-    pub name: String,
-    /// What its clients can do.
-    pub capabilities: Vec<Capability>,
-    /// Its settings beside `nodes`.
-    pub settings: BTreeMap<String, Setting>,
-    /// The names that `set` may hold; `None` when the kind has no `set`.
-    pub switches: Option<Vec<String>>,
-    /// Everything else.
-    pub description: Arc<Description>,
-}
-
-impl TargetKind {
-    /// What a description comes to.
-    pub fn of(description: Description) -> TargetKind {
-        TargetKind {
-            name: description.name(),
-            capabilities: description.capabilities(),
-            settings: description.set.clone(),
-            switches: None,
-            description: Arc::new(description),
-        }
-    }
-}
 
 impl TargetSpec {
     /// Returns the number of nodes that can join later.
@@ -98,12 +69,8 @@ impl TargetSpec {
         };
         if description != only_set {
             let nodes = description.nodes.unwrap_or(0);
-            let kind = TargetKind::of(description);
-            return TargetSpec {
-                nodes,
-                own: Some(Arc::new(kind.clone())),
-                ..TargetSpec::of_kind(kind.name)
-            };
+            let named = TargetSpec::of_kind(description.name());
+            return TargetSpec { nodes, own: Some(Arc::new(description)), ..named };
         }
         let set = description.set.into_iter().map(|(name, setting)| (name, setting.default));
         let nodes = description.nodes.unwrap_or(0);
@@ -114,7 +81,7 @@ impl TargetSpec {
     pub(crate) fn with_description(
         mut self,
         mut description: Description,
-        kinds: &[TargetKind],
+        kinds: &[Description],
     ) -> TargetSpec {
         // Only the built-in store has switches. A description passes them on with `{set}`.
         let passes_switches = description.mentions(|name| name == "set");
@@ -129,19 +96,19 @@ impl TargetSpec {
                 self.set.entry(switch.clone()).or_insert(setting.default);
             }
         }
-        let kind = TargetKind { switches, ..TargetKind::of(description) };
-        self.sort_settings(&kind);
-        TargetSpec { kind: kind.name.clone(), own: Some(Arc::new(kind)), ..self }
+        description.switches = switches;
+        self.sort_settings(&description);
+        TargetSpec { kind: description.name(), own: Some(Arc::new(description)), ..self }
     }
 
     /// Moves settings that were written under `set` to `settings`, so that both spellings are
     /// equal.
-    pub(crate) fn sort_settings(&mut self, kind: &TargetKind) {
-        self.settings.extend(self.set.extract_if(.., |name, _| kind.settings.contains_key(name)));
+    pub(crate) fn sort_settings(&mut self, kind: &Description) {
+        self.settings.extend(self.set.extract_if(.., |name, _| kind.set.contains_key(name)));
     }
 
     /// Applies an override to `base`. A complete target is returned unchanged.
-    pub(crate) fn over(self, base: &TargetSpec, kinds: &[TargetKind]) -> TargetSpec {
+    pub(crate) fn over(self, base: &TargetSpec, kinds: &[Description]) -> TargetSpec {
         if !self.kind.is_empty() {
             return self;
         }
@@ -149,9 +116,8 @@ impl TargetSpec {
         if self.nodes > 0 {
             changed.nodes = self.nodes;
         }
-        let is_setting = |name: &String| {
-            base.kind_in(kinds).is_some_and(|kind| kind.settings.contains_key(name))
-        };
+        let is_setting =
+            |name: &String| base.kind_in(kinds).is_some_and(|kind| kind.set.contains_key(name));
         for (name, value) in self.set {
             let settings = if is_setting(&name) { &mut changed.settings } else { &mut changed.set };
             settings.insert(name, value);
@@ -160,14 +126,14 @@ impl TargetSpec {
     }
 
     /// Returns this target's own description, or the one with its name.
-    pub fn kind_in<'k>(&'k self, kinds: &'k [TargetKind]) -> Option<&'k TargetKind> {
-        self.own.as_deref().or_else(|| kinds.iter().find(|kind| kind.name == self.kind))
+    pub fn kind_in<'k>(&'k self, kinds: &'k [Description]) -> Option<&'k Description> {
+        self.own.as_deref().or_else(|| kinds.iter().find(|kind| kind.name() == self.kind))
     }
 
     /// Fills in the defaults of absent settings, so that equivalent targets compare equal.
-    pub fn with_defaults(&self, kinds: &[TargetKind]) -> TargetSpec {
+    pub fn with_defaults(&self, kinds: &[Description]) -> TargetSpec {
         let mut full = self.clone();
-        let settings = self.kind_in(kinds).into_iter().flat_map(|kind| &kind.settings);
+        let settings = self.kind_in(kinds).into_iter().flat_map(|kind| &kind.set);
         for (name, setting) in settings.filter(|(_, setting)| !setting.default.is_empty()) {
             full.settings.entry(name.clone()).or_insert_with(|| setting.default.clone());
         }
@@ -195,7 +161,7 @@ impl fmt::Display for TargetSpec {
 impl Serialize for TargetSpec {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if let Some(own) = &self.own {
-            let mut description = Description::clone(&own.description);
+            let mut description = Description::clone(own);
             description.name = Some(self.kind.clone());
             description.nodes = Some(self.nodes);
             for (name, value) in self.all_settings() {

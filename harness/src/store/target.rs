@@ -118,6 +118,10 @@ impl Target {
         })
     }
 
+    fn names<'a>(&'a self, topology: &'a Topology, node: NodeId) -> Names<'a> {
+        Names { topology, node, spec: &self.spec, member: None }
+    }
+
     /// Sends a probe or an administrative request to a node, bypassing the proxies. The error
     /// quotes an unexpected answer.
     async fn ask(
@@ -207,12 +211,12 @@ impl Target {
 
     /// Returns the number of all processes: members, spares, services and sidecars.
     pub fn processes(&self) -> u16 {
-        self.nodes() + self.spares() + self.beside().len() as u16
+        self.nodes() + self.spares() + self.sidecars().len() as u16
     }
 
     /// Returns the services and sidecars. They are numbered after the members and spares.
-    pub fn beside(&self) -> BTreeMap<NodeId, Sidecar> {
-        self.description.beside(self.nodes() + self.spares())
+    pub fn sidecars(&self) -> BTreeMap<NodeId, Sidecar> {
+        self.description.numbered_sidecars(self.nodes() + self.spares())
     }
 
     /// Returns the settings that have a value, for the report.
@@ -255,9 +259,9 @@ impl Target {
         is_first_start: bool,
     ) -> anyhow::Result<Vec<String>> {
         let Description { run, first, spare, services, sidecars, .. } = &*self.description;
-        let names = Names { topology, node: topology.owner(node), spec: &self.spec, member: None };
+        let names = self.names(topology, topology.owner(node));
         let more = first.as_ref().filter(|_| node == NodeId(1) && is_first_start);
-        let line = match topology.beside.get(&node) {
+        let line = match topology.sidecars.get(&node) {
             Some(Sidecar { name, of: None }) => Some(&services[name].run),
             Some(Sidecar { name, .. }) => Some(&sidecars[name]),
             None if node.0 > self.spec.nodes => spare.as_ref(),
@@ -274,7 +278,7 @@ impl Target {
 
     /// Returns the environment variables of a node, sidecar or service.
     pub fn environment(&self, node: NodeId, topology: &Topology) -> BTreeMap<String, String> {
-        let names = Names { topology, node: topology.owner(node), spec: &self.spec, member: None };
+        let names = self.names(topology, topology.owner(node));
         let env = self.description.env.iter();
         let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
         topology.environment().into_iter().chain(own).collect()
@@ -287,7 +291,7 @@ impl Target {
         node: NodeId,
         topology: &Topology,
     ) -> anyhow::Result<Vec<String>> {
-        let names = Names { topology, node, spec: &self.spec, member: None };
+        let names = self.names(topology, node);
         names.words(line).map_err(anyhow::Error::msg)
     }
 
@@ -301,7 +305,7 @@ impl Target {
         node: NodeId,
         topology: &Topology,
     ) -> anyhow::Result<BTreeMap<String, String>> {
-        let names = Names { topology, node, spec: &self.spec, member: None };
+        let names = self.names(topology, node);
         let mut callers = Vec::new();
         keys::visit(&mut to_json(&self.description), &mut |_, _, text| callers.push(text.clone()));
         let file = |(name, text): (&String, &String)| {
@@ -371,7 +375,7 @@ impl Target {
         limit: Duration,
     ) -> Result<(), String> {
         let Description { services, ready, status, .. } = &*self.description;
-        let request = match topology.beside.get(&node) {
+        let request = match topology.sidecars.get(&node) {
             // A sidecar need not listen anywhere.
             Some(Sidecar { of: Some(_), .. }) => return Ok(()),
             Some(Sidecar { name, .. }) => services[name].ready.as_ref(),

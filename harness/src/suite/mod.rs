@@ -37,7 +37,7 @@ use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use crate::config::units::{Rate, Time};
-use crate::store::spec::{TargetKind, TargetSpec};
+use crate::store::spec::TargetSpec;
 use fault::FaultSpec;
 use gates::Gates;
 use mix::Mix;
@@ -220,7 +220,7 @@ fn is_pass(expectation: &Expectation) -> bool {
 /// the files of target descriptions are relative to it.
 ///
 /// The error lists every problem, except that a syntax error hides all after it.
-pub fn parse(file: &str, text: &str, kinds: &[TargetKind]) -> Result<Suite, DocumentError> {
+pub fn parse(file: &str, text: &str, kinds: &[Description]) -> Result<Suite, DocumentError> {
     let mut document = Document::parse(file, text)?;
     let format = Format { schema: &|| schema::schema(kinds), refine: advice::refine };
     let mut suite = document.read::<Suite>(&format);
@@ -264,14 +264,14 @@ fn is_certain(suite: &Node, path: &[Step]) -> bool {
 fn complete_targets(
     suite: &mut Suite,
     document: &Document,
-    kinds: &[TargetKind],
+    kinds: &[Description],
 ) -> Result<(), DocumentError> {
     let file = std::path::Path::new(&document.file);
     let complete = |target: &mut Option<TargetSpec>, at: Path| -> Result<(), DocumentError> {
         let Some(spec) = target else { return Ok(()) };
         let whole = match &spec.own {
             Some(own) => {
-                let written = like::Source { document, at, own: &own.description };
+                let written = like::Source { document, at, own: own };
                 Some(written.whole(kinds, &[])?)
             }
             None => like::in_file(&file.with_file_name(&spec.kind), kinds, &[])?,
@@ -284,7 +284,7 @@ fn complete_targets(
         }
         if let Some(whole) = whole {
             *spec = spec.clone().with_description(whole, kinds);
-        } else if let Some(kind) = kinds.iter().find(|kind| kind.name == spec.kind) {
+        } else if let Some(kind) = kinds.iter().find(|kind| kind.name() == spec.kind) {
             spec.sort_settings(kind);
         }
         Ok(())

@@ -10,15 +10,16 @@ use splitbrain_workloads::workload::{WORKLOADS, WorkloadSpec};
 
 use super::Suite;
 use crate::config::Schema;
-use crate::store::spec::{TargetKind, TargetSpec};
+use crate::store::description::Description;
+use crate::store::spec::TargetSpec;
 
 /// Returns the schema of suites that may name these kinds of target.
-pub fn schema(kinds: &[TargetKind]) -> Schema {
+pub fn schema(kinds: &[Description]) -> Schema {
     static DERIVED: LazyLock<Schema> = LazyLock::new(Schema::of::<Suite>);
     let mut schema = DERIVED.0.clone();
     let named = json!({
         "type": "object",
-        "properties": Json::from_iter(kinds.iter().map(|kind| (kind.name.clone(), settings(kind)))),
+        "properties": Json::from_iter(kinds.iter().map(|kind| (kind.name(), settings(kind)))),
         "patternProperties": { "[.]yaml$": { "type": ["object", "null"] } },
         "additionalProperties": false,
     });
@@ -28,9 +29,9 @@ pub fn schema(kinds: &[TargetKind]) -> Schema {
 }
 
 /// Returns the schema of the settings of a named target.
-fn settings(kind: &TargetKind) -> Json {
+fn settings(kind: &Description) -> Json {
     let mut keys = json!({ "nodes": { "type": "integer", "description": "The number of nodes." } });
-    for (name, setting) in &kind.settings {
+    for (name, setting) in &kind.set {
         keys[name] = json!({ "description": setting.about });
         if !setting.values.is_empty() {
             let numbers = setting.values.iter().filter_map(|value| value.parse::<u64>().ok());
@@ -49,7 +50,7 @@ fn settings(kind: &TargetKind) -> Json {
     }
     json!({
         "type": ["object", "null"],
-        "description": kind.description.about.as_deref().unwrap_or(&kind.name),
+        "description": kind.about.clone().unwrap_or_else(|| kind.name()),
         "properties": keys,
         "additionalProperties": false,
     })

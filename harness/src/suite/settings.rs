@@ -13,7 +13,8 @@ use super::fault::FaultSpec;
 use super::validate::validate;
 use super::{Run, Suite, limits};
 use crate::config::{Problem, Step};
-use crate::store::spec::{TargetKind, TargetSpec};
+use crate::store::description::Description;
+use crate::store::spec::TargetSpec;
 
 /// One argument of `--set`, written `NAME=VALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +50,7 @@ impl FromStr for Assignment {
 pub fn apply(
     mut suite: Suite,
     assignments: &[Assignment],
-    kinds: &[TargetKind],
+    kinds: &[Description],
 ) -> Result<Suite, String> {
     if assignments.is_empty() {
         return Ok(suite);
@@ -85,7 +86,7 @@ pub fn apply(
 }
 
 /// Validates a suite that [`apply`] has changed, as if its file had these settings.
-pub fn check(suite: &Suite, kinds: &[TargetKind]) -> Result<(), String> {
+pub fn check(suite: &Suite, kinds: &[Description]) -> Result<(), String> {
     // Deduplicate by message: every run with its own target repeats the errors of the suite's.
     let mut errors = BTreeMap::new();
     for Problem { path, message, label, help } in validate(suite, kinds) {

@@ -16,7 +16,7 @@ use super::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile, Network};
 use super::status::ClusterStatus;
 use crate::store::MemberChange;
 use crate::store::clock::ClockReading;
-use crate::store::disk::{DiskOrders, DiskReport};
+use crate::store::disk::{DiskControl, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
 
 /// A change to one node. Signals and starts include the node's sidecars.
@@ -43,7 +43,7 @@ pub enum NodeChange {
     /// Change or copy the data directory.
     Data(DataChange),
     /// Replace the orders of the file layer.
-    Disk(DiskOrders),
+    Disk(DiskControl),
     /// Forbid (`true`) or allow all file writes by the main process, if there is one.
     ForbidWrites(bool),
     /// Make both clocks run at this multiple of real time.

@@ -192,7 +192,9 @@ impl Testbed for StoreNode {
             }
             NodeChange::Data(change) => self.files.change_data(node, change).await?,
             NodeChange::Disk(orders) => {
-                self.files.write(node, NodeFile::DiskOrders, &serde_json::to_vec(&orders)?).await?;
+                self.files
+                    .write(node, NodeFile::DiskControl, &serde_json::to_vec(&orders)?)
+                    .await?;
             }
             NodeChange::ForbidWrites(forbid) => {
                 if let Some(process) = self.process(node).await {

@@ -11,7 +11,7 @@ use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
     Skip,
 };
-use crate::store::disk::{DiskOrders, DiskReport, Fails};
+use crate::store::disk::{DiskControl, DiskReport, FailingCall};
 use crate::testbed::NodeChange;
 
 /// Makes the writes or syncs of nodes fail with EIO.
@@ -21,13 +21,13 @@ pub struct DiskError {
     /// The nodes whose disk fails.
     pub node: Selector,
     /// The calls that fail.
-    pub on: Fails,
+    pub on: FailingCall,
 }
 
 impl Fault for DiskError {
     fn examples() -> Vec<Self> {
         let both = |node: Selector| {
-            [Fails::Writes, Fails::Syncs].map(|on| DiskError { node: node.clone(), on })
+            [FailingCall::Writes, FailingCall::Syncs].map(|on| DiskError { node: node.clone(), on })
         };
         Selector::ROLES.map(both).concat()
     }
@@ -42,8 +42,8 @@ impl Fault for DiskError {
 
     fn form(&self) -> Option<&'static str> {
         Some(match self.on {
-            Fails::Writes => "writes",
-            Fails::Syncs => "syncs",
+            FailingCall::Writes => "writes",
+            FailingCall::Syncs => "syncs",
         })
     }
 
@@ -53,15 +53,15 @@ impl Fault for DiskError {
     }
 }
 
-fn call_name(on: Fails) -> &'static str {
+fn call_name(on: FailingCall) -> &'static str {
     match on {
-        Fails::Writes => "write",
-        Fails::Syncs => "sync",
+        FailingCall::Writes => "write",
+        FailingCall::Syncs => "sync",
     }
 }
 
 struct DiskErrorAction {
-    on: Fails,
+    on: FailingCall,
     counters: DiskCounters,
 }
 
@@ -69,8 +69,8 @@ impl DiskErrorAction {
     /// Returns the counter of the calls that this fault makes fail.
     fn failed(&self, now: &DiskReport) -> u64 {
         match self.on {
-            Fails::Writes => now.failed_writes,
-            Fails::Syncs => now.failed_syncs,
+            FailingCall::Writes => now.failed_writes,
+            FailingCall::Syncs => now.failed_syncs,
         }
     }
 }
@@ -80,11 +80,11 @@ impl Action for DiskErrorAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.counters = DiskCounters::read(ctx).await;
         ctx.change_victims(NodeChange::ExpectExit).await?;
-        order_disks(ctx, DiskOrders { fail: Some(self.on), ..DiskOrders::default() }).await
+        order_disks(ctx, DiskControl { fail: Some(self.on), ..DiskControl::default() }).await
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        order_disks(ctx, DiskOrders::default()).await?;
+        order_disks(ctx, DiskControl::default()).await?;
         let lines = self.counters.affected(ctx, |now| self.failed(now)).await;
         self.counters.await_exits(ctx, &lines).await;
         self.counters.record_exits(ctx).await;

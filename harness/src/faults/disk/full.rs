@@ -13,7 +13,7 @@ use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
     Skip,
 };
-use crate::store::disk::{DiskOrders, Refuses};
+use crate::store::disk::{DiskControl, FullDiskMode};
 use crate::testbed::NodeChange;
 
 /// Leaves no free space on the disks of nodes.
@@ -24,22 +24,22 @@ pub struct DiskFull {
     pub node: Selector,
     /// The calls that fail with ENOSPC.
     #[serde(default)]
-    pub refuses: Refuses,
+    pub refuses: FullDiskMode,
 }
 
 impl Fault for DiskFull {
     fn examples() -> Vec<Self> {
         vec![
-            DiskFull { node: Selector::Leader, refuses: Refuses::Growth },
-            DiskFull { node: Selector::Leader, refuses: Refuses::Writes },
-            DiskFull { node: Selector::Follower, refuses: Refuses::Writes },
+            DiskFull { node: Selector::Leader, refuses: FullDiskMode::Growth },
+            DiskFull { node: Selector::Leader, refuses: FullDiskMode::Writes },
+            DiskFull { node: Selector::Follower, refuses: FullDiskMode::Writes },
         ]
     }
 
     fn needs(&self) -> Needs {
         match self.refuses {
-            Refuses::Growth => Needs::of(&[Feature::FileLayer]),
-            Refuses::Writes => {
+            FullDiskMode::Growth => Needs::of(&[Feature::FileLayer]),
+            FullDiskMode::Writes => {
                 Needs { blocks_clients: true, ..Needs::of(&[Feature::FailingWrites]) }
             }
         }
@@ -47,15 +47,15 @@ impl Fault for DiskFull {
 
     fn describe(&self) -> String {
         match self.refuses {
-            Refuses::Growth => self.node.to_string(),
-            Refuses::Writes => format!("{}, every write refused", self.node),
+            FullDiskMode::Growth => self.node.to_string(),
+            FullDiskMode::Writes => format!("{}, every write refused", self.node),
         }
     }
 
     fn form(&self) -> Option<&'static str> {
         Some(match self.refuses {
-            Refuses::Growth => "growth",
-            Refuses::Writes => "writes",
+            FullDiskMode::Growth => "growth",
+            FullDiskMode::Writes => "writes",
         })
     }
 
@@ -67,7 +67,7 @@ impl Fault for DiskFull {
 }
 
 struct DiskFullAction {
-    refuses: Refuses,
+    refuses: FullDiskMode,
     counters: DiskCounters,
     /// Whether the victims have a file layer. Without one, RLIMIT_FSIZE is set to 0 instead.
     layered: bool,
@@ -76,9 +76,13 @@ struct DiskFullAction {
 }
 
 impl DiskFullAction {
-    async fn order(&self, ctx: &FaultContext<'_>, full: Option<Refuses>) -> anyhow::Result<()> {
+    async fn order(
+        &self,
+        ctx: &FaultContext<'_>,
+        full: Option<FullDiskMode>,
+    ) -> anyhow::Result<()> {
         match self.layered {
-            true => order_disks(ctx, DiskOrders { full, ..DiskOrders::default() }).await,
+            true => order_disks(ctx, DiskControl { full, ..DiskControl::default() }).await,
             false => ctx.change_victims(NodeChange::ForbidWrites(full.is_some())).await,
         }
     }
@@ -128,8 +132,8 @@ impl DiskFullAction {
     async fn likely_to_exit(&self, ctx: &FaultContext<'_>) -> Vec<NodeId> {
         match (self.layered, self.refuses) {
             (false, _) => self.limited.clone(),
-            (true, Refuses::Growth) => Vec::new(),
-            (true, Refuses::Writes) => self.counters.affected(ctx, |now| now.refused).await,
+            (true, FullDiskMode::Growth) => Vec::new(),
+            (true, FullDiskMode::Writes) => self.counters.affected(ctx, |now| now.refused).await,
         }
     }
 

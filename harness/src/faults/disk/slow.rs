@@ -11,7 +11,7 @@ use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
     Selector, Skip,
 };
-use crate::store::disk::DiskOrders;
+use crate::store::disk::DiskControl;
 
 /// The longest delay that the file layer accepts.
 const DELAY_MAX: Time = Time::from_secs(10);
@@ -62,11 +62,11 @@ impl Action for DiskSlowAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.counters = DiskCounters::read(ctx).await;
         let sync_delay_ms = self.by.as_millis().into();
-        order_disks(ctx, DiskOrders { sync_delay_ms, ..DiskOrders::default() }).await
+        order_disks(ctx, DiskControl { sync_delay_ms, ..DiskControl::default() }).await
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        order_disks(ctx, DiskOrders::default()).await
+        order_disks(ctx, DiskControl::default()).await
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {

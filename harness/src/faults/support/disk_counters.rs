@@ -6,14 +6,14 @@ use std::time::Duration;
 use splitbrain_workloads::operation::NodeId;
 
 use crate::faults::FaultContext;
-use crate::store::disk::{DiskOrders, DiskReport};
+use crate::store::disk::{DiskControl, DiskReport};
 use crate::testbed::NodeChange;
 
 /// How long to wait for a node to exit after an I/O error, before reporting that it kept running.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Replaces the orders of all victims' file layers.
-pub(crate) async fn order_disks(ctx: &FaultContext<'_>, orders: DiskOrders) -> anyhow::Result<()> {
+pub(crate) async fn order_disks(ctx: &FaultContext<'_>, orders: DiskControl) -> anyhow::Result<()> {
     ctx.change_victims(NodeChange::Disk(orders)).await
 }
 

@@ -16,7 +16,7 @@ use super::disk_counters::{DiskCounters, order_disks};
 use super::process_snapshot::ProcessSnapshot;
 use crate::config::units::Time;
 use crate::faults::{Action, ActivePeriod, Evidence, FaultContext, Problem, Selector};
-use crate::store::disk::{DiskOrders, PowerCut};
+use crate::store::disk::{DiskControl, PowerCut};
 use crate::testbed::NodeChange;
 
 /// The default of `down`: long enough for the other nodes to notice.
@@ -64,7 +64,7 @@ impl Action for PowerCutAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
         self.counters = DiskCounters::read(ctx).await;
-        order_disks(ctx, DiskOrders { stall_syncs: true, ..DiskOrders::default() }).await
+        order_disks(ctx, DiskControl { stall_syncs: true, ..DiskControl::default() }).await
     }
 
     async fn sustain(
@@ -81,7 +81,7 @@ impl Action for PowerCutAction {
                 // Give each node its own seed.
                 torn: self.torn.map(|seed| seed.wrapping_add(u64::from(node.0))),
             };
-            let orders = DiskOrders { power_cut: Some(cut), ..DiskOrders::default() };
+            let orders = DiskControl { power_cut: Some(cut), ..DiskControl::default() };
             ctx.change(*node, NodeChange::Disk(orders)).await?;
         }
         tokio::time::sleep(self.down).await;

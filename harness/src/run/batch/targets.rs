@@ -161,7 +161,11 @@ fn target_record(
         nodes: spec.nodes,
         defaults: settings.keys().filter(|name| is_default(name)).cloned().collect(),
         settings,
-        sidecars: target.beside().iter().map(|(node, entry)| (*node, entry.to_string())).collect(),
+        sidecars: target
+            .sidecars()
+            .iter()
+            .map(|(node, entry)| (*node, entry.to_string()))
+            .collect(),
         version: target.version().to_string(),
         binary: hashes[program].clone(),
     })

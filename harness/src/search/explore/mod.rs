@@ -28,7 +28,7 @@ use crate::config::usage::usage;
 use crate::results::directory::RunDirectory;
 use crate::run::batch::Batch;
 use crate::run::evaluate::read_events;
-use crate::store::spec::TargetKind;
+use crate::store::description::Description;
 use crate::suite::gates::Gates;
 use crate::suite::plan::{PlannedFault, PlannedRun};
 use crate::suite::stop::Stop;
@@ -58,7 +58,7 @@ impl Explorer {
         duration: Time,
         seed: Seed,
         resume: Option<&Path>,
-        kinds: &[TargetKind],
+        kinds: &[Description],
     ) -> anyhow::Result<Explorer> {
         let base = PlannedRun {
             purpose: Purpose::Test,

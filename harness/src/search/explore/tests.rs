@@ -19,7 +19,7 @@ fn base(nodes: u16) -> PlannedRun {
 
 fn fuzzer(nodes: u16) -> Fuzzer {
     let kinds = kinds();
-    let store = kinds.iter().find(|kind| kind.name == "store").unwrap();
+    let store = kinds.iter().find(|kind| kind.name() == "store").unwrap();
     Fuzzer::new(base(nodes), candidates::supported(store, nodes), Seed(7))
 }
 

@@ -28,7 +28,7 @@ use super::to_yaml;
 use crate::config::usage::usage;
 use crate::results::directory::{self, RunDirectory};
 use crate::run::batch::Batch;
-use crate::store::spec::TargetKind;
+use crate::store::description::Description;
 use crate::suite;
 use crate::suite::gates::Gates;
 use crate::suite::plan::PlannedRun;
@@ -136,7 +136,7 @@ impl RecordedFailure {
     pub fn shrink(
         &self,
         batch: &Batch<'_>,
-        kinds: &[TargetKind],
+        kinds: &[Description],
         budget: Duration,
         progress: &dyn Fn(Progress<'_>),
     ) -> anyhow::Result<Outcome> {
@@ -153,7 +153,7 @@ impl RecordedFailure {
 struct Shrinker<'a> {
     failure: &'a RecordedFailure,
     batch: &'a Batch<'a>,
-    kinds: &'a [TargetKind],
+    kinds: &'a [Description],
     budget: Duration,
     progress: &'a dyn Fn(Progress<'_>),
     log: Checkpoint,

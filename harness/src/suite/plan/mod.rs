@@ -25,7 +25,8 @@ use crate::config::nearest;
 use crate::config::units::{Rate, Time};
 use crate::faults::AnyFault;
 use crate::faults::schedule::{FaultPlan, Schedule};
-use crate::store::spec::{TargetKind, TargetSpec};
+use crate::store::description::Description;
+use crate::store::spec::TargetSpec;
 use crate::testbed::cluster::ClusterSpec;
 
 pub use crate::faults::schedule::{End, PlannedFault, Start};
@@ -110,7 +111,7 @@ pub struct NothingSelected {
 /// The suite must come from [`parse`](super::parse) with the same kinds of target.
 pub fn expand(
     suite: &Suite,
-    kinds: &[TargetKind],
+    kinds: &[Description],
     seed: Seed,
     only: Option<&str>,
 ) -> Result<Vec<PlannedRun>, NothingSelected> {
@@ -214,7 +215,7 @@ fn plan(
     suite: &Suite,
     run: &Run,
     target: TargetSpec,
-    kinds: &[TargetKind],
+    kinds: &[Description],
     seed: Seed,
 ) -> PlannedRun {
     let Defaults { clients, rate, duration, timeout } = run.load(suite);

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use super::{Suite, parse};
 use crate::config::Path;
-use crate::store::spec::{TargetKind, TargetSpec};
+use crate::store::description::Description;
+use crate::store::spec::TargetSpec;
 
 /// Returns two kinds of target: one that supports everything, and one that supports little.
-pub(crate) fn kinds() -> Vec<TargetKind> {
-    let described =
-        |text: &str| TargetKind::of(crate::store::description::Description::parse(text).unwrap());
+pub(crate) fn kinds() -> Vec<Description> {
+    let described = |text: &str| Description::parse(text).unwrap();
     let store = r#"
         name: store
         run: kv {node}

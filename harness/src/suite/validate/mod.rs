@@ -20,11 +20,12 @@ use super::stop::{Stop, shows_early};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 use crate::config::units::{Rate, Time};
 use crate::run::backup;
+use crate::store::description::Description;
 use crate::store::problems::NameChecker;
-use crate::store::spec::{TargetKind, TargetSpec};
+use crate::store::spec::TargetSpec;
 
 /// Returns all problems of a suite whose targets are resolved.
-pub(super) fn validate(suite: &Suite, kinds: &[TargetKind]) -> Vec<Problem> {
+pub(super) fn validate(suite: &Suite, kinds: &[Description]) -> Vec<Problem> {
     let mut problems = Problems::default();
     let root = Path::root();
     if suite.version != FORMAT_VERSION {
@@ -84,7 +85,13 @@ fn unique(problems: &mut Problems, path: &Path, run: &Run, names: &mut BTreeSet<
     }
 }
 
-fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kinds: &[TargetKind]) {
+fn check_run(
+    problems: &mut Problems,
+    path: &Path,
+    suite: &Suite,
+    run: &Run,
+    kinds: &[Description],
+) {
     name(problems, path.key("name"), "run", &run.name);
     check_load(problems, path, run.clients, run.rate, run.duration, run.timeout);
     let load = run.load(suite);
@@ -140,7 +147,7 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
         target::check_faults(problems, path, run, kind);
         target::check_spares(problems, path, run, spec);
     }
-    let description = kind.map(|kind| kind.description.with(&spec.all_settings()));
+    let description = kind.map(|kind| kind.with(&spec.all_settings()));
     let description = description.and_then(Result::ok).unwrap_or_default();
     if let Some(kind) = kind {
         target::check_files(problems, path, run, &description);
@@ -228,7 +235,7 @@ fn check_canary(
     path: &Path,
     run: &Run,
     (spec, level): (&TargetSpec, Option<Level>),
-    kinds: &[TargetKind],
+    kinds: &[Description],
 ) {
     if let Some(control) = &run.control {
         target::check(problems, &path.key("control"), control, kinds);
@@ -284,10 +291,10 @@ fn check_canary(
     }
 }
 
-fn lacking(spec: &TargetSpec, kinds: &[TargetKind], workload: &WorkloadSpec) -> Vec<Capability> {
+fn lacking(spec: &TargetSpec, kinds: &[Description], workload: &WorkloadSpec) -> Vec<Capability> {
     let Some(kind) = spec.kind_in(kinds) else { return Vec::new() };
     let mut needs = workload.needs();
-    needs.retain(|need| !kind.capabilities.contains(need));
+    needs.retain(|need| !kind.capabilities().contains(need));
     needs
 }
 

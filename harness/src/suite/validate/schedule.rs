@@ -21,7 +21,7 @@ pub(super) fn check(
 ) {
     let nodes = target.nodes;
     let members = nodes + target.spares();
-    let others = description.beside(members);
+    let others = description.numbered_sidecars(members);
     let mut planned = 0_usize;
     for (index, spec) in run.faults.iter().enumerate() {
         let kind = spec.fault.kind();

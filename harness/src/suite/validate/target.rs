@@ -9,14 +9,20 @@ use crate::faults::Feature;
 use crate::store::description::{Description, Quantity, Setting};
 use crate::store::keys::{self, Scope};
 use crate::store::problems::{self, NameChecker};
-use crate::store::spec::{SPARES, TargetKind, TargetSpec};
+use crate::store::spec::{SPARES, TargetSpec};
 use crate::store::target;
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
 
-pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &[TargetKind]) {
+pub(super) fn check(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &TargetSpec,
+    kinds: &[Description],
+) {
     let Some(kind) = spec.kind_in(kinds) else {
+        let names: Vec<String> = kinds.iter().map(Description::name).collect();
         if spec.kind.is_empty() || spec.kind.ends_with(".yaml") {
             let (message, help) = match spec.kind.as_str() {
                 "" => (
@@ -33,10 +39,10 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
         }
         let problem = problems
             .add(path.name(&spec.kind), format!("unknown target `{}`", spec.kind))
-            .label(one_of(kinds.iter().map(|kind| kind.name.as_str())));
+            .label(one_of(names.iter().map(String::as_str)));
         problem.help = similar(
             &spec.kind,
-            kinds.iter().map(|kind| kind.name.as_str()),
+            names.iter().map(String::as_str),
             match spec.kind.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) {
                 true => "docs/targets.md says how to test a cluster that you start yourself",
                 false => {
@@ -57,24 +63,16 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     }
     let switches = kind.switches.as_deref().unwrap_or_default();
     if spec.own.is_some() && problems.0.len() == before {
-        for (keys, problem) in
-            problems::problems(&spec.with_defaults(kinds), &kind.description, switches)
-        {
-            let place = keys.iter().fold(target.clone(), |place, key| match key.parse() {
-                Ok(index) if ["before", "after"].contains(&keys[0].as_str()) => place.index(index),
-                _ => place.key(key),
-            });
-            problems.add(place, problem).help("docs/targets.md explains every key");
-        }
+        problems.add_under(target, problems::problems(&spec.with_defaults(kinds), kind, switches));
     }
-    let known = NameChecker { description: &kind.description, spec, switches };
+    let known = NameChecker { description: kind, spec, switches };
     for (name, value) in spec.all_settings() {
         for problem in known.unknown_in(&value, Scope::Setting) {
             problems.add(path.key(&name), problem).help("docs/targets.md explains settings");
         }
     }
     for (name, value) in &spec.settings {
-        let Some(setting) = kind.settings.get(name) else {
+        let Some(setting) = kind.set.get(name) else {
             add_unknown_setting(problems, path.name(name), name, kind);
             continue;
         };
@@ -98,7 +96,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     }
     check_switches(problems, &path, spec, kind);
     // A suite may be untrusted, so run only a `check` command that ships with the program.
-    let is_ours = kinds.iter().any(|ours| ours.description.check == kind.description.check);
+    let is_ours = kinds.iter().any(|ours| ours.check == kind.check);
     if problems.0.len() == before && is_ours {
         check_sense(problems, &path, &spec.with_defaults(kinds), kind);
     }
@@ -149,28 +147,28 @@ fn check_nodes(
 }
 
 /// Runs the target's own `check` command, which knows the valid values and their combinations.
-fn check_sense(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &TargetKind) {
-    let Err(why) = target::check(spec, &kind.description) else { return };
+fn check_sense(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
+    let Err(why) = target::check(spec, kind) else { return };
     let (why, help) = match why.split_once("; help: ") {
         Some((why, help)) => (why, help),
         None => (why.as_str(), "`splitbrain list switches` explains each"),
     };
     let at = if spec.set.is_empty() { path.clone() } else { path.key("set") };
-    let problem = problems.add(at, format!("the target `{}` refuses these settings", kind.name));
+    let problem = problems.add(at, format!("the target `{}` refuses these settings", kind.name()));
     problem.label(why.to_string()).help(help);
 }
 
-fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &TargetKind) {
+fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &Description) {
     let mut known = vec!["nodes"];
-    known.extend(kind.settings.keys().map(String::as_str));
+    known.extend(kind.set.keys().map(String::as_str));
     known.extend(kind.switches.is_some().then_some("set"));
     problems
-        .add(path, format!("the target `{}` has no setting `{name}`", kind.name))
+        .add(path, format!("the target `{}` has no setting `{name}`", kind.name()))
         .label(one_of(known.iter().copied()))
         .help = similar(name, known.iter().copied(), "`splitbrain list targets` explains each");
 }
 
-fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &TargetKind) {
+fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
     let Some(switches) = &kind.switches else {
         // The `set` of a run also changes settings.
         for name in spec.set.keys() {
@@ -182,12 +180,12 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
     for name in spec.set.keys().filter(|name| !known.contains(&name.as_str())) {
         let problem = problems.add(
             path.key("set").name(name),
-            format!("the target `{}` has no switch `{name}`", kind.name),
+            format!("the target `{}` has no switch `{name}`", kind.name()),
         );
         if !known.is_empty() {
             problem.label(one_of(known.iter().copied()));
         }
-        let names = known.iter().copied().chain(kind.settings.keys().map(String::as_str));
+        let names = known.iter().copied().chain(kind.set.keys().map(String::as_str));
         problem.help = similar(name, names, "`splitbrain list switches` explains each");
     }
 }
@@ -202,11 +200,11 @@ pub(super) fn placed<'r>(path: &Path, run: &'r Run) -> impl Iterator<Item = (Pat
 }
 
 /// Checks that the target supports the faults of a run.
-pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind: &TargetKind) {
+pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind: &Description) {
     for (path, spec) in placed(path, run) {
-        if let Some(refusal) = spec.fault.refusal(&spec.schedule, &kind.description) {
+        if let Some(refusal) = spec.fault.refusal(&spec.schedule, kind) {
             let message =
-                format!("the target `{}` does not support this {}", kind.name, spec.fault.kind());
+                format!("the target `{}` does not support this {}", kind.name(), spec.fault.kind());
             problems.add(path, message).label(refusal.reason).help(refusal.help);
         }
     }
@@ -257,7 +255,7 @@ pub(super) fn check_files(
 /// Checks that the target has a spare node if a fault needs one.
 pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec: &TargetSpec) {
     // If the target cannot start a spare, `check_faults` has refused the fault.
-    let can_have = spec.own.as_ref().is_none_or(|own| own.description.spare.is_some());
+    let can_have = spec.own.as_ref().is_none_or(|own| own.spare.is_some());
     if spec.settings.contains_key(SPARES) || !can_have {
         return;
     }
@@ -280,7 +278,7 @@ pub(super) fn check_control(
     path: &Path,
     canary: &TargetSpec,
     control: &TargetSpec,
-    kinds: &[TargetKind],
+    kinds: &[Description],
 ) {
     let (canary, control) = (canary.with_defaults(kinds), control.with_defaults(kinds));
     if canary.kind != control.kind {

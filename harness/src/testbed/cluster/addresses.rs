@@ -35,8 +35,9 @@ pub(super) async fn assign(
     let (root, link_directory) = plain_path(std::path::absolute(directory.path())?)?;
     let password =
         description.mentions(|name| name == "cluster.password").then(password).transpose()?;
-    let beside = target.beside();
-    let mut topology = Topology { token, password, link_directory, beside, ..Topology::default() };
+    let sidecars = target.sidecars();
+    let mut topology =
+        Topology { token, password, link_directory, sidecars, ..Topology::default() };
     let mut nodes = BTreeMap::new();
     for node in NodeId::first(target.processes()) {
         let owner = topology.owner(node);

@@ -69,7 +69,7 @@ impl Testbed for Cluster {
             }
             NodeChange::Disk(orders) => {
                 let orders = serde_json::to_vec(&orders)?;
-                self.host.files().write(node, NodeFile::DiskOrders, &orders).await?;
+                self.host.files().write(node, NodeFile::DiskControl, &orders).await?;
             }
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
             NodeChange::ClockRate(rate) => {

@@ -48,7 +48,7 @@ impl Cluster {
             |signal| join_all(running.iter().map(move |node| self.host.signal(*node, signal)));
         let paused = signal_all(Signal::Pause).await;
         let mut frozen = Frozen { cluster: self.topology.token.clone(), ..Frozen::default() };
-        for node in started.into_iter().filter(|node| !self.topology.beside.contains_key(node)) {
+        for node in started.into_iter().filter(|node| !self.topology.sidecars.contains_key(node)) {
             match self.copy_data(node).await {
                 Ok(()) => frozen.nodes.push(node),
                 Err(why) => frozen.not = frozen.not.or(Some(format!("{node}: {why:#}"))),

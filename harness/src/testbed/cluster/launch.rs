@@ -33,7 +33,8 @@ const STEP_WARNING: Duration = Duration::from_secs(15);
 impl Cluster {
     /// Starts the services, then the members, and then runs the steps that join them.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
-        for (service, _) in self.topology.beside.iter().filter(|(_, process)| process.of.is_none())
+        for (service, _) in
+            self.topology.sidecars.iter().filter(|(_, process)| process.of.is_none())
         {
             self.start_node(*service).await?;
             if !self.wait_until_ready(*service).await? {

@@ -43,7 +43,7 @@ pub enum NodeFile<'a> {
     /// The control file of the node's clocks.
     Clock,
     /// The orders to the file layer.
-    DiskOrders,
+    DiskControl,
     /// The counters of the file layer.
     DiskReport,
     /// A file in a data directory.

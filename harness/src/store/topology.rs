@@ -1,0 +1,163 @@
+//! The addresses of a running cluster, which the testbed assigns and templates refer to.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{Read, Seek, SeekFrom};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use splitbrain_workloads::operation::NodeId;
+
+use super::Launcher;
+use super::driver::Driver;
+
+/// The addresses and the directory of one process.
+#[derive(Debug)]
+pub struct Endpoints {
+    /// Its real listen address for clients. Probes use it, to bypass the proxies.
+    pub client: SocketAddr,
+    /// Its real listen address for peers.
+    pub peer: SocketAddr,
+    /// The proxy through which it must connect to each other node.
+    pub dial: BTreeMap<NodeId, SocketAddr>,
+    /// The address that it advertises to all peers: a proxy that identifies each caller.
+    pub advertised: Option<SocketAddr>,
+    /// The directory with its logs and its data.
+    pub folder: PathBuf,
+    /// The length of each log at its last start.
+    pub(super) logged_before: [AtomicU64; LOGS.len()],
+}
+
+/// The logs of a node.
+const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
+
+impl Endpoints {
+    /// Creates endpoints with these listen addresses, and no proxies or directory.
+    pub fn at(client: SocketAddr, peer: SocketAddr) -> Endpoints {
+        let (dial, folder) = (BTreeMap::new(), PathBuf::new());
+        Endpoints {
+            client,
+            peer,
+            dial,
+            advertised: None,
+            folder,
+            logged_before: Default::default(),
+        }
+    }
+
+    /// Records the current ends of the logs, before the process is started.
+    pub fn begins_log(&self) {
+        for (log, before) in LOGS.iter().zip(&self.logged_before) {
+            let length = std::fs::metadata(self.folder.join(log)).map_or(0, |file| file.len());
+            before.store(length, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns whether the process has logged `text` since its last start.
+    pub(super) fn logged(&self, text: &str) -> bool {
+        LOGS.iter().zip(&self.logged_before).any(|(log, before)| {
+            let mut bytes = Vec::new();
+            let read = std::fs::File::open(self.folder.join(log)).and_then(|mut file| {
+                file.seek(SeekFrom::Start(before.load(Ordering::Relaxed)))?;
+                file.read_to_end(&mut bytes)
+            });
+            read.is_ok() && String::from_utf8_lossy(&bytes).contains(text)
+        })
+    }
+}
+
+/// The addresses and the identity of a running cluster, and its command launcher and driver.
+#[derive(Default)]
+pub struct Topology {
+    /// `{cluster}`: unique per run, so that a surviving node of an earlier run cannot join.
+    pub token: String,
+    /// `{cluster.password}`: random letters and digits, different in every run. `None` if the description
+    /// does not use it, because a store without a password can refuse a client that sends one.
+    pub password: Option<String>,
+    /// Holds a symbolic link to the run directory, if that path has special characters.
+    pub link_directory: Option<tempfile::TempDir>,
+    /// The endpoints of the members, spares, services and sidecars, numbered in this order.
+    pub nodes: BTreeMap<NodeId, Endpoints>,
+    /// The services and sidecars among `nodes`.
+    pub sidecars: BTreeMap<NodeId, Sidecar>,
+    /// Runs the description's commands.
+    pub commands: Option<Arc<dyn Launcher>>,
+    /// The running driver, if the description has one.
+    pub driver: Option<Arc<Driver>>,
+    /// Other names of nodes, such as generated IDs, learned from their status.
+    pub learned: Mutex<BTreeMap<String, NodeId>>,
+}
+
+/// The environment variable in which every process of a run finds [`Topology::password`].
+pub const PASSWORD_VARIABLE: &str = "SPLITBRAIN_PASSWORD";
+
+/// An auxiliary process: a sidecar of one node, or a service that all nodes share.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sidecar {
+    /// Its name in the description.
+    pub name: String,
+    /// The node that it belongs to; `None` for a service.
+    pub of: Option<NodeId>,
+}
+
+/// Formats a service as `locks`, and a sidecar of `n1` as `agent-1`.
+impl fmt::Display for Sidecar {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.of {
+            Some(of) => write!(f, "{}-{}", self.name, of.0),
+            None => f.write_str(&self.name),
+        }
+    }
+}
+
+impl Topology {
+    /// Returns the environment variables common to nodes, commands and the driver.
+    pub fn environment(&self) -> BTreeMap<String, String> {
+        self.password.iter().map(|password| (PASSWORD_VARIABLE.into(), password.clone())).collect()
+    }
+
+    /// Returns the node that a sidecar belongs to. Any other process is its own owner.
+    pub fn owner(&self, process: NodeId) -> NodeId {
+        self.sidecars.get(&process).and_then(|sidecar| sidecar.of).unwrap_or(process)
+    }
+
+    /// Finds a service, or one of `node`'s sidecars, by name.
+    pub(super) fn sidecar(&self, name: &str, node: NodeId) -> Option<NodeId> {
+        let matches =
+            |sidecar: &Sidecar| sidecar.name == name && sidecar.of.is_none_or(|of| of == node);
+        self.sidecars.iter().find_map(|(id, sidecar)| matches(sidecar).then_some(*id))
+    }
+
+    /// Records another name of a node.
+    pub(super) fn learn(&self, name: String, node: NodeId) {
+        self.learned.lock().expect("no holder of this lock panics").insert(name, node);
+    }
+
+    /// Finds the node that a store refers to by name, number, address or learned name.
+    pub(super) fn node_of(&self, text: &str) -> Option<NodeId> {
+        if let Some(node) = self.learned.lock().expect("no holder of this lock panics").get(text) {
+            return Some(*node);
+        }
+        let number = text.parse().ok().map(NodeId);
+        if let Some(node) =
+            text.parse().ok().or(number).filter(|node| self.nodes.contains_key(node))
+        {
+            return Some(node);
+        }
+        let is_named = |address: &SocketAddr| {
+            let rest = text.split_once(&address.to_string()).map(|(_, rest)| rest);
+            rest.is_some_and(|rest| !rest.starts_with(|next: char| next.is_ascii_digit()))
+        };
+        self.nodes.iter().find_map(|(node, at)| {
+            let own = [Some(at.client), Some(at.peer), at.advertised];
+            let dialled = self.nodes.values().filter_map(|other| other.dial.get(node).copied());
+            own.into_iter()
+                .flatten()
+                .chain(dialled)
+                .any(|address| is_named(&address))
+                .then_some(*node)
+        })
+    }
+}
