@@ -1,5 +1,4 @@
-//! The examples of docs/ci.md as the engines carry them out that they are for: every line of their scripts as
-//! it stands there.
+//! Runs the scripts of the examples in docs/ci.md unchanged, the way their CI systems would.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -8,17 +7,17 @@ use std::process::{Command, Output};
 
 use serde_yaml::Value;
 
-/// An example: the only one that has this text.
+/// Returns the YAML example that contains `text`.
 fn example(text: &str) -> Value {
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/ci.md");
     let page = fs::read_to_string(page).unwrap();
-    let mut blocks = page.split("```yaml\n").skip(1).filter_map(|it| it.split("```").next());
+    let mut blocks = page.split("```yaml\n").skip(1).filter_map(|item| item.split("```").next());
     let block = blocks.find(|block| block.contains(text)).expect(text);
     serde_yaml::from_str(block).unwrap()
 }
 
-/// The suites of four stores: one keeps its promises, one loses writes, one is hardly asked anything, and one
-/// is not installed. With each, how the job ends.
+/// Four suites with their exit codes: a correct store, one that loses writes, one with too little
+/// load, and one that is not installed.
 const STORES: [(&str, i32); 4] = [
     (
         "target: store
@@ -42,17 +41,18 @@ runs: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]",
     ),
 ];
 
-/// A machine of an engine, on which a repository was checked out.
-struct Machine {
-    folder: tempfile::TempDir,
+/// A simulated CI runner with a checked-out repository.
+struct Runner {
+    directory: tempfile::TempDir,
     path: String,
 }
 
-impl Machine {
-    /// One with a suite, an archive of Splitbrain to download, and what may not be installed here.
-    fn with(suite: &str) -> Machine {
-        let folder = tempfile::tempdir().unwrap();
-        let file = |name: &str| folder.path().join(name);
+impl Runner {
+    /// Creates a runner with a suite, an archive of Splitbrain, and stand-ins for `make` and
+    /// `curl`.
+    fn with(suite: &str) -> Runner {
+        let directory = tempfile::tempdir().unwrap();
+        let file = |name: &str| directory.path().join(name);
         fs::write(file("my-store.yaml"), format!("suite: my\n{suite}\n")).unwrap();
         fs::write(file("Makefile"), "all:\n").unwrap();
         fs::create_dir_all(file("archive/splitbrain/bin")).unwrap();
@@ -60,7 +60,7 @@ impl Machine {
         symlink(env!("CARGO_BIN_EXE_splitbrain"), program).unwrap();
         let mut tar = Command::new("tar");
         tar.args(["czf", "splitbrain.tar.gz", "-C", "archive", "splitbrain"]);
-        assert!(tar.current_dir(folder.path()).status().unwrap().success());
+        assert!(tar.current_dir(directory.path()).status().unwrap().success());
         fs::create_dir(file("else")).unwrap();
         for (name, script) in
             [("make", "#!/bin/sh\n"), ("curl", "#!/bin/sh\ncat \"${2#file://}\"\n")]
@@ -70,45 +70,45 @@ impl Machine {
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
         }
         let path = format!("{}:{}", std::env::var("PATH").unwrap(), file("else").display());
-        Machine { folder, path }
+        Runner { directory, path }
     }
 
     fn shell(&self, options: &[&str], script: &str) -> Output {
-        let archive = format!("file://{}/splitbrain.tar.gz", self.folder.path().display());
+        let archive = format!("file://{}/splitbrain.tar.gz", self.directory.path().display());
         let mut shell = Command::new("bash");
-        shell.args(options).args(["-c", script]).current_dir(self.folder.path());
-        shell.env("PATH", &self.path).env("HOME", self.folder.path()).env("SPLITBRAIN", archive);
+        shell.args(options).args(["-c", script]).current_dir(self.directory.path());
+        shell.env("PATH", &self.path).env("HOME", self.directory.path()).env("SPLITBRAIN", archive);
         shell.env("GITHUB_PATH", "path").env("GITHUB_STEP_SUMMARY", "summary").output().unwrap()
     }
 
     fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.folder.path().join(name)).unwrap_or_default()
+        fs::read_to_string(self.directory.path().join(name)).unwrap_or_default()
     }
 }
 
 #[test]
-fn a_job_on_github_ends_as_the_store_deserves_and_shows_why() {
+fn the_github_job_exits_with_the_verdict_and_writes_a_summary() {
     let workflow = example("name: Show the result");
     let steps = workflow["jobs"]["splitbrain"]["steps"].as_sequence().unwrap();
     let job = |(suite, code): (&str, i32)| {
-        let mut machine = Machine::with(suite);
-        let (mut ended, mut said) = (0, String::new());
+        let mut runner = Runner::with(suite);
+        let (mut exit_code, mut log) = (0, String::new());
         for step in steps {
             let Some(script) = step["run"].as_str() else { continue };
-            if ended != 0 && step["if"] != "always()" {
+            if exit_code != 0 && step["if"] != "always()" {
                 continue;
             }
-            let output = machine.shell(&["-e"], script);
-            said += &format!("{output:?}\n");
-            if ended == 0 {
-                ended = output.status.code().unwrap();
+            let output = runner.shell(&["-e"], script);
+            log += &format!("{output:?}\n");
+            if exit_code == 0 {
+                exit_code = output.status.code().unwrap();
             } else {
-                assert!(output.status.success(), "{said}");
+                assert!(output.status.success(), "{log}");
             }
-            machine.path = format!("{}:{}", machine.read("path").trim(), machine.path);
+            runner.path = format!("{}:{}", runner.read("path").trim(), runner.path);
         }
-        assert_eq!(ended, code, "{suite}\n{said}");
-        let summary = machine.read("summary");
+        assert_eq!(exit_code, code, "{suite}\n{log}");
+        let summary = runner.read("summary");
         let expected = ["**PASS** ", "**FAIL** ", "", "**UNDECIDED** ", ""][code as usize];
         assert!(summary.starts_with(expected), "{summary}");
         assert_eq!(summary.is_empty(), expected.is_empty(), "{summary}");
@@ -121,46 +121,46 @@ fn a_job_on_github_ends_as_the_store_deserves_and_shows_why() {
 }
 
 #[test]
-fn a_job_on_gitlab_ends_as_the_store_deserves_and_leaves_a_report() {
+fn the_gitlab_job_exits_with_the_verdict_and_writes_a_junit_report() {
     let job = &example("after_script:")["splitbrain"];
     let lines = |key: &str| {
         let lines = job[key].as_sequence().unwrap().iter().map(|line| line.as_str().unwrap());
         lines.collect::<Vec<_>>().join("\n")
     };
     for (suite, code) in [STORES[1], STORES[3]] {
-        let machine = Machine::with(suite);
+        let runner = Runner::with(suite);
         let options = ["-e", "-o", "pipefail"];
-        let output = machine.shell(&options, &lines("script"));
+        let output = runner.shell(&options, &lines("script"));
         assert_eq!(output.status.code(), Some(code), "{suite}\n{output:?}");
-        let output = machine.shell(&options, &lines("after_script"));
+        let output = runner.shell(&options, &lines("after_script"));
         assert!(output.status.success(), "{output:?}");
-        // Nothing is said of a store that was not tested.
-        let report = machine.read(job["artifacts"]["reports"]["junit"].as_str().unwrap());
+        // There is no report if the store was not tested.
+        let report = runner.read(job["artifacts"]["reports"]["junit"].as_str().unwrap());
         assert_eq!(report.contains("<failure"), code == 1, "{report}");
         assert_eq!(report.is_empty(), code == 4, "{report}");
     }
 }
 
 #[test]
-fn the_pods_of_a_kubernetes_job_make_one_verdict_and_a_lost_one_is_missed() {
+fn the_parts_of_the_kubernetes_job_merge_and_a_missing_one_is_detected() {
     let job = example("completionMode: Indexed");
     let container = &job["spec"]["template"]["spec"]["containers"][0];
-    let words = [&container["command"], &container["args"]];
-    let words = words.into_iter().flat_map(|it| it.as_sequence().unwrap());
+    let argv = [&container["command"], &container["args"]];
+    let argv = argv.into_iter().flat_map(|item| item.as_sequence().unwrap());
     let pods = job["spec"]["completions"].as_u64().unwrap();
     let runs = (0..pods).map(|run| format!("{{ name: r{run}, workload: set, duration: 1s }}"));
     let suite = format!("target: store\nruns: [{}]", runs.collect::<Vec<_>>().join(", "));
-    let machine = Machine::with(&suite);
-    let results = machine.folder.path().join("results");
-    let words: Vec<String> = words
-        .map(|word| word.as_str().unwrap().replace("/results", results.to_str().unwrap()))
+    let runner = Runner::with(&suite);
+    let results = runner.directory.path().join("results");
+    let argv: Vec<String> = argv
+        .map(|argument| argument.as_str().unwrap().replace("/results", results.to_str().unwrap()))
         .collect();
     let programs = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
-    let path = format!("{}:{}", programs.display(), machine.path);
+    let path = format!("{}:{}", programs.display(), runner.path);
     std::thread::scope(|scope| {
         for pod in 0..pods {
-            let mut command = Command::new(&words[0]);
-            command.args(&words[1..]).current_dir(machine.folder.path());
+            let mut command = Command::new(&argv[0]);
+            command.args(&argv[1..]).current_dir(runner.directory.path());
             command.env("PATH", &path).env("JOB_COMPLETION_INDEX", pod.to_string());
             scope.spawn(move || assert!(command.output().unwrap().status.success()));
         }
@@ -168,13 +168,13 @@ fn the_pods_of_a_kubernetes_job_make_one_verdict_and_a_lost_one_is_missed() {
     let merge = || {
         let mut shell = Command::new("sh");
         shell.args(["-c", "splitbrain merge results/*/latest"]).env("PATH", &path);
-        let output = shell.current_dir(machine.folder.path()).output().unwrap();
+        let output = shell.current_dir(runner.directory.path()).output().unwrap();
         (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
     };
-    let (code, said) = merge();
-    assert_eq!(code, 0, "{said}");
+    let (code, log) = merge();
+    assert_eq!(code, 0, "{log}");
     fs::remove_dir_all(results.join("3")).unwrap();
-    let (code, said) = merge();
-    assert_eq!(code, 3, "{said}");
-    assert!(said.contains("r3"), "{said}");
+    let (code, log) = merge();
+    assert_eq!(code, 3, "{log}");
+    assert!(log.contains("r3"), "{log}");
 }

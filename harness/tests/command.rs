@@ -1,6 +1,6 @@
-//! The command as a user has it: what it prints, what it leaves and what it ends with.
+//! Tests the output, files and exit codes of the command.
 //!
-//! One short real run serves most tests here; the rest starts no cluster.
+//! Most tests share one short real run, or start no cluster.
 
 use std::fs;
 use std::io::Write;
@@ -11,9 +11,9 @@ use std::sync::OnceLock;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use splitbrain::results::compressed;
 
-/// A run of the smoke suite, made once.
+/// The shared run of the smoke suite.
 struct Smoke {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     output: Output,
 }
 
@@ -21,24 +21,24 @@ impl Smoke {
     fn get() -> &'static Smoke {
         static SMOKE: OnceLock<Smoke> = OnceLock::new();
         SMOKE.get_or_init(|| {
-            let folder = tempfile::tempdir().unwrap();
+            let directory = tempfile::tempdir().unwrap();
             let suite = root().join("workloads/suites/smoke.yaml");
-            let output = splitbrain(folder.path())
+            let output = splitbrain(directory.path())
                 .args(["run", "--seed", "7", "--charset", "ascii", "--color", "never"])
                 .arg(suite)
                 .output()
                 .unwrap();
-            Smoke { folder, output }
+            Smoke { directory, output }
         })
     }
 
     fn suite(&self) -> PathBuf {
-        self.folder.path().join("runs/latest")
+        self.directory.path().join("runs/latest")
     }
 
     fn run(&self) -> PathBuf {
-        let folders = fs::read_dir(self.suite()).unwrap().map(|entry| entry.unwrap().path());
-        folders.into_iter().find(|path| path.is_dir()).expect("a suite has a run")
+        let entries = fs::read_dir(self.suite()).unwrap().map(|entry| entry.unwrap().path());
+        entries.into_iter().find(|path| path.is_dir()).expect("a suite has a run")
     }
 }
 
@@ -46,22 +46,22 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-fn splitbrain(folder: &Path) -> Command {
+fn splitbrain(directory: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    command.current_dir(folder);
+    command.current_dir(directory);
     command
 }
 
-fn ended(command: &mut Command) -> (i32, String, String) {
+fn run_to_end(command: &mut Command) -> (i32, String, String) {
     let output = command.output().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
 #[test]
-fn a_program_to_upgrade_to_that_cannot_be_executed_is_refused_before_anything_starts() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("text"), "no program").unwrap();
+fn an_upgrade_to_a_non_executable_file_is_refused_before_anything_starts() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("text"), "no program").unwrap();
     for (program, why) in [
         ("nowhere", "No such file or directory (os error 2)"),
         ("text", "it is not an executable file"),
@@ -70,79 +70,79 @@ fn a_program_to_upgrade_to_that_cannot_be_executed_is_refused_before_anything_st
             "suite: s\ntarget: store\nruns:\n- name: a\n  workload: set\n  faults:\n  - upgrade: \
              {{ node: n1, to: {program}, at: 2s, for: 1s }}\n"
         );
-        fs::write(folder.path().join("s.yaml"), suite).unwrap();
-        let (code, stdout, stderr) = ended(splitbrain(folder.path()).args(["run", "s.yaml"]));
+        fs::write(directory.path().join("s.yaml"), suite).unwrap();
+        let (code, stdout, stderr) =
+            run_to_end(splitbrain(directory.path()).args(["run", "s.yaml"]));
         let expected = format!(
             "error: cannot upgrade to {program}: {why}\n  = help: give the path of an executable \
              file on this machine, or `copy`\n"
         );
         assert_eq!((code, stdout.as_str(), stderr), (4, "", expected));
-        assert!(!folder.path().join("runs").exists());
+        assert!(!directory.path().join("runs").exists());
     }
 }
 
-/// The suite is right and the machine lacks something, which is not the same as a wrong suite.
+/// A valid suite on an unsuitable machine is not a usage error.
 #[test]
 fn disk_faults_without_the_device_they_need_end_as_environment() {
     let own_mounts = ["--user", "--map-root-user", "--mount"];
     if !crate::namespaces::are_possible("mount") {
         return;
     }
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let target = "run: sleep 100 {client} {peer} {data}\nhttp:\n  read: { GET: \"/{key}\" }\n  \
                   write: { PUT: \"/{key}\", body: \"{value}\" }\n";
     let suite = "suite: s\ntarget: kv.yaml\nruns:\n- name: a\n  workload: { register: { \
                  compare-and-sets: 0 } }\n  faults:\n  - disk-loss: { node: n1, at: 2s, for: 1s }\n";
-    fs::write(folder.path().join("kv.yaml"), target).unwrap();
-    fs::write(folder.path().join("s.yaml"), suite).unwrap();
-    // A device that cannot be written to is as good as none.
+    fs::write(directory.path().join("kv.yaml"), target).unwrap();
+    fs::write(directory.path().join("s.yaml"), suite).unwrap();
+    // A read-only device has the same effect as a missing one.
     let script = "if [ -e /dev/fuse ]; then
             mount --bind kv.yaml /dev/fuse && mount -o remount,bind,ro /dev/fuse || exit 99
         fi
         \"$0\" validate s.yaml && exec \"$0\" run s.yaml";
     let mut command = Command::new("unshare");
     command.args(own_mounts).args(["sh", "-c", script, env!("CARGO_BIN_EXE_splitbrain")]);
-    let (code, stdout, stderr) = ended(command.current_dir(folder.path()));
+    let (code, stdout, stderr) = run_to_end(command.current_dir(directory.path()));
     assert_eq!(code, 4, "{stderr}");
     let why = "a: cannot inject disk-loss: it needs /dev/fuse";
-    let foretold = format!("ok: s, 1 run\nbut it cannot run on this machine: {why}");
-    assert!(stdout.starts_with(&foretold), "{stdout}");
+    let warning = format!("ok: s, 1 run\nbut it cannot run on this machine: {why}");
+    assert!(stdout.starts_with(&warning), "{stdout}");
     assert!(stderr.starts_with(&format!("error: {why}")), "{stderr}");
     assert!(
         stderr.contains("\n  = help: run splitbrain as root; a container also needs"),
         "{stderr}"
     );
-    assert!(!folder.path().join("runs").exists());
+    assert!(!directory.path().join("runs").exists());
 }
 
 #[test]
-fn the_weakened_stores_are_listed_without_running_one() {
-    let folder = tempfile::tempdir().unwrap();
+fn selftest_lists_the_canaries_without_running_them() {
+    let directory = tempfile::tempdir().unwrap();
     let list = ["selftest", "--list", "--only", "elect-*"];
-    let (code, stdout, stderr) = ended(splitbrain(folder.path()).args(list));
+    let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(list));
     assert_eq!((code, stderr.as_str()), (0, ""));
     let first = "elect-by-half  must show lost-write: store, 3 nodes, bug elect-by-half";
     assert!(stdout.starts_with(first), "{stdout}");
-    assert!(!folder.path().join("runs").exists());
+    assert!(!directory.path().join("runs").exists());
 }
 
-/// What was found is not forgotten because nobody reads it to the end.
 #[test]
-fn a_reader_that_is_gone_changes_no_exit_code() {
+fn a_closed_pipe_does_not_change_the_exit_code_but_a_full_disk_does() {
     let smoke = Smoke::get();
     let report = |stdout: std::process::Stdio| {
-        let mut command = splitbrain(smoke.folder.path());
+        let mut command = splitbrain(smoke.directory.path());
         let mut child = command.args(["check", "runs/latest"]).stdout(stdout).spawn().unwrap();
         drop(child.stdout.take());
         child.wait().unwrap().code()
     };
     assert_eq!(report(std::process::Stdio::null()), report(std::process::Stdio::piped()));
     let full = fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
-    assert_eq!(report(full.into()), Some(4), "a report that cannot be written is trouble");
+    assert_eq!(report(full.into()), Some(4), "stdout is full");
 }
 
 #[test]
-fn a_short_run_meets_its_expectation_and_says_so() {
+fn a_short_run_passes() {
     let smoke = Smoke::get();
     let stdout = String::from_utf8_lossy(&smoke.output.stdout);
     let stderr = String::from_utf8_lossy(&smoke.output.stderr);
@@ -157,43 +157,43 @@ fn a_short_run_meets_its_expectation_and_says_so() {
 #[test]
 fn the_report_of_a_run_is_the_same_byte_for_byte() {
     let smoke = Smoke::get();
-    let mut report = splitbrain(smoke.folder.path());
+    let mut report = splitbrain(smoke.directory.path());
     report.args(["report", "runs/latest", "--charset", "ascii", "--color", "never"]);
-    let (code, stdout, _) = ended(&mut report);
+    let (code, stdout, _) = run_to_end(&mut report);
     assert_eq!(code, 0);
     assert_eq!(fs::read_to_string(smoke.suite().join("report.txt")).unwrap(), stdout);
-    // What the run itself printed fits on a screen.
+    // The output of `run` fits on one screen.
     let screen = String::from_utf8(smoke.output.stdout.clone()).unwrap();
     assert!(screen.starts_with("PASS  ") && screen.lines().count() <= 40, "{screen}");
 }
 
 #[test]
-fn a_run_directory_travels() {
+fn a_run_directory_can_be_moved() {
     let smoke = Smoke::get();
     let elsewhere = tempfile::tempdir().unwrap();
     let moved = elsewhere.path().join("moved");
     copy(&fs::canonicalize(smoke.suite()).unwrap(), &moved);
-    let (code, stdout, _) = ended(splitbrain(elsewhere.path()).args(["check", "moved"]));
+    let (code, stdout, _) = run_to_end(splitbrain(elsewhere.path()).args(["check", "moved"]));
     assert_eq!(code, 0, "{stdout}");
-    let (code, _, _) = ended(splitbrain(elsewhere.path()).args(["report", "moved"]));
+    let (code, _, _) = run_to_end(splitbrain(elsewhere.path()).args(["report", "moved"]));
     assert_eq!(code, 0);
 }
 
 #[test]
-fn the_folder_of_a_suite_with_a_proven_violation_is_checked_like_that_of_its_run() {
+fn a_violation_is_found_through_the_directory_of_the_run_and_of_the_suite() {
     let elsewhere = tempfile::tempdir().unwrap();
     let suite = elsewhere.path().join("suite");
     copy(&fs::canonicalize(Smoke::get().suite()).unwrap(), &suite);
     let summary = fs::read_to_string(suite.join("summary.json")).unwrap();
     let mut summary: serde_json::Value = serde_json::from_str(&summary).unwrap();
     let run = summary["runs"][0]["directory"].as_str().unwrap().to_string();
-    // Somebody read what nobody wrote, and the summary knows.
+    // Add a phantom read, and the matching verdict in the summary.
     let history = suite.join(&run).join("history.jsonl");
     fs::write(&history, altered(&read(&history))).unwrap();
     summary["runs"][0]["verdict"] = "fail".into();
     summary["runs"][0]["result"] = "fail".into();
     fs::write(suite.join("summary.json"), summary.to_string()).unwrap();
-    let check = |what: &str| ended(splitbrain(elsewhere.path()).args(["check", what]));
+    let check = |path: &str| run_to_end(splitbrain(elsewhere.path()).args(["check", path]));
     let (code, stdout, _) = check(&format!("suite/{run}"));
     assert_eq!(code, 1, "{stdout}");
     let (code, stdout, _) = check("suite");
@@ -219,12 +219,13 @@ fn copy(from: &Path, to: &Path) {
 fn the_plan_of_a_run_is_a_suite_with_the_same_plan() {
     let smoke = Smoke::get();
     let plan = smoke.run().join("plan.yaml");
-    let (code, _, stderr) = ended(splitbrain(smoke.folder.path()).arg("validate").arg(&plan));
+    let (code, _, stderr) =
+        run_to_end(splitbrain(smoke.directory.path()).arg("validate").arg(&plan));
     assert_eq!(code, 0, "{stderr}");
-    // Whatever the seed: what chance decided is written down.
+    // The seed does not matter, because the plan records all random choices.
     let plan_with = |seed| {
-        let mut command = splitbrain(smoke.folder.path());
-        let (code, stdout, _) = ended(command.arg("plan").arg(&plan).args(["--seed", seed]));
+        let mut command = splitbrain(smoke.directory.path());
+        let (code, stdout, _) = run_to_end(command.arg("plan").arg(&plan).args(["--seed", seed]));
         assert_eq!(code, 0);
         stdout.lines().skip(1).collect::<Vec<_>>().join("\n")
     };
@@ -233,7 +234,7 @@ fn the_plan_of_a_run_is_a_suite_with_the_same_plan() {
 
 #[test]
 fn a_read_altered_to_an_overwritten_value_is_a_stale_read_that_is_named() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let history = r#"{"history":1,"workload":"register","nodes":3}
 {"seq":0,"us":100000,"client":0,"node":"n1","invoke":{"write":{"key":"r0","value":1}}}
 {"seq":1,"us":110000,"client":0,"ok":"written"}
@@ -245,29 +246,32 @@ fn a_read_altered_to_an_overwritten_value_is_a_stale_read_that_is_named() {
 {"seq":7,"us":410000,"client":2,"ok":{"read":2}}
 {"end":{"events":8}}
 "#;
-    fs::write(folder.path().join("history.jsonl"), history).unwrap();
-    let (code, stdout, _) = ended(splitbrain(folder.path()).args(["check", "history.jsonl"]));
+    fs::write(directory.path().join("history.jsonl"), history).unwrap();
+    let (code, stdout, _) =
+        run_to_end(splitbrain(directory.path()).args(["check", "history.jsonl"]));
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("stale read on \"r0\""), "{stdout}");
     assert!(stdout.contains("checked again by brute force: confirmed"), "{stdout}");
 
     let phantom = history.replace(r#"{"read":1}"#, r#"{"read":7}"#);
-    fs::write(folder.path().join("phantom.jsonl"), phantom).unwrap();
-    let (code, stdout, _) = ended(splitbrain(folder.path()).args(["check", "phantom.jsonl"]));
+    fs::write(directory.path().join("phantom.jsonl"), phantom).unwrap();
+    let (code, stdout, _) =
+        run_to_end(splitbrain(directory.path()).args(["check", "phantom.jsonl"]));
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("phantom on \"r0\""), "{stdout}");
 
-    // Cut off behind the stale read, and inside its answer.
+    // Truncate after the stale read, and inside its response.
     let answer = history.find(r#"{"read":1}"#).unwrap();
     for (length, expected) in [(history.len() - 40, 1), (answer, 3)] {
-        fs::write(folder.path().join("cut.jsonl"), &history[..length]).unwrap();
-        let (code, stdout, _) = ended(splitbrain(folder.path()).args(["check", "cut.jsonl"]));
+        fs::write(directory.path().join("cut.jsonl"), &history[..length]).unwrap();
+        let (code, stdout, _) =
+            run_to_end(splitbrain(directory.path()).args(["check", "cut.jsonl"]));
         assert_eq!(code, expected, "{stdout}");
         assert!(stdout.contains("cut off"), "{stdout}");
     }
 
-    fs::write(folder.path().join("empty.jsonl"), "").unwrap();
-    let (code, _, stderr) = ended(splitbrain(folder.path()).args(["check", "empty.jsonl"]));
+    fs::write(directory.path().join("empty.jsonl"), "").unwrap();
+    let (code, _, stderr) = run_to_end(splitbrain(directory.path()).args(["check", "empty.jsonl"]));
     assert_eq!(code, 2);
     assert!(stderr.contains("empty"), "{stderr}");
 }
@@ -276,11 +280,11 @@ fn read(history: &Path) -> String {
     std::io::read_to_string(compressed::open(history).unwrap()).unwrap()
 }
 
-/// A history in which one read has another value.
+/// Changes the value of one read to one that was never written.
 fn altered(history: &str) -> String {
     let mut lines = history.lines();
     let read = lines.find(|line| line.contains(r#""ok":{"read":"#) && !line.contains("null"));
-    let read = read.expect("somebody read a value");
+    let read = read.expect("a client read a value");
     let (before, _) = read.split_once(r#""ok""#).unwrap();
     history.replacen(read, &format!(r#"{before}"ok":{{"read":999999999}}}}"#), 1)
 }
@@ -289,25 +293,26 @@ fn altered(history: &str) -> String {
 fn the_history_of_a_run_with_one_read_altered_fails() {
     let smoke = Smoke::get();
     let text = read(&smoke.run().join("history.jsonl"));
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("altered.jsonl"), altered(&text)).unwrap();
-    let (code, stdout, _) = ended(splitbrain(folder.path()).args(["check", "altered.jsonl"]));
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("altered.jsonl"), altered(&text)).unwrap();
+    let (code, stdout, _) =
+        run_to_end(splitbrain(directory.path()).args(["check", "altered.jsonl"]));
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("phantom"), "{stdout}");
 }
 
 #[test]
-fn what_is_wrong_with_a_suite_is_said_with_its_line_and_nothing_is_run() {
-    let folder = tempfile::tempdir().unwrap();
+fn an_invalid_suite_is_reported_with_its_line_and_not_run() {
+    let directory = tempfile::tempdir().unwrap();
     let suite = "suite: bad\ntarget: store\nruns:\n  - name: it\n    workload: set\n    \
                  faults:\n      - kill: { node: n7, at: 2s, for: 1s }\n";
-    fs::write(folder.path().join("bad.yaml"), suite).unwrap();
-    let (code, stdout, stderr) = ended(splitbrain(folder.path()).args(["run", "bad.yaml"]));
+    fs::write(directory.path().join("bad.yaml"), suite).unwrap();
+    let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(["run", "bad.yaml"]));
     assert_eq!(code, 2);
     assert_eq!(stdout, "");
     assert!(stderr.contains("bad.yaml:7:23"), "{stderr}");
     assert!(stderr.contains("`n1` to `n3`"), "{stderr}");
-    assert!(!folder.path().join("runs").exists());
+    assert!(!directory.path().join("runs").exists());
 }
 
 #[test]
@@ -331,14 +336,14 @@ fn a_suite_can_be_piped_in_and_is_then_called_stdin() {
 }
 
 #[test]
-fn settings_with_which_no_failover_comes_leave_its_test_undecided() {
-    let folder = tempfile::tempdir().unwrap();
+fn settings_without_failover_leave_a_failover_test_undecided() {
+    let directory = tempfile::tempdir().unwrap();
     let suite = "suite: s\ntarget: store\nruns:\n- { name: paused, workload: set, duration: 4s, faults: \
                  [{ pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 1s } }] }";
-    fs::write(folder.path().join("s.yaml"), suite).unwrap();
+    fs::write(directory.path().join("s.yaml"), suite).unwrap();
     // With this profile only an operator promotes a follower.
     let arguments = ["run", "s.yaml", "--set", "profile=postgres-sync", "--out", "my runs"];
-    let (code, stdout, stderr) = ended(splitbrain(folder.path()).args(arguments));
+    let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));
     assert_eq!(code, 3, "{stdout}{stderr}");
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.contains("got no new leader within 1s of fault 1"), "{stdout}");
@@ -347,21 +352,22 @@ fn settings_with_which_no_failover_comes_leave_its_test_undecided() {
 
 #[test]
 fn a_profile_or_switch_that_the_store_does_not_have_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for target in ["{ profile: rafft }", "{ set: { fencinng: off } }"] {
         let suite = format!(
             "suite: bad\ntarget:\n  store: {target}\nruns:\n  - name: it\n    workload: set\n"
         );
-        fs::write(folder.path().join("bad.yaml"), suite).unwrap();
-        let (code, _, stderr) = ended(splitbrain(folder.path()).args(["validate", "bad.yaml"]));
+        fs::write(directory.path().join("bad.yaml"), suite).unwrap();
+        let (code, _, stderr) =
+            run_to_end(splitbrain(directory.path()).args(["validate", "bad.yaml"]));
         assert_eq!(code, 2, "{stderr}");
         assert!(stderr.contains("bad.yaml:3:"), "{stderr}");
     }
 }
 
 #[test]
-fn what_the_store_would_not_start_with_is_refused_before_anything_starts() {
-    let folder = tempfile::tempdir().unwrap();
+fn settings_that_the_store_rejects_are_refused_before_anything_starts() {
+    let directory = tempfile::tempdir().unwrap();
     for (target, why) in [
         ("{ set: { replication: asyncc } }", "expected quorum, async, semi-sync, sync, isr"),
         ("{ set: { majority: off } }", "an election by votes needs a majority"),
@@ -370,23 +376,23 @@ fn what_the_store_would_not_start_with_is_refused_before_anything_starts() {
         let suite = format!(
             "suite: bad\ntarget:\n  store: {target}\nruns:\n  - name: it\n    workload: set\n"
         );
-        fs::write(folder.path().join("bad.yaml"), suite).unwrap();
-        let (code, _, stderr) = ended(splitbrain(folder.path()).args(["run", "bad.yaml"]));
+        fs::write(directory.path().join("bad.yaml"), suite).unwrap();
+        let (code, _, stderr) = run_to_end(splitbrain(directory.path()).args(["run", "bad.yaml"]));
         assert_eq!(code, 2, "{stderr}");
-        // A long reason goes over several lines.
-        let told = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(told.contains("bad.yaml:3:") && told.contains(why), "{stderr}");
-        assert!(!folder.path().join("runs").exists());
+        // A long message is wrapped.
+        let output = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(output.contains("bad.yaml:3:") && output.contains(why), "{stderr}");
+        assert!(!directory.path().join("runs").exists());
     }
 }
 
 #[test]
 fn a_target_that_is_not_installed_is_an_environment_error_with_the_line_that_installs_it() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let suite = root().join("workloads/stores/etcd/suites/etcd.yaml");
-    let mut command = splitbrain(folder.path());
-    command.env("PATH", folder.path()).arg("run").arg(suite);
-    let (code, stdout, stderr) = ended(&mut command);
+    let mut command = splitbrain(directory.path());
+    command.env("PATH", directory.path()).arg("run").arg(suite);
+    let (code, stdout, stderr) = run_to_end(&mut command);
     assert_eq!(code, 4, "{stderr}");
     assert_eq!(stdout, "");
     assert!(stderr.contains("scripts/install-targets.sh etcd"), "{stderr}");
@@ -394,8 +400,8 @@ fn a_target_that_is_not_installed_is_an_environment_error_with_the_line_that_ins
 
 #[test]
 fn usage_errors_end_with_two_and_help_with_zero() {
-    let folder = tempfile::tempdir().unwrap();
-    let code = |args: &[&str]| ended(splitbrain(folder.path()).args(args)).0;
+    let directory = tempfile::tempdir().unwrap();
+    let code = |args: &[&str]| run_to_end(splitbrain(directory.path()).args(args)).0;
     assert_eq!(code(&["--help"]), 0);
     assert_eq!(code(&["run", "--no-such-flag"]), 2);
     assert_eq!(code(&["run", "no-such-file.yaml"]), 2);
@@ -405,27 +411,27 @@ fn usage_errors_end_with_two_and_help_with_zero() {
 }
 
 #[test]
-fn a_suite_that_comes_with_the_program_is_known_by_name_and_a_file_by_its_path() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("release"), "no suite").unwrap();
-    let (code, told, _) = ended(splitbrain(folder.path()).args(["validate", "release"]));
-    assert_eq!(code, 0, "{told}");
-    let (code, _, told) = ended(splitbrain(folder.path()).args(["validate", "./release"]));
-    assert_eq!(code, 2, "{told}");
+fn a_bare_name_is_a_built_in_suite_and_a_path_is_a_file() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("release"), "no suite").unwrap();
+    let (code, output, _) = run_to_end(splitbrain(directory.path()).args(["validate", "release"]));
+    assert_eq!(code, 0, "{output}");
+    let (code, _, output) =
+        run_to_end(splitbrain(directory.path()).args(["validate", "./release"]));
+    assert_eq!(code, 2, "{output}");
 }
 
 #[test]
 fn everything_that_can_be_named_in_a_suite_is_listed_and_explained() {
-    let folder = tempfile::tempdir().unwrap();
-    let (code, list, _) = ended(splitbrain(folder.path()).arg("list"));
+    let directory = tempfile::tempdir().unwrap();
+    let (code, list, _) = run_to_end(splitbrain(directory.path()).arg("list"));
     assert_eq!(code, 0);
     for name in ["kill", "pause", "partition", "register", "set", "store", "lost-write", "recovery"]
     {
         assert!(list.contains(name), "{name} is missing in\n{list}");
     }
     assert!(list.lines().all(|line| line.chars().count() <= 100), "{list}");
-    // One of each list: a suite, a fault, a workload, a target, a profile, a switch, a bug, an anomaly, a
-    // gate, an exit code.
+    // One name from each category of `list`.
     for name in [
         "release",
         "kill",
@@ -438,43 +444,43 @@ fn everything_that_can_be_named_in_a_suite_is_listed_and_explained() {
         "recovery",
         "70",
     ] {
-        let (code, text, stderr) = ended(splitbrain(folder.path()).args(["explain", name]));
+        let (code, text, stderr) = run_to_end(splitbrain(directory.path()).args(["explain", name]));
         assert_eq!(code, 0, "{stderr}");
         assert!(text.contains(name), "{text}");
         assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
     }
 }
 
-/// A run of many clients where the shell allows a process so many open files.
+/// Runs many clients after the shell command `limits` has limited the open files.
 fn with_open_files(limits: &str) -> (i32, String, String, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let suite = "suite: many\ntarget: store\ndefaults: { clients: 100, rate: 100, duration: 4s }\n\
                  runs:\n  - { name: it, workload: { register: { keys: 4, compare-and-sets: 0 } } }\n";
-    fs::write(folder.path().join("many.yaml"), suite).unwrap();
+    fs::write(directory.path().join("many.yaml"), suite).unwrap();
     let script = format!("{limits} && exec \"$0\" run many.yaml --quiet");
     let mut shell = Command::new("sh");
-    shell.current_dir(folder.path()).args(["-c", &script, env!("CARGO_BIN_EXE_splitbrain")]);
-    let (code, stdout, stderr) = ended(&mut shell);
-    (code, stdout, stderr, folder)
+    shell.current_dir(directory.path()).args(["-c", &script, env!("CARGO_BIN_EXE_splitbrain")]);
+    let (code, stdout, stderr) = run_to_end(&mut shell);
+    (code, stdout, stderr, directory)
 }
 
 #[test]
-fn a_low_soft_limit_of_open_files_is_raised_and_keeps_no_client_out() {
-    let (code, stdout, stderr, _folder) = with_open_files("ulimit -S -n 200");
+fn a_low_soft_limit_of_open_files_is_raised() {
+    let (code, stdout, stderr, _directory) = with_open_files("ulimit -S -n 200");
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(!stderr.contains("Too many open files"), "{stderr}");
 }
 
 #[test]
 fn a_hard_limit_of_open_files_that_is_too_low_is_refused_before_anything_starts() {
-    let (code, stdout, stderr, folder) = with_open_files("ulimit -n 200");
+    let (code, stdout, stderr, directory) = with_open_files("ulimit -n 200");
     assert_eq!((code, stdout.as_str()), (4, ""), "{stderr}");
     assert!(stderr.contains("this process may have 200"), "{stderr}");
     assert!(stderr.contains("ulimit -Hn"), "{stderr}");
-    assert!(!folder.path().join("runs").exists());
+    assert!(!directory.path().join("runs").exists());
 }
 
-/// Lets a process have no file open beyond those that it has, but for one.
+/// Limits a process to one more file descriptor than it has open.
 fn take_all_but_one_descriptor(pid: u32) {
     let open = fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count() as u64;
     limit_open_files(pid, Some(open + 1));
@@ -487,23 +493,23 @@ fn limit_open_files(pid: u32, soft: Option<u64>) {
 }
 
 #[test]
-fn a_connection_without_a_descriptor_is_the_environments_and_no_finding_about_the_store() {
-    let folder = tempfile::tempdir().unwrap();
-    // Clients dial anew all the time, and one that cannot breaks the gate.
+fn running_out_of_file_descriptors_is_an_environment_error() {
+    let directory = tempfile::tempdir().unwrap();
+    // The clients reconnect constantly, and a failed connection would break the gate.
     let suite = "suite: few\ntarget: store\ndefaults: { rate: 200, duration: 10s }\nruns:\n  \
                  - name: it\n    workload: { register: { keys: 4 } }\n    faults:\n      \
                  - reset: { node: all, scope: clients, again: 50ms, at: 1s, for: 8s }\n    \
                  gates: { availability: \">= 100%\" }\n";
-    fs::write(folder.path().join("few.yaml"), suite).unwrap();
-    let stderr = folder.path().join("stderr");
-    let mut command = splitbrain(folder.path());
+    fs::write(directory.path().join("few.yaml"), suite).unwrap();
+    let stderr = directory.path().join("stderr");
+    let mut command = splitbrain(directory.path());
     command.args(["run", "few.yaml", "--quiet"]).stdout(fs::File::create("/dev/null").unwrap());
     let mut harness = command.stderr(fs::File::create(&stderr).unwrap()).spawn().unwrap();
-    let said = || fs::read_to_string(&stderr).unwrap();
-    let events = folder.path().join("runs/latest/it/events.jsonl");
+    let log = || fs::read_to_string(&stderr).unwrap();
+    let events = directory.path().join("runs/latest/it/events.jsonl");
     let resets = || fs::read_to_string(&events).is_ok_and(|text| text.contains("\"in-force\""));
-    while !said().contains("the machine carries no more connections") {
-        assert!(harness.try_wait().unwrap().is_none(), "{}", said());
+    while !log().contains("the machine carries no more connections") {
+        assert!(harness.try_wait().unwrap().is_none(), "{}", log());
         if resets() {
             take_all_but_one_descriptor(harness.id());
         }
@@ -511,7 +517,7 @@ fn a_connection_without_a_descriptor_is_the_environments_and_no_finding_about_th
     }
     limit_open_files(harness.id(), None);
     let code = harness.wait().unwrap().code();
-    let report = fs::read_to_string(folder.path().join("runs/latest/report.txt")).unwrap();
+    let report = fs::read_to_string(directory.path().join("runs/latest/report.txt")).unwrap();
     assert_eq!(code, Some(4), "{report}");
     assert!(report.contains("Too many open files"), "{report}");
 }
@@ -523,14 +529,15 @@ fn every_heading_of_a_report_can_be_explained() {
     let text: String = samples.collect();
     let heading = |line: &str| {
         let words = line.split("  ").next()?;
-        let is_one = words.len() > 2 && words.chars().all(|c| c.is_ascii_uppercase() || c == ' ');
-        is_one.then(|| words.to_string())
+        let is_heading =
+            words.len() > 2 && words.chars().all(|c| c.is_ascii_uppercase() || c == ' ');
+        is_heading.then(|| words.to_string())
     };
     let mut words: std::collections::BTreeSet<String> = text.lines().filter_map(heading).collect();
     assert!(words.len() > 12, "{words:?}");
     words.extend(["ok/s", "p99 (log)", "lost writes", "anomalies"].map(str::to_string));
     for word in words {
-        let (code, _, stderr) = ended(splitbrain(root()).args(["explain", &word]));
+        let (code, _, stderr) = run_to_end(splitbrain(root()).args(["explain", &word]));
         assert_eq!(code, 0, "{word}: {stderr}");
     }
 }

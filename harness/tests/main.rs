@@ -1,6 +1,5 @@
 //! Tests of the harness against real processes, files and sockets.
 
-mod again;
 mod architecture;
 mod broken_stores;
 mod bypass;
@@ -22,6 +21,7 @@ mod no_harm;
 mod power_cut;
 mod replay;
 mod schema;
+mod search;
 mod start;
 mod stopping;
 mod suites;

@@ -1,4 +1,4 @@
-//! Nothing outside of our own results is deleted or changed, whatever a store or a suite does.
+//! Tests that no store and no suite makes the harness change files outside of its own results.
 
 use std::fs;
 use std::path::Path;
@@ -7,24 +7,24 @@ use std::process::Command;
 use crate::broken_stores::{COMMAND, ENVIRONMENT, PASS, Toy, UNDECIDED, USAGE};
 
 /// Large enough to be the file that a disk fault chooses.
-static PRECIOUS: [u8; 100_000] = [b'7'; 100_000];
+static CONTENTS: [u8; 100_000] = [b'7'; 100_000];
 
 /// Runs `test` with a directory that holds one file, and asserts that the file is unchanged afterwards.
-fn leaves_alone(test: impl FnOnce(&str)) {
-    let theirs = tempfile::tempdir().unwrap();
-    let file = theirs.path().join("file");
-    fs::write(&file, PRECIOUS).unwrap();
-    test(theirs.path().to_str().unwrap());
-    assert!(fs::read(&file).unwrap() == PRECIOUS, "{} was changed", file.display());
+fn assert_untouched(test: impl FnOnce(&str)) {
+    let outside = tempfile::tempdir().unwrap();
+    let file = outside.path().join("file");
+    fs::write(&file, CONTENTS).unwrap();
+    test(outside.path().to_str().unwrap());
+    assert!(fs::read(&file).unwrap() == CONTENTS, "{} was changed", file.display());
 }
 
 const FLIP: &str = "faults: [{ disk-flip: { node: n1, at: 700ms, for: 100ms } }]";
 
 #[test]
 fn a_data_directory_that_is_a_link_is_not_damaged() {
-    leaves_alone(|theirs| {
+    assert_untouched(|outside| {
         Toy::new()
-            .target(&format!("before: ['ln -s {theirs} {{data}}']"))
+            .target(&format!("before: ['ln -s {outside} {{data}}']"))
             .run(FLIP)
             .ends(ENVIRONMENT, &["`data` is a symbolic link"]);
     });
@@ -32,8 +32,8 @@ fn a_data_directory_that_is_a_link_is_not_damaged() {
 
 #[test]
 fn damage_does_not_reach_a_file_through_links_in_the_data() {
-    leaves_alone(|theirs| {
-        let links = format!("'ln -s {theirs} {{data}}/a', 'ln {theirs}/file {{data}}/hard'");
+    assert_untouched(|outside| {
+        let links = format!("'ln -s {outside} {{data}}/a', 'ln {outside}/file {{data}}/hard'");
         Toy::new()
             .target(&format!("before: ['mkdir {{data}}', {links}]"))
             .run("duration: 3s")
@@ -44,17 +44,17 @@ fn damage_does_not_reach_a_file_through_links_in_the_data() {
 
 #[test]
 fn a_log_is_not_written_through_a_link() {
-    leaves_alone(|theirs| {
+    assert_untouched(|outside| {
         Toy::new()
-            .target(&format!("before: ['ln -s {theirs}/file {{folder}}/stderr.log']"))
+            .target(&format!("before: ['ln -s {outside}/file {{directory}}/stderr.log']"))
             .ends(ENVIRONMENT, &["`stderr.log` is a symbolic link"]);
     });
 }
 
 #[test]
 fn names_in_a_description_do_not_lead_out_of_the_directory_of_a_node() {
-    leaves_alone(|theirs| {
-        for key in [format!("files: {{ {theirs}/file: x }}"), "files: { ../x: x }".to_string()] {
+    assert_untouched(|outside| {
+        for key in [format!("files: {{ {outside}/file: x }}"), "files: { ../x: x }".to_string()] {
             Toy::new().target(&key).ends(USAGE, &["leads out of the node's directory"]);
         }
         Toy::new().target("sidecars: { ../../x: sleep 9 }").ends(USAGE, &["../../x"]);
@@ -67,12 +67,12 @@ fn splitbrain(out: &Path, arguments: &[&str]) -> Option<i32> {
 }
 
 #[test]
-fn what_only_looks_like_our_results_is_neither_pruned_nor_replaced() {
+fn a_directory_that_only_resembles_results_is_neither_pruned_nor_replaced() {
     let out = tempfile::tempdir().unwrap();
-    let folder = out.path().join("20200101-000000-audit");
-    fs::create_dir_all(folder.join("x/nodes/n1/data")).unwrap();
+    let directory = out.path().join("20200101-000000-audit");
+    fs::create_dir_all(directory.join("x/nodes/n1/data")).unwrap();
     let files = ["report.txt", "summary.json", "running", "x/nodes/n1/data/rows", "../latest"];
-    let files = files.map(|name| folder.join(name));
+    let files = files.map(|name| directory.join(name));
     files.iter().for_each(|file| fs::write(file, "theirs").unwrap());
     assert_eq!(splitbrain(out.path(), &["prune", "--keep-last", "0"]), Some(PASS));
     let smoke = concat!(env!("CARGO_MANIFEST_DIR"), "/../workloads/suites/smoke.yaml");
@@ -96,11 +96,11 @@ fn a_wipe_of_a_node_without_data_has_no_effect() {
 }
 
 #[test]
-fn a_wipe_leaves_what_a_link_points_to_and_says_so() {
-    leaves_alone(|theirs| {
-        let start = format!("mkdir -p {{data}}; ln -sfn {theirs} {{data}}/wal; exec \"$@\"");
+fn a_wipe_does_not_follow_a_link_and_reports_it() {
+    assert_untouched(|outside| {
+        let start = format!("mkdir -p {{data}}; ln -sfn {outside} {{data}}/wal; exec \"$@\"");
         wiped()
-            .command(&format!("sh {{folder}}/start.sh {COMMAND}"))
+            .command(&format!("sh {{directory}}/start.sh {COMMAND}"))
             .target(&format!("files: {{ start.sh: '{start}' }}"))
             .ends(UNDECIDED, &["n2 kept `wal`"]);
     });

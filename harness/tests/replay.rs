@@ -1,14 +1,13 @@
-//! A replay of many short faults on a real cluster: the order is that of the recorded run, and what
-//! the report says of the times is what the events of both runs say.
+//! Replays many short faults on a real cluster. The order must be the recorded one, and the
+//! reported offsets must match the events of both runs.
 //!
-//! How far a replay misses depends on what else the machine does, so no bound on it is asserted
-//! here: `scripts/bench/replay.sh` shows it on a quiet one.
+//! The offsets depend on the load of the machine, so only the replay benchmark asserts a bound on
+//! them.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::BufReader;
 use std::path::Path;
-use std::process::Command;
 
 use splitbrain_reports::measure::schedule::{self, FaultTiming};
 use splitbrain_reports::record::FaultId;
@@ -16,10 +15,10 @@ use splitbrain_reports::record::json;
 use splitbrain_reports::units;
 use splitbrain_workloads::history::Micros;
 
-use super::again::newest;
+use super::search::{newest, splitbrain};
 
-/// Faults on the leader come while the one before is still being replaced, and faults of different
-/// kinds meet on one node.
+/// Faults on the leader begin during the election that the previous one caused, and faults of
+/// different kinds overlap on one node.
 const SUITE: &str = "\
 suite: many
 target: store
@@ -36,22 +35,19 @@ runs:
       - delay: { node: all, by: 5ms, at: 5s, for: 300ms }
 ";
 
-fn run(folder: &Path, arguments: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output = command.current_dir(folder).args(arguments).output().unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    let (stdout, stderr) = (text(output.stdout), text(output.stderr));
-    // Whatever came of it: on a busy machine there may be too little evidence.
-    assert!(matches!(output.status.code(), Some(0 | 1 | 3)), "{stdout}\n{stderr}");
+fn run(directory: &Path, arguments: &[&str]) -> String {
+    let (code, stdout, stderr) = splitbrain(directory, arguments);
+    // Accept any verdict: a busy machine may leave too little evidence.
+    assert!(matches!(code, 0 | 1 | 3), "{stdout}\n{stderr}");
     stdout
 }
 
-fn fault_timings(folder: &Path, run: &str) -> BTreeMap<FaultId, FaultTiming> {
-    let events = fs::File::open(folder.join(run).join("events.jsonl")).unwrap();
+fn fault_timings(directory: &Path, run: &str) -> BTreeMap<FaultId, FaultTiming> {
+    let events = fs::File::open(directory.join(run).join("events.jsonl")).unwrap();
     schedule::fault_timings(&json::read_events(BufReader::new(events)).unwrap())
 }
 
-/// The faults that began, in the order in which they did.
+/// Returns the faults that began, in the order in which they did.
 fn order(faults: &BTreeMap<FaultId, FaultTiming>) -> Vec<FaultId> {
     let began = |(id, timing): (&FaultId, &FaultTiming)| Some((timing.requested?, *id));
     let mut begun: Vec<(Micros, FaultId)> = faults.iter().filter_map(began).collect();
@@ -59,7 +55,7 @@ fn order(faults: &BTreeMap<FaultId, FaultTiming>) -> Vec<FaultId> {
     begun.into_iter().map(|(_, id)| id).collect()
 }
 
-/// The line of a text that begins with a word, with the one that it goes on in.
+/// Returns the line that begins with `word`, joined with its continuation lines.
 fn row(text: &str, word: &str) -> String {
     let mut lines = text.lines().skip_while(|line| !line.trim_start().starts_with(word));
     let first = lines.next().unwrap_or_else(|| panic!("no line begins with {word}:\n{text}"));
@@ -68,47 +64,58 @@ fn row(text: &str, word: &str) -> String {
 }
 
 #[test]
-fn a_replay_keeps_the_order_of_many_faults_and_reports_by_how_much_it_missed_each() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    fs::write(folder.join("many.yaml"), SUITE).unwrap();
-    run(folder, &["run", "many.yaml", "--seed", "3", "--quiet", "--out", "first"]);
-    let then = fault_timings(folder, "first/latest/many");
-    // What the replay plans: who began, in the order in which they did.
-    let were = order(&then);
-    assert!(were.len() >= 10, "only {} faults began: {then:?}", were.len());
+fn a_replay_keeps_the_order_of_many_faults_and_reports_their_offsets() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    fs::write(directory.join("many.yaml"), SUITE).unwrap();
+    run(directory, &["run", "many.yaml", "--seed", "3", "--quiet", "--out", "first"]);
+    let then = fault_timings(directory, "first/latest/many");
+    // The replay numbers its faults in this order.
+    let recorded_ids = order(&then);
+    assert!(recorded_ids.len() >= 10, "only {} faults began: {then:?}", recorded_ids.len());
 
-    // A fault that begins late again has as much time as it needs, though the last one had little.
-    let plan = folder.join("first/latest/many/plan.yaml");
+    // Extend the load, so that a late fault still begins in the replay.
+    let plan = directory.join("first/latest/many/plan.yaml");
     let recorded = fs::read_to_string(&plan).unwrap();
     assert!(recorded.contains("duration: 12s"), "{recorded}");
     fs::write(&plan, recorded.replace("duration: 12s", "duration: 17s")).unwrap();
 
-    for how in [&["--quiet"][..], &["--quiet", "--by-name"]] {
-        let arguments = [&["replay", "first/latest/many", "--out", "again"][..], how].concat();
-        let report = run(folder, &arguments);
-        let now = fault_timings(&newest(&folder.join("again")), "many");
-        let again: Vec<FaultId> = (1..).map(FaultId).take(were.len()).collect();
-        assert_eq!(order(&now), again, "{how:?}: {report}");
-        let said = row(&report, "order");
-        assert!(said.contains(&format!("the same, {} faults", again.len())), "{said}");
+    for options in [&["--quiet"][..], &["--quiet", "--by-name"]] {
+        let arguments = [&["replay", "first/latest/many", "--out", "again"][..], options].concat();
+        let report = run(directory, &arguments);
+        let now = fault_timings(&newest(&directory.join("again")), "many");
+        let replay_ids: Vec<FaultId> = (1..).map(FaultId).take(recorded_ids.len()).collect();
+        assert_eq!(order(&now), replay_ids, "{options:?}: {report}");
+        let order_row = row(&report, "order");
+        assert!(
+            order_row.contains(&format!("the same, {} faults", replay_ids.len())),
+            "{order_row}"
+        );
 
-        let off = |now_id: &FaultId, was: &FaultId| {
-            let (now, then) = (now[now_id].requested.unwrap(), then[was].requested.unwrap());
+        let offset = |now_id: &FaultId, recorded_id: &FaultId| {
+            let (now, then) =
+                (now[now_id].requested.unwrap(), then[recorded_id].requested.unwrap());
             Micros(now.0.abs_diff(then.0))
         };
-        let offs: Vec<Micros> = again.iter().zip(&were).map(|(now, was)| off(now, was)).collect();
-        let on_time = offs.iter().filter(|off| off.0 <= 50_000).count();
+        let offsets: Vec<Micros> = replay_ids
+            .iter()
+            .zip(&recorded_ids)
+            .map(|(now, recorded_id)| offset(now, recorded_id))
+            .collect();
+        let on_time = offsets.iter().filter(|offset| offset.0 <= 50_000).count();
         let times = row(&report, "times");
-        let (most, all) = (units::duration(*offs.iter().max().unwrap()), offs.len());
+        let (largest, all) = (units::duration(*offsets.iter().max().unwrap()), offsets.len());
         assert!(
             times.contains(&format!("{on_time} of {all} faults began within 50 ms")),
             "{times}"
         );
-        assert!(times.contains(&format!("largest {most} (fault ")), "{times}: {offs:?}");
-        for (id, off) in again.iter().zip(&offs) {
+        assert!(times.contains(&format!("largest {largest} (fault ")), "{times}: {offsets:?}");
+        for (id, offset) in replay_ids.iter().zip(&offsets) {
             let line = row(&report, &format!("{} ", id.0));
-            assert!(line.contains(&format!(" {} ", units::duration(*off))), "{line}: {off:?}");
+            assert!(
+                line.contains(&format!(" {} ", units::duration(*offset))),
+                "{line}: {offset:?}"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a person sees who waits in front of a terminal and presses Ctrl-C.
+//! Tests the screen of a terminal after Ctrl-C.
 
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
@@ -14,26 +14,26 @@ use rustix::termios::{Winsize, tcsetwinsize};
 use crate::docs::shows;
 
 /// Starting three nodes takes a second, and much longer on a busy machine.
-const BOUND: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The size of the terminal.
 const ROWS: NonZeroU16 = NonZeroU16::new(40).unwrap();
 const COLUMNS: NonZeroU16 = NonZeroU16::new(80).unwrap();
 
-/// A terminal: the side of the person and that of the program.
+/// Opens a pseudo-terminal, and returns the user's end and the program's end.
 fn terminal() -> (File, OwnedFd) {
-    let person = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
-    grantpt(&person).unwrap();
-    unlockpt(&person).unwrap();
-    let name = ptsname(&person, Vec::new()).unwrap();
+    let user = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
+    grantpt(&user).unwrap();
+    unlockpt(&user).unwrap();
+    let name = ptsname(&user, Vec::new()).unwrap();
     let program =
         rustix::fs::open(name.as_c_str(), OFlags::RDWR | OFlags::NOCTTY, Mode::empty()).unwrap();
     let size = Winsize { ws_row: ROWS.get(), ws_col: COLUMNS.get(), ws_xpixel: 0, ws_ypixel: 0 };
     tcsetwinsize(&program, size).unwrap();
-    (File::from(person), program)
+    (File::from(user), program)
 }
 
-/// What is on the screen after this was written to it.
+/// Returns the screen that this output leaves.
 fn screen(written: &[u8]) -> String {
     let mut terminal = vt100::Parser::new(ROWS, COLUMNS, 0);
     terminal.process(written);
@@ -42,17 +42,17 @@ fn screen(written: &[u8]) -> String {
 }
 
 #[test]
-fn ctrl_c_in_a_terminal_leaves_a_screen_that_says_how_far_the_suite_came() {
-    let folder = tempfile::tempdir().unwrap();
+fn ctrl_c_leaves_a_screen_that_shows_the_progress_of_the_suite() {
+    let directory = tempfile::tempdir().unwrap();
     let suite = "suite: long\ntarget: store\ndefaults: { clients: 2, rate: 50, duration: 10m }\n\
                  runs: [{ name: first, workload: set }, { name: second, workload: set }]\n";
-    fs::write(folder.path().join("long.yaml"), suite).unwrap();
-    let (mut person, program) = terminal();
+    fs::write(directory.path().join("long.yaml"), suite).unwrap();
+    let (mut user, program) = terminal();
     let mut command = Command::new("setsid");
     command
         .args(["--ctty", "--wait", env!("CARGO_BIN_EXE_splitbrain")])
         .args(["run", "long.yaml", "--seed", "7"])
-        .current_dir(folder.path())
+        .current_dir(directory.path())
         .env("TERM", "xterm")
         .env_remove("COLUMNS")
         .env_remove("NO_COLOR")
@@ -60,23 +60,23 @@ fn ctrl_c_in_a_terminal_leaves_a_screen_that_says_how_far_the_suite_came() {
         .stdout(program.try_clone().unwrap())
         .stderr(program);
     let mut child = command.spawn().unwrap();
-    // The terminal is closed when nobody writes to it any more.
+    // The reader sees the end only when all copies of the program's end are closed.
     drop(command);
-    let mut shown = person.try_clone().unwrap();
+    let mut output = user.try_clone().unwrap();
     let reader = std::thread::spawn(move || {
-        let (mut written, mut piece) = (Vec::new(), [0; 4096]);
-        while let Ok(length @ 1..) = shown.read(&mut piece) {
-            written.extend_from_slice(&piece[..length]);
+        let (mut written, mut chunk) = (Vec::new(), [0; 4096]);
+        while let Ok(length @ 1..) = output.read(&mut chunk) {
+            written.extend_from_slice(&chunk[..length]);
         }
         screen(&written)
     });
     let began = Instant::now();
-    let events = folder.path().join("runs/latest/first/events.jsonl");
+    let events = directory.path().join("runs/latest/first/events.jsonl");
     while !fs::read_to_string(&events).unwrap_or_default().contains("\"phase\":\"load\"") {
-        assert!(began.elapsed() < BOUND, "the load did not begin");
+        assert!(began.elapsed() < TIMEOUT, "the load did not begin");
         std::thread::sleep(Duration::from_millis(20));
     }
-    person.write_all(b"\x03").unwrap();
+    user.write_all(b"\x03").unwrap();
     let status = child.wait().unwrap();
     let text = reader.join().unwrap();
     assert_eq!(status.code(), Some(130), "{text}");
@@ -95,5 +95,5 @@ full report  splitbrain report runs/...-long
 exit 130: interrupted and cleaned up; no violation was found; 1 of 2 runs did
           not take place
 ";
-    shows(&text, expected).unwrap_or_else(|what| panic!("{what}"));
+    shows(&text, expected).unwrap_or_else(|difference| panic!("{difference}"));
 }

@@ -29,7 +29,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         let runs = units::counted(planned.len() as u64, "run");
         lines.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
         let obstacle =
-            planned.iter().find_map(|run| machine::forbids(run, run.target.kind_in(&kinds)?));
+            planned.iter().find_map(|run| machine::obstacle(run, run.target.kind_in(&kinds)?));
         if let Some(obstacle) = obstacle {
             lines.push_str(&format!("but it cannot run on this machine: {obstacle}\n"));
         }

@@ -8,11 +8,12 @@ use crate::suite::plan::PlannedRun;
 use crate::testbed::host::local::namespace::{self, Namespace};
 
 /// Returns the reason why this machine cannot execute `run`, if there is one.
-pub fn forbids(run: &PlannedRun, description: &Description) -> Option<SetupError> {
+pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<SetupError> {
     /// Creating a namespace is tried only once.
-    static WHY: OnceLock<Option<String>> = OnceLock::new();
+    static NAMESPACE_ERROR: OnceLock<Option<String>> = OnceLock::new();
     if description.links == Links::Namespaces
-        && let Some(why) = WHY.get_or_init(|| Some(Namespace::make().err()?.to_string()))
+        && let Some(why) =
+            NAMESPACE_ERROR.get_or_init(|| Some(Namespace::make().err()?.to_string()))
     {
         let what = format!("{}: each node needs a network of its own: {why}", run.name);
         return Some(SetupError { what, help: namespace::HELP.to_string() });

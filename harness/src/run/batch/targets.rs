@@ -70,7 +70,7 @@ impl Targets {
                     });
                 }
             }
-            if let Some(refusal) = machine::forbids(run, target.description()) {
+            if let Some(refusal) = machine::obstacle(run, target.description()) {
                 return Err(refusal);
             }
         }

@@ -1,7 +1,8 @@
-//! Runs that are run again, on real clusters: what is compared, counted and written.
+//! Tests the commands that build on a recorded run, on real clusters: `replay`, `shrink`,
+//! `explore`, `merge` and `gate`.
 //!
-//! One short run that fails for sure serves all tests here: the store without protections lets an
-//! isolated leader go on, and what it acknowledged is lost at the heal.
+//! All share one short run that reliably fails: an isolated leader with asynchronous replication
+//! keeps acknowledging writes, which are lost at the heal.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -30,36 +31,36 @@ runs:
           at_most: 4s
 ";
 
-/// A folder with the suite, run once.
-fn folder() -> &'static Path {
-    static FOLDER: OnceLock<tempfile::TempDir> = OnceLock::new();
-    let folder = FOLDER.get_or_init(|| {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("unsafe.yaml"), SUITE).unwrap();
+/// Returns a directory with the suite and, in `first`, its recorded run.
+fn directory() -> &'static Path {
+    static DIRECTORY: OnceLock<tempfile::TempDir> = OnceLock::new();
+    let directory = DIRECTORY.get_or_init(|| {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("unsafe.yaml"), SUITE).unwrap();
         let (code, stdout, stderr) =
-            ended(folder.path(), &["run", "unsafe.yaml", "--seed", "5", "--out", "first"]);
+            splitbrain(directory.path(), &["run", "unsafe.yaml", "--seed", "5", "--out", "first"]);
         assert_eq!(code, 1, "{stdout}\n{stderr}");
         assert!(stdout.contains("lost write"), "{stdout}");
-        folder
+        directory
     });
-    folder.path()
+    directory.path()
 }
 
-fn ended(folder: &Path, arguments: &[&str]) -> (i32, String, String) {
+pub(crate) fn splitbrain(directory: &Path, arguments: &[&str]) -> (i32, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output = command.current_dir(folder).args(arguments).output().unwrap();
+    let output = command.current_dir(directory).args(arguments).output().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
-/// The newest folder that a command left under `out`: `latest` is that of a `run` and of nothing else.
+/// Returns the newest results in `out`. Only `run` sets the link `latest`.
 pub(crate) fn newest(out: &Path) -> PathBuf {
-    let folders = fs::read_dir(out).unwrap().map(|entry| entry.unwrap());
-    let folders = folders.filter(|entry| entry.file_type().unwrap().is_dir());
-    folders.map(|entry| entry.path()).max().unwrap()
+    let entries = fs::read_dir(out).unwrap().map(|entry| entry.unwrap());
+    let entries = entries.filter(|entry| entry.file_type().unwrap().is_dir());
+    entries.map(|entry| entry.path()).max().unwrap()
 }
 
-/// The line of a text that begins with a word, blanks aside.
+/// Returns the first line that begins with `word`, ignoring indentation.
 fn line<'t>(text: &'t str, word: &str) -> &'t str {
     let found = text.lines().find(|line| line.trim_start().starts_with(word));
     found.unwrap_or_else(|| panic!("no line begins with {word}:\n{text}"))
@@ -68,91 +69,93 @@ fn line<'t>(text: &'t str, word: &str) -> &'t str {
 #[test]
 fn a_replay_by_role_has_the_recorded_order_and_the_same_binary() {
     let arguments = ["replay", "first/latest", "--out", "by-role", "--quiet"];
-    let (code, stdout, stderr) = ended(folder(), &arguments);
+    let (code, stdout, stderr) = splitbrain(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(line(&stdout, "binary").ends_with("the same"), "{stdout}");
     assert!(line(&stdout, "order").contains("the same, 2 faults"), "{stdout}");
     assert!(line(&stdout, "REPLAY").ends_with("by role"), "{stdout}");
-    let left = fs::read_to_string(newest(&folder().join("by-role")).join("replay.txt")).unwrap();
-    assert!(stdout.starts_with(&left), "what is printed is what is left");
-    assert!(!folder().join("by-role/latest").exists(), "a replay is not the latest run");
+    let saved =
+        fs::read_to_string(newest(&directory().join("by-role")).join("replay.txt")).unwrap();
+    assert!(stdout.starts_with(&saved), "replay.txt has the printed comparison");
+    assert!(!directory().join("by-role/latest").exists(), "a replay is not the latest run");
 }
 
 #[test]
-fn a_replay_by_name_hits_the_nodes_that_were_hit_and_needs_no_summary() {
-    // A copy of the run's folder alone, as if it came from another machine.
-    let alone = tempfile::tempdir().unwrap();
-    let run = folder().join("first/latest/cut-off");
+fn a_replay_by_name_hits_the_recorded_victims_and_needs_no_summary() {
+    // Copy only two files of the run, as if they came from another machine.
+    let copy = tempfile::tempdir().unwrap();
+    let run = directory().join("first/latest/cut-off");
     for file in ["plan.yaml", "events.jsonl"] {
-        fs::copy(run.join(file), alone.path().join(file)).unwrap();
+        fs::copy(run.join(file), copy.path().join(file)).unwrap();
     }
-    let path = alone.path().to_str().unwrap();
+    let path = copy.path().to_str().unwrap();
     let arguments = ["replay", path, "--by-name", "--out", "by-name", "--quiet"];
-    let (code, stdout, stderr) = ended(folder(), &arguments);
+    let (code, stdout, stderr) = splitbrain(directory(), &arguments);
     assert!([0, 1, 3].contains(&code), "{stdout}\n{stderr}");
     assert!(line(&stdout, "binary").ends_with("is not known"), "{stdout}");
     assert!(line(&stdout, "victims").contains("the same in 2 of 2 faults"), "{stdout}");
-    let replayed = newest(&folder().join("by-name"));
+    let replayed = newest(&directory().join("by-name"));
     let plan = fs::read_to_string(replayed.join("cut-off/plan.yaml")).unwrap();
     assert!(!plan.contains("leader") && !plan.contains("follower"), "{plan}");
 }
 
 #[test]
-fn ci_reads_the_failure_by_its_name_and_a_gate_is_not_greener_than_its_suite() {
+fn junit_names_the_anomaly_and_gate_fails_for_a_failed_suite() {
     let arguments = ["report", "first/latest", "--format", "junit"];
-    let (code, stdout, _) = ended(folder(), &arguments);
+    let (code, stdout, _) = splitbrain(directory(), &arguments);
     assert_eq!(code, 0);
     assert!(stdout.starts_with("<?xml"), "{stdout}");
     assert!(stdout.contains("<failure type=\"lost-write\""), "{stdout}");
 
     for copy in ["before-1", "before-2"] {
         let mut copying = Command::new("cp");
-        copying.args(["-r", "first/latest/.", copy]).current_dir(folder());
+        copying.args(["-r", "first/latest/.", copy]).current_dir(directory());
         assert!(copying.status().unwrap().success());
     }
     let arguments = ["gate", "first/latest", "--baseline", "before-1", "before-2"];
-    let (code, stdout, _) = ended(folder(), &arguments);
-    assert_eq!(code, 1, "{stdout}: not worse than before, and yet not good");
+    let (code, stdout, _) = splitbrain(directory(), &arguments);
+    assert_eq!(code, 1, "{stdout}: no regression, but the suite failed");
     assert!(line(&stdout, "regressions").contains("none in"), "{stdout}");
     assert!(line(&stdout, "results").contains("FAIL"), "{stdout}");
-    let (code, _, stderr) = ended(folder(), &["gate", "first/latest", "--baseline", "nowhere"]);
+    let (code, _, stderr) =
+        splitbrain(directory(), &["gate", "first/latest", "--baseline", "nowhere"]);
     assert_eq!(code, 2, "{stderr}");
 }
 
 #[test]
-fn a_suite_can_be_repeated_shared_out_and_joined_again() {
+fn a_suite_can_be_repeated_split_into_parts_and_merged() {
     let suite = "suite: two\ntarget: store\ndefaults: { duration: 1s, rate: 100 }\nruns:\n\
                  - { name: one, workload: set }\n- { name: two, workload: register }\n";
-    fs::write(folder().join("two.yaml"), suite).unwrap();
+    fs::write(directory().join("two.yaml"), suite).unwrap();
     let run = ["run", "two.yaml", "--quiet", "--part"];
     let mut codes = Vec::new();
     for (part, out) in [("1/2", "one"), ("2/2", "two")] {
         let options = [part, "--repeat", "2", "--seed", "7", "--out", out];
-        let (code, stdout, stderr) = ended(folder(), &[&run[..], &options].concat());
+        let (code, stdout, stderr) = splitbrain(directory(), &[&run[..], &options].concat());
         assert!([0, 3].contains(&code), "{stdout}\n{stderr}");
         codes.push(code);
     }
-    for (name, is_there) in [("two-1", true), ("two-2", true), ("one-1", false), ("two", false)] {
-        assert_eq!(folder().join("two/latest").join(name).is_dir(), is_there, "{name}");
+    for (name, exists) in [("two-1", true), ("two-2", true), ("one-1", false), ("two", false)] {
+        assert_eq!(directory().join("two/latest").join(name).is_dir(), exists, "{name}");
     }
 
     let merge = ["merge", "two/latest", "one/latest", "--out", "whole"];
-    let (code, stdout, stderr) = ended(folder(), &merge);
+    let (code, stdout, stderr) = splitbrain(directory(), &merge);
     assert_eq!(Some(&code), codes.iter().max(), "{stdout}\n{stderr}");
-    let whole = newest(&folder().join("whole"));
+    let whole = newest(&directory().join("whole"));
     let whole = whole.to_str().unwrap();
-    let (code, report, stderr) = ended(folder(), &["report", whole]);
+    let (code, report, stderr) = splitbrain(directory(), &["report", whole]);
     assert!(code == 0 && report.contains("one-1") && report.contains("two-2"), "{stderr}");
-    let (_, checked, _) = ended(folder(), &["check", whole]);
+    let (_, checked, _) = splitbrain(directory(), &["check", whole]);
     for name in ["one-1", "one-2", "two-1", "two-2"] {
         assert!(checked.contains(&format!("{name}  same result as in the run")), "{checked}");
     }
-    let (code, stdout, _) = ended(folder(), &["merge", "two/latest", "--out", "half"]);
+    let (code, stdout, _) = splitbrain(directory(), &["merge", "two/latest", "--out", "half"]);
     assert_eq!(code, 3, "{stdout}");
     let missing = "2 of 4 runs did not take place: one-1, one-2; missing: part 1/2";
-    let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.ends_with(missing), "{stdout}");
-    let (code, _, stderr) = ended(folder(), &["merge", "two/latest", "first/latest"]);
+    let flattened = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(flattened.ends_with(missing), "{stdout}");
+    let (code, _, stderr) = splitbrain(directory(), &["merge", "two/latest", "first/latest"]);
     assert_eq!(code, 2);
     assert!(stderr.contains("first/latest is not a part of a suite"), "{stderr}");
 
@@ -161,40 +164,40 @@ fn a_suite_can_be_repeated_shared_out_and_joined_again() {
         ("2/1", "expected a part such as `2/5`"),
         ("2/2", "--part needs a seed"),
     ] {
-        let (code, _, stderr) = ended(folder(), &[&run[..], &[part]].concat());
+        let (code, _, stderr) = splitbrain(directory(), &[&run[..], &[part]].concat());
         assert_eq!(code, 2);
         assert!(stderr.contains(why), "{stderr}");
     }
 }
 
 #[test]
-fn what_is_no_recorded_run_is_refused_with_what_to_do() {
-    let folder = folder();
-    let (code, _, stderr) = ended(folder, &["replay", "."]);
+fn a_path_without_a_recorded_run_is_refused_with_help() {
+    let directory = directory();
+    let (code, _, stderr) = splitbrain(directory, &["replay", "."]);
     assert_eq!(code, 2);
     assert!(stderr.contains("no plan.yaml") && stderr.contains("help:"), "{stderr}");
-    let (code, _, stderr) = ended(folder, &["replay", "first/latest", "--only", "cut-of"]);
+    let (code, _, stderr) = splitbrain(directory, &["replay", "first/latest", "--only", "cut-of"]);
     assert_eq!(code, 2);
     assert!(stderr.contains("it has no run `cut-of`"), "{stderr}");
     assert!(stderr.contains("choose one that failed with --only: cut-off"), "{stderr}");
 }
 
 #[test]
-fn a_repeated_run_is_counted_side_by_side_and_every_run_is_left() {
+fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
     let arguments = ["replay", "first/latest", "-n", "3", "-j", "2", "--out", "rate", "--fresh"];
-    let (code, stdout, stderr) = ended(folder(), &arguments);
+    let (code, stdout, stderr) = splitbrain(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(
         line(&stdout, "REPLAY").contains("-unsafe/cut-off, by role, 2 at a time, a fresh seed"),
         "{stdout}"
     );
-    // A run that a busy machine leaves undecided counts on neither side.
+    // A busy machine can leave a run undecided, and that one is not counted.
     let failed = line(&stdout, "failed");
     let counts = ["1 of 1", "1 of 2", "2 of 2", "1 of 3", "2 of 3", "3 of 3"];
-    assert!(counts.iter().any(|it| failed.contains(&format!("failed {it} ("))), "{failed}");
+    assert!(counts.iter().any(|count| failed.contains(&format!("failed {count} ("))), "{failed}");
     assert!(line(&stdout, "first anomaly").contains("after the start of the load"), "{stdout}");
     assert_eq!(stderr.lines().filter(|line| line.starts_with("run ")).count(), 3, "{stderr}");
-    let suite = newest(&folder().join("rate"));
+    let suite = newest(&directory().join("rate"));
     assert_eq!(fs::read_to_string(suite.join("report.txt")).unwrap(), stdout);
     let plans: Vec<String> = (1..=3)
         .map(|number| {
@@ -203,24 +206,24 @@ fn a_repeated_run_is_counted_side_by_side_and_every_run_is_left() {
         .collect();
     let seed = |plan: &String| line(plan, "seed:").to_string();
     assert_ne!(seed(&plans[0]), seed(&plans[1]), "a seed of its own for each");
-    let (code, stdout, _) = ended(folder(), &["check", suite.to_str().unwrap()]);
+    let (code, stdout, _) = splitbrain(directory(), &["check", suite.to_str().unwrap()]);
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("same result as in the run"), "{stdout}");
 }
 
 #[test]
 fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resumed() {
-    // With a budget that is over at once, only the recorded plan is tried.
+    // With this budget only the recorded plan is run.
     let shrink = ["shrink", "first/latest", "-j", "2", "--out", "small", "--budget"];
-    let (code, stdout, stderr) = ended(folder(), &[&shrink[..], &["1s"]].concat());
+    let (code, stdout, stderr) = splitbrain(directory(), &[&shrink[..], &["1s"]].concat());
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     assert!(stdout.contains("the time limit of --budget was reached"), "{stdout}");
-    let search = newest(&folder().join("small"));
+    let search = newest(&directory().join("small"));
     let before = fs::read_to_string(search.join("shrink.jsonl")).unwrap();
     assert_eq!(before.lines().count(), 2, "{before}");
 
     let resume = [&shrink[..], &["40s", "--resume", search.to_str().unwrap()]].concat();
-    let (code, stdout, stderr) = ended(folder(), &resume);
+    let (code, stdout, stderr) = splitbrain(directory(), &resume);
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     let after = fs::read_to_string(search.join("shrink.jsonl")).unwrap();
     assert!(after.starts_with(&before) && after.len() > before.len(), "{after}");
@@ -228,34 +231,35 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
     let shrunk = fs::read_to_string(search.join("shrunk.yaml")).unwrap();
     assert!(shrunk.contains("partition") && !shrunk.contains("pause"), "{shrunk}");
     let suite = search.join("shrunk.yaml");
-    let (code, _, stderr) = ended(folder(), &["validate", suite.to_str().unwrap()]);
+    let (code, _, stderr) = splitbrain(directory(), &["validate", suite.to_str().unwrap()]);
     assert_eq!(code, 0, "{stderr}");
 
-    let other = folder().join("other");
+    let other = directory().join("other");
     fs::create_dir(&other).unwrap();
     fs::write(other.join("shrink.jsonl"), before.replace("cut-off", "cut-of")).unwrap();
-    let (code, _, stderr) = ended(folder(), &["shrink", "first/latest", "--resume", "other"]);
+    let (code, _, stderr) =
+        splitbrain(directory(), &["shrink", "first/latest", "--resume", "other"]);
     assert_eq!(code, 2);
     assert!(stderr.contains("this search belongs to another run"), "{stderr}");
 }
 
 #[test]
 fn a_run_that_did_not_fail_is_not_shrunk() {
-    let alone = tempfile::tempdir().unwrap();
-    fs::copy(folder().join("first/latest/cut-off/plan.yaml"), alone.path().join("plan.yaml"))
+    let copy = tempfile::tempdir().unwrap();
+    fs::copy(directory().join("first/latest/cut-off/plan.yaml"), copy.path().join("plan.yaml"))
         .unwrap();
-    let (code, _, stderr) = ended(folder(), &["shrink", alone.path().to_str().unwrap()]);
+    let (code, _, stderr) = splitbrain(directory(), &["shrink", copy.path().to_str().unwrap()]);
     assert_eq!(code, 2);
     assert!(stderr.contains("did not fail") && stderr.contains("help:"), "{stderr}");
 }
 
 #[test]
-fn an_interrupted_repetition_says_what_is_known_so_far() {
+fn interrupted_replays_print_the_rate_so_far() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.args(["replay", "first/latest", "-n", "100", "--out", "stopped"]);
-    command.current_dir(folder()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.current_dir(directory()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
-    // The first run is over; whatever came of it is known.
+    // Wait until the first run has ended.
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
     assert!(lines.next().unwrap().unwrap().starts_with("run   1 of 100"));
     kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
@@ -270,7 +274,7 @@ fn an_interrupted_repetition_says_what_is_known_so_far() {
 }
 
 #[test]
-fn exploring_a_store_without_protections_finds_what_it_loses_shrinks_it_and_can_go_on() {
+fn explore_finds_and_shrinks_a_failure_and_can_be_resumed() {
     let arguments = [
         "explore",
         "unsafe.yaml",
@@ -285,25 +289,30 @@ fn exploring_a_store_without_protections_finds_what_it_loses_shrinks_it_and_can_
         "--out",
         "explored",
     ];
-    let (code, stdout, stderr) = ended(folder(), &arguments);
+    let (code, stdout, stderr) = splitbrain(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(line(&stdout, "FOUND").starts_with("FOUND  run "), "{stdout}");
     assert!(stdout.contains("states reached"), "{stdout}");
-    let left = newest(&folder().join("explored"));
-    let diary = fs::read_to_string(left.join("explore.jsonl")).unwrap();
-    let runs = diary.lines().count() - 1;
+    let saved = newest(&directory().join("explored"));
+    let log = fs::read_to_string(saved.join("explore.jsonl")).unwrap();
+    let runs = log.lines().count() - 1;
     assert!(line(&stderr, &format!("run {runs:>3}")).contains("FAIL"), "{stderr}");
-    let shrunk = fs::read_dir(left.join("shrunk")).unwrap().flatten();
+    let shrunk = fs::read_dir(saved.join("shrunk")).unwrap().flatten();
     let suite = shrunk.map(|entry| entry.path().join("shrunk.yaml")).find(|path| path.exists());
-    // What was found may be a kill that lost something by luck, and need not happen again.
+    // The failure may depend on timing and need not recur.
     assert_eq!(suite.is_some(), stdout.contains("FAULTS LEFT"), "{stdout}");
     assert!(suite.is_some() || stdout.contains("nothing to shrink"), "{stdout}");
     if let Some(path) = suite {
-        assert_eq!(ended(folder(), &["validate", path.to_str().unwrap()]).0, 0);
+        assert_eq!(splitbrain(directory(), &["validate", path.to_str().unwrap()]).0, 0);
     }
 
-    // The next plans are numbered on, and what was reached before is not new.
-    let folder_of = left.to_str().unwrap();
+    // The failed run can be used like any recorded run.
+    let failed = saved.join(format!("explored-{runs:04}"));
+    let (code, report, stderr) = splitbrain(directory(), &["report", failed.to_str().unwrap()]);
+    assert!(code == 0 && report.starts_with("FAIL"), "{report}\n{stderr}");
+
+    // A resumed search continues the numbering and the log.
+    let search = saved.to_str().unwrap();
     let arguments = [
         "explore",
         "unsafe.yaml",
@@ -313,15 +322,15 @@ fn exploring_a_store_without_protections_finds_what_it_loses_shrinks_it_and_can_
         "5s",
         "--no-shrink",
         "--resume",
-        folder_of,
+        search,
     ];
-    let (code, stdout, stderr) = ended(folder(), &arguments);
+    let (code, stdout, stderr) = splitbrain(directory(), &arguments);
     assert!([0, 1].contains(&code), "{stdout}\n{stderr}");
     let next = format!("run {:>3}", runs + 1);
     assert!(stderr.lines().any(|line| line.starts_with(&next)), "{stderr}");
-    let after = fs::read_to_string(left.join("explore.jsonl")).unwrap();
-    assert!(after.starts_with(&diary) && after.lines().count() == runs + 2, "{after}");
-    let (code, _, stderr) = ended(folder(), &["explore", "--resume", folder_of]);
+    let after = fs::read_to_string(saved.join("explore.jsonl")).unwrap();
+    assert!(after.starts_with(&log) && after.lines().count() == runs + 2, "{after}");
+    let (code, _, stderr) = splitbrain(directory(), &["explore", "--resume", search]);
     assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("this search belongs to another run"), "{stderr}");
 }
