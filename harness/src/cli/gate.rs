@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::measure::regression::{self, Comparison};
-use splitbrain_reports::record::{RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, RegressionReport};
+use splitbrain_reports::judge;
+use splitbrain_reports::measure::regression;
+use splitbrain_reports::record::SuiteRecord;
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, number, print};
@@ -39,7 +39,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     }
     let baseline: Vec<SuiteRecord> = baseline.into_iter().map(read).collect::<Result<_, _>>()?;
     let comparison = regression::compare(&now, &baseline, f64::from(args.least) / 100.0);
-    let (code, reason) = decide(&now, &comparison);
+    let (code, reason) = judge::against_baseline(&now, &comparison);
     let gated = RegressionReport {
         now: &now,
         baseline: &baseline,
@@ -59,46 +59,9 @@ fn distinct_baseline<'a>(run: &Path, baseline: &'a [PathBuf]) -> Vec<&'a Path> {
     baseline.iter().map(PathBuf::as_path).filter(|path| seen.insert(real(path))).collect()
 }
 
-/// Returns the exit code and its reason. A comparison never masks a failure of the suite itself.
-fn decide(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, &'static str) {
-    let own = ExitCode::of(now.result);
-    let worse = comparison.worse().count() > 0;
-    match (now.result, worse) {
-        (RunResult::Fail, _) => (own, own.meaning()),
-        (_, true) => (ExitCode::Fail, "a result or a measurement got worse than in the baseline"),
-        (RunResult::Pass, false) if comparison.lacks_samples() => {
-            (ExitCode::Undecided, "undecided: nothing could be compared with the baseline")
-        }
-        (RunResult::Pass, false) if !comparison.uncompared.is_empty() => {
-            (ExitCode::Undecided, "undecided: some runs of the baseline could not be compared")
-        }
-        (RunResult::Pass, false) if now.exit_code != 0 => {
-            (ExitCode::Undecided, "undecided: the suite was stopped before its end")
-        }
-        (RunResult::Pass, false) => (own, "every run ended as expected, and none got worse"),
-        (_, false) => (own, own.meaning()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::measure::regression::{MeasureChange, Significance};
-
     use super::*;
-    use crate::results::summary::empty as suite;
-
-    fn comparison(significance: Significance) -> Comparison {
-        let compared = MeasureChange {
-            test: None,
-            measure: "p99",
-            before: String::new(),
-            now: String::new(),
-            change: 1.0,
-            seen_from: 1.5,
-            significance,
-        };
-        Comparison { compared: vec![compared], ..Comparison::default() }
-    }
 
     #[test]
     fn the_baseline_excludes_duplicates_and_the_compared_run() {
@@ -111,25 +74,5 @@ mod tests {
         let all = ["1", "2", "2", "3", "latest"].map(path);
         assert_eq!(distinct_baseline(&path("latest"), &all), [path("1"), path("2")]);
         assert_eq!(distinct_baseline(&path("1"), &all), [path("2"), path("3")]);
-    }
-
-    #[test]
-    fn passes_only_if_the_suite_passed_was_compared_and_is_no_worse() {
-        let code = |result, comparison: &Comparison| decide(&suite(result), comparison).0;
-        let held = comparison(Significance::Held);
-        assert_eq!(code(RunResult::Pass, &held), ExitCode::Pass);
-        assert_eq!(code(RunResult::Pass, &comparison(Significance::Worse)), ExitCode::Fail);
-        assert_eq!(code(RunResult::Undecided, &comparison(Significance::Worse)), ExitCode::Fail);
-        assert_eq!(code(RunResult::Fail, &held), ExitCode::Fail);
-        assert_eq!(code(RunResult::Undecided, &held), ExitCode::Undecided);
-        assert_eq!(code(RunResult::Environment, &held), ExitCode::Environment);
-        assert_eq!(code(RunResult::Pass, &Comparison::default()), ExitCode::Undecided);
-        let blind = comparison(Significance::NotMeasured);
-        assert_eq!(code(RunResult::Pass, &blind), ExitCode::Undecided);
-        let missing = vec![("b".to_string(), "it was not run now".to_string())];
-        let partly = Comparison { uncompared: missing, ..held.clone() };
-        assert_eq!(code(RunResult::Pass, &partly), ExitCode::Undecided);
-        let stopped = SuiteRecord { exit_code: 130, ..suite(RunResult::Pass) };
-        assert_eq!(decide(&stopped, &held).0, ExitCode::Undecided);
     }
 }

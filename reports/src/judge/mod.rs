@@ -11,6 +11,7 @@
 //! combine the runs of a suite.
 
 mod bypass;
+mod baseline;
 mod controls;
 mod evidence;
 mod exit_code;
@@ -33,6 +34,7 @@ use thiserror::Error;
 use crate::measure::main_anomaly::main_anomaly;
 use crate::measure::{MeasureInput, RunMeasures, fault_coverage};
 use crate::record::{EventRecord, Opinion, Recheck, RunRecord, RunResult, Settling};
+pub use baseline::against_baseline;
 pub use controls::with_controls;
 pub use exit_code::{ExitCode, exit_reason, worst};
 use facts::Facts;

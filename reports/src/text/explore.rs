@@ -64,8 +64,8 @@ pub struct ExploreReport {
     pub last_new: Option<u64>,
     /// The number of states for each combination of elections and roles.
     pub by_roles: BTreeMap<String, usize>,
-    /// The number, reason and directory of the run that failed.
-    pub found: Option<(u64, String, String)>,
+    /// The name, reason and directory of the run that failed.
+    pub found: Option<(String, String, String)>,
     /// The error that stopped the search.
     pub stopped_by: Option<String>,
     /// The directory of the search.
@@ -116,8 +116,8 @@ pub fn explore(report: &ExploreReport, style: &Style) -> String {
     }
     lines.push(String::new());
     match (&report.found, &report.stopped_by) {
-        (Some((number, why, _)), _) => {
-            lines.extend(table::wrapped("FOUND  ", &format!("run {number}: {why}")));
+        (Some((name, why, _)), _) => {
+            lines.extend(table::wrapped("FOUND  ", &format!("run {name}: {why}")));
         }
         (None, Some(why)) => lines.extend(table::wrapped("STOPPED  ", why)),
         (None, None) => lines.push("FOUND  nothing".to_string()),
@@ -156,7 +156,11 @@ mod tests {
             states: 21,
             last_new: Some(13),
             by_roles,
-            found: Some((14, "lost write".into(), "runs/latest/explored-0014".into())),
+            found: Some((
+                "explored-0014".into(),
+                "lost write".into(),
+                "runs/latest/explored-0014".into(),
+            )),
             stopped_by: None,
             directory: "runs/latest".into(),
             exit: (1, "a violation was proven"),

@@ -177,9 +177,8 @@ impl Explorer {
             if code == ExitCode::Pass { "no plan broke a promise" } else { code.meaning() };
         // The last failure may be one from before the search was resumed.
         let found = summary.runs.iter().rfind(|run| run.result == RunResult::Fail).map(|run| {
-            let number = run.name.rsplit('-').next().and_then(|number| number.parse().ok());
             let path = directory.run(&run.directory).path().display().to_string();
-            (number.unwrap_or_default(), run.why.clone(), path)
+            (run.name.clone(), run.why.clone(), path)
         });
         let fuzzer = fuzzer.into_inner();
         let report = ExploreReport {
