@@ -105,7 +105,7 @@ fn junit_names_the_anomaly_and_gate_fails_for_a_failed_suite() {
     let (code, stdout, _) = splitbrain(directory(), &arguments);
     assert_eq!(code, 0);
     assert!(stdout.starts_with("<?xml"), "{stdout}");
-    assert!(stdout.contains("<failure type=\"lost-write\""), "{stdout}");
+    assert!(stdout.contains("<failure ") && stdout.contains(" type=\"lost-write\""), "{stdout}");
 
     for copy in ["before-1", "before-2"] {
         let mut copying = Command::new("cp");
@@ -309,7 +309,7 @@ fn explore_finds_and_shrinks_a_failure_and_can_be_resumed() {
     // The failed run can be used like any recorded run.
     let failed = saved.join(format!("explored-{runs:04}"));
     let (code, report, stderr) = splitbrain(directory(), &["report", failed.to_str().unwrap()]);
-    assert!(code == 0 && report.starts_with("FAIL"), "{report}\n{stderr}");
+    assert!(code == 0 && report.contains("\nFAIL  "), "{report}\n{stderr}");
 
     // A resumed search continues the numbering and the log.
     let search = saved.to_str().unwrap();
