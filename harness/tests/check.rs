@@ -1,4 +1,4 @@
-//! `splitbrain check` with histories of other tools: what it prints and what it ends with.
+//! Tests the output and the exit codes of `splitbrain check` for histories of other tools.
 
 use std::fs;
 use std::path::Path;
@@ -22,29 +22,29 @@ const STRINGS: &str = r#"{:process 0, :type :invoke, :f :append, :key "0", :valu
 {:process 0, :type :ok, :f :get, :key "0", :value "b"}
 "#;
 
-/// Runs the command and gives its exit code, stdout and stderr.
-fn check(folder: &Path, arguments: &[&str]) -> (i32, String, String) {
+/// Runs the command, and returns its exit code, stdout and stderr.
+fn check(directory: &Path, arguments: &[&str]) -> (i32, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    command.current_dir(folder).arg("check").args(arguments);
+    command.current_dir(directory).arg("check").args(arguments);
     let output = command.args(["--charset", "ascii", "--color", "never"]).output().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
-fn folder() -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("register.edn"), REGISTER).unwrap();
-    fs::write(folder.path().join("strings.txt"), STRINGS).unwrap();
-    fs::write(folder.path().join("right.edn"), REGISTER.replace(":value 2}]", ":value 1}]"))
+fn directory() -> tempfile::TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("register.edn"), REGISTER).unwrap();
+    fs::write(directory.path().join("strings.txt"), STRINGS).unwrap();
+    fs::write(directory.path().join("right.edn"), REGISTER.replace(":value 2}]", ":value 1}]"))
         .unwrap();
-    fs::write(folder.path().join("cut.edn"), &REGISTER[..100]).unwrap();
-    folder
+    fs::write(directory.path().join("cut.edn"), &REGISTER[..100]).unwrap();
+    directory
 }
 
 #[test]
-fn a_register_of_another_tool_whose_values_repeat_is_judged_and_its_counterexample_confirmed() {
-    let folder = folder();
-    let (code, stdout, stderr) = check(folder.path(), &["register.edn", "--timing"]);
+fn a_register_history_with_repeated_values_gets_a_confirmed_counterexample() {
+    let directory = directory();
+    let (code, stdout, stderr) = check(directory.path(), &["register.edn", "--timing"]);
     assert_eq!(code, 1, "{stdout}{stderr}");
     assert!(stderr.contains("checked in"), "{stderr}");
     insta::assert_snapshot!(stdout, @r#"
@@ -79,15 +79,15 @@ fn a_register_of_another_tool_whose_values_repeat_is_judged_and_its_counterexamp
 
     exit 1: a violation was proven; see `splitbrain explain stale-read`
     "#);
-    let (code, stdout, _) = check(folder.path(), &["right.edn"]);
+    let (code, stdout, _) = check(directory.path(), &["right.edn"]);
     assert_eq!(code, 0, "{stdout}");
     assert!(stdout.contains("PASS"), "{stdout}");
 }
 
 #[test]
-fn a_map_of_strings_is_judged_by_its_model_and_the_few_calls_are_listed() {
-    let folder = folder();
-    let (code, stdout, _) = check(folder.path(), &["strings.txt"]);
+fn a_key_value_history_is_judged_by_its_model() {
+    let directory = directory();
+    let (code, stdout, _) = check(directory.path(), &["strings.txt"]);
     assert_eq!(code, 1, "{stdout}");
     insta::assert_snapshot!(stdout, @r#"
     history strings.txt
@@ -114,16 +114,16 @@ fn a_map_of_strings_is_judged_by_its_model_and_the_few_calls_are_listed() {
 }
 
 #[test]
-fn what_an_index_that_counts_no_events_leaves_open_is_said_in_the_report() {
-    let folder = folder();
+fn the_report_mentions_an_index_that_does_not_order_the_events() {
+    let directory = directory();
     let text = "\
 {:process 4, :index 1, :type :invoke, :value [[:append k 7] [:r k]]}
 {:process 4, :index 2, :type :ok, :value [[:append k 7] [:r k [7]]]}
 {:process 5, :index 1, :type :invoke, :value [[:r k] [:append k 9]]}
 {:process 5, :index 2, :type :ok, :value [[:r k [7 9]] [:append k 9]]}
 ";
-    fs::write(folder.path().join("own.edn"), text).unwrap();
-    let (code, stdout, stderr) = check(folder.path(), &["own.edn"]);
+    fs::write(directory.path().join("own.edn"), text).unwrap();
+    let (code, stdout, stderr) = check(directory.path(), &["own.edn"]);
     assert_eq!(code, 1, "{stdout}{stderr}");
     insta::assert_snapshot!(stdout, @r#"
     history own.edn
@@ -157,7 +157,7 @@ fn what_an_index_that_counts_no_events_leaves_open_is_said_in_the_report() {
 
     exit 1: a violation was proven; see `splitbrain explain future-read`
     "#);
-    let (_, stdout, _) = check(folder.path(), &["own.edn", "right.edn"]);
+    let (_, stdout, _) = check(directory.path(), &["own.edn", "right.edn"]);
     insta::assert_snapshot!(stdout, @"
     fail     own.edn  transactions: 1 future read (jepsen-edn, list-append); still read-uncommitted; order of events: that of the lines, not of :index: several events have the :index 1
     pass     right.edn  knossos, register
@@ -168,8 +168,8 @@ fn what_an_index_that_counts_no_events_leaves_open_is_said_in_the_report() {
 
 #[test]
 fn several_files_have_one_line_each_and_the_worst_code() {
-    let folder = folder();
-    let (code, stdout, _) = check(folder.path(), &["right.edn", "register.edn", "cut.edn"]);
+    let directory = directory();
+    let (code, stdout, _) = check(directory.path(), &["right.edn", "register.edn", "cut.edn"]);
     assert_eq!(code, 1, "{stdout}");
     insta::assert_snapshot!(stdout, @"
     pass     right.edn  knossos, register
@@ -178,33 +178,33 @@ fn several_files_have_one_line_each_and_the_worst_code() {
 
     exit 1: a violation was proven
     ");
-    let (code, stdout, _) = check(folder.path(), &["right.edn", "cut.edn"]);
+    let (code, stdout, _) = check(directory.path(), &["right.edn", "cut.edn"]);
     assert_eq!(code, 3, "{stdout}");
-    let (code, stdout, _) = check(folder.path(), &["right.edn", "right.edn"]);
+    let (code, stdout, _) = check(directory.path(), &["right.edn", "right.edn"]);
     assert_eq!(code, 0, "{stdout}");
 }
 
 #[test]
-fn format_model_and_initial_value_can_be_said_and_what_does_not_fit_is_refused() {
-    let folder = folder();
+fn format_model_and_initial_value_can_be_given_and_a_mismatch_is_refused() {
+    let directory = directory();
     let read =
         "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 7}\n";
-    fs::write(folder.path().join("read.edn"), read).unwrap();
-    let (code, stdout, _) = check(folder.path(), &["read.edn"]);
+    fs::write(directory.path().join("read.edn"), read).unwrap();
+    let (code, stdout, _) = check(directory.path(), &["read.edn"]);
     assert_eq!(code, 1, "{stdout}");
-    let (code, stdout, _) = check(folder.path(), &["read.edn", "--initial", "7"]);
+    let (code, stdout, _) = check(directory.path(), &["read.edn", "--initial", "7"]);
     assert_eq!(code, 0, "{stdout}");
     let knossos = ["read.edn", "--format", "knossos", "--model", "cas-register", "--initial", "0"];
-    let (code, stdout, _) = check(folder.path(), &knossos);
+    let (code, stdout, _) = check(directory.path(), &knossos);
     assert_eq!(code, 1, "{stdout}");
-    let (code, _, stderr) = check(folder.path(), &["read.edn", "--model", "mutex"]);
+    let (code, _, stderr) = check(directory.path(), &["read.edn", "--model", "mutex"]);
     assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("line 1, column 1: expected acquire or release"), "{stderr}");
-    let (code, _, stderr) = check(folder.path(), &["read.edn", "--model", "queue"]);
+    let (code, _, stderr) = check(directory.path(), &["read.edn", "--model", "queue"]);
     assert_eq!(code, 2, "{stderr}");
 }
 
-/// Our own format: an old read that ends after two writes.
+/// A history in our format, with a stale read after two writes.
 const OURS: &str = r#"{"history":1,"workload":"register","nodes":3}
 {"seq":0,"us":1000,"client":1,"node":"n1","invoke":{"write":{"key":"r1","value":1}}}
 {"seq":1,"us":2000,"client":1,"ok":"written"}
@@ -216,49 +216,50 @@ const OURS: &str = r#"{"history":1,"workload":"register","nodes":3}
 "#;
 
 #[test]
-fn a_pass_is_written_as_an_order_and_a_fail_has_none() {
-    let folder = folder();
-    let (code, stdout, stderr) = check(folder.path(), &["right.edn", "--witness", "order.jsonl"]);
+fn a_witness_is_written_only_for_a_pass() {
+    let directory = directory();
+    let (code, stdout, stderr) =
+        check(directory.path(), &["right.edn", "--witness", "order.jsonl"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let told = "  witness     order.jsonl: 4 operations in 1 order, verified";
-    assert!(stdout.contains(told), "{stdout}");
-    let order = fs::read_to_string(folder.path().join("order.jsonl")).unwrap();
+    let row = "  witness     order.jsonl: 4 operations in 1 order, verified";
+    assert!(stdout.contains(row), "{stdout}");
+    let order = fs::read_to_string(directory.path().join("order.jsonl")).unwrap();
     assert_eq!(order.lines().count(), 5, "{order}");
     assert!(order.starts_with("{\"witness\":1,\"model\":\"register\","), "{order}");
-    let (code, stdout, _) = check(folder.path(), &["register.edn", "--witness", "none.jsonl"]);
+    let (code, stdout, _) = check(directory.path(), &["register.edn", "--witness", "none.jsonl"]);
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("  witness     not written: "), "{stdout}");
-    assert!(!folder.path().join("none.jsonl").exists());
-    let (code, _, stderr) = check(folder.path(), &["right.edn", "right.edn", "--witness", "x"]);
+    assert!(!directory.path().join("none.jsonl").exists());
+    let (code, _, stderr) = check(directory.path(), &["right.edn", "right.edn", "--witness", "x"]);
     assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("--witness needs exactly one history"), "{stderr}");
 }
 
 #[test]
-fn an_exported_history_is_judged_as_before_and_what_cannot_be_said_is_refused() {
-    let folder = folder();
-    fs::write(folder.path().join("ours.jsonl"), OURS).unwrap();
+fn an_export_keeps_the_verdict_and_an_unsupported_history_is_refused() {
+    let directory = directory();
+    fs::write(directory.path().join("ours.jsonl"), OURS).unwrap();
     let export = ["ours.jsonl", "--export", "jepsen-edn", "ours.edn"];
-    let (code, stdout, stderr) = check(folder.path(), &export);
+    let (code, stdout, stderr) = check(directory.path(), &export);
     assert_eq!(code, 1, "{stdout}{stderr}");
     assert!(stdout.contains("  export      ours.edn: jepsen-edn, 3 operations"), "{stdout}");
-    let (code, stdout, _) = check(folder.path(), &["ours.edn", "--initial", "0"]);
+    let (code, stdout, _) = check(directory.path(), &["ours.edn", "--initial", "0"]);
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("1 stale read"), "{stdout}");
-    let (code, _, stderr) = check(folder.path(), &["ours.jsonl", "--export", "csv", "ours.csv"]);
+    let (code, _, stderr) = check(directory.path(), &["ours.jsonl", "--export", "csv", "ours.csv"]);
     assert_eq!(code, 2, "{stderr}");
     let export = ["strings.txt", "--export", "jepsen-edn", "strings.edn"];
-    let (code, _, stderr) = check(folder.path(), &export);
+    let (code, _, stderr) = check(directory.path(), &export);
     assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("expected a history of registers"), "{stderr}");
-    assert!(!folder.path().join("strings.edn").exists());
+    assert!(!directory.path().join("strings.edn").exists());
 }
 
 #[test]
-fn a_history_is_held_against_a_level_of_consistency() {
-    let folder = folder();
-    fs::write(folder.path().join("ours.jsonl"), OURS).unwrap();
-    let judged = |level| check(folder.path(), &["ours.jsonl", "--consistency", level]);
+fn a_history_is_checked_against_a_given_consistency_level() {
+    let directory = directory();
+    fs::write(directory.path().join("ours.jsonl"), OURS).unwrap();
+    let judged = |level| check(directory.path(), &["ours.jsonl", "--consistency", level]);
     for (level, expected) in [
         ("bounded-staleness=4ms", 1),
         ("bounded-staleness=5ms", 0),
@@ -273,33 +274,33 @@ fn a_history_is_held_against_a_level_of_consistency() {
     let (_, stdout, _) = judged("bounded-staleness=4ms");
     assert!(stdout.contains("Even if reads can be 4ms old"), "{stdout}");
     let (code, _, stderr) =
-        check(folder.path(), &["strings.txt", "--consistency", "monotonic-reads"]);
+        check(directory.path(), &["strings.txt", "--consistency", "monotonic-reads"]);
     assert_eq!(code, 3, "{stderr}");
 }
 
 #[test]
-fn the_directory_of_a_jepsen_test_is_read_also_through_its_link() {
-    let folder = folder();
-    let test = folder.path().join("store/etcd/20260101T000000");
+fn the_directory_of_a_jepsen_test_is_found_through_its_link() {
+    let directory = directory();
+    let test = directory.path().join("store/etcd/20260101T000000");
     fs::create_dir_all(&test).unwrap();
-    std::os::unix::fs::symlink(&test, folder.path().join("store/latest")).unwrap();
-    assert_eq!(check(folder.path(), &["store"]).0, 2);
+    std::os::unix::fs::symlink(&test, directory.path().join("store/latest")).unwrap();
+    assert_eq!(check(directory.path(), &["store"]).0, 2);
     fs::write(test.join("history.txt"), "0 :invoke :write 1\n0 :ok :write 1\n").unwrap();
-    assert_eq!(check(folder.path(), &["store"]).0, 0);
+    assert_eq!(check(directory.path(), &["store"]).0, 0);
     fs::write(test.join("history.edn"), REGISTER).unwrap();
     for path in ["store", "store/latest", "store/etcd/20260101T000000"] {
-        let (code, stdout, stderr) = check(folder.path(), &[path]);
+        let (code, stdout, stderr) = check(directory.path(), &[path]);
         assert!(code == 1 && stdout.contains("history.edn"), "{path}: {stdout}{stderr}");
     }
 }
 
 #[test]
-fn an_ambiguous_file_is_undecided_until_a_flag_settles_it_also_from_a_pipe() {
+fn an_ambiguous_file_is_undecided_until_an_option_resolves_it() {
     let log = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read 1\n\
                1 :invoke :read nil\n1 :ok :read nil\n";
-    let folder = folder();
-    fs::write(folder.path().join("nil.txt"), log).unwrap();
-    let (code, stdout, _) = check(folder.path(), &["nil.txt"]);
+    let directory = directory();
+    fs::write(directory.path().join("nil.txt"), log).unwrap();
+    let (code, stdout, _) = check(directory.path(), &["nil.txt"]);
     assert_eq!(code, 3);
     insta::assert_snapshot!(stdout, @"
     history nil.txt
@@ -317,9 +318,9 @@ fn an_ambiguous_file_is_undecided_until_a_flag_settles_it_also_from_a_pipe() {
 
     exit 3: no violation was found, but there is too little evidence to pass
     ");
-    assert_eq!(check(folder.path(), &["nil.txt", "--nil-read", "absent"]).0, 1);
-    assert_eq!(check(folder.path(), &["nil.txt", "--nil-read", "unknown"]).0, 0);
+    assert_eq!(check(directory.path(), &["nil.txt", "--nil-read", "absent"]).0, 1);
+    assert_eq!(check(directory.path(), &["nil.txt", "--nil-read", "unknown"]).0, 0);
     let mut piped = Command::new("sh");
     piped.args(["-c", r#"cat nil.txt | "$0" check /dev/stdin"#, env!("CARGO_BIN_EXE_splitbrain")]);
-    assert_eq!(piped.current_dir(folder.path()).output().unwrap().status.code(), Some(3));
+    assert_eq!(piped.current_dir(directory.path()).output().unwrap().status.code(), Some(3));
 }

@@ -37,7 +37,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         return Err(unknown(&query, &topics));
     };
     // A name can have several meanings; print all.
-    print(&splitbrain_reports::text::fitted(&text.join("\n")));
+    print(&text::fitted(&text.join("\n")));
     Ok(ExitCode::Pass)
 }
 
@@ -151,15 +151,12 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
         }
     }
     // Settings come last, because they must not hide glossary entries of the same name.
-    let mut target = String::new();
-    for (name, text) in list::targets()? {
-        let Some(setting) = name.strip_prefix("  ") else {
-            target = name;
-            continue;
-        };
-        let example = format!("\n  target: {{ {target}: {{ {setting}: ... }} }}\n");
-        let first = format!("setting {setting}: ");
-        topics.push(topic(setting, move || paragraph(&first, &text) + &example));
+    for kind in catalog::kinds()? {
+        for (setting, text) in list::settings(&kind) {
+            let example = format!("\n  target: {{ {}: {{ {setting}: ... }} }}\n", kind.name());
+            let first = format!("setting {setting}: ");
+            topics.push(topic(setting, move || paragraph(&first, &text) + &example));
+        }
     }
     Ok(topics)
 }

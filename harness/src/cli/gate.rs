@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::text::{self, RegressionReport};
 use splitbrain_reports::judge;
 use splitbrain_reports::measure::regression;
 use splitbrain_reports::record::SuiteRecord;
+use splitbrain_reports::text::{self, RegressionReport};
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, number, print};

@@ -11,6 +11,7 @@ use splitbrain_workloads::workload::WORKLOADS;
 use super::{CommandResult, Failure, print};
 use crate::faults::KINDS;
 use crate::store::catalog;
+use crate::store::description::Description;
 use crate::suite;
 
 #[derive(clap::Args)]
@@ -114,29 +115,32 @@ pub(super) fn introduction(suite: &str) -> String {
 }
 
 /// Returns a row for each target, followed by an indented row for each of its settings.
-pub(super) fn targets() -> Result<Rows, Failure> {
+fn targets() -> Result<Rows, Failure> {
     let mut rows = Vec::new();
     for kind in catalog::kinds()? {
         rows.push((kind.name(), kind.about.clone().unwrap_or_default()));
-        for (name, setting) in &kind.set {
-            let values = match name.as_str() {
-                "profile" => "one of `splitbrain list profiles`".to_string(),
-                "bug" => "one of `splitbrain list bugs`".to_string(),
-                _ => setting.values.join(", "),
-            };
-            let default = match setting.default.as_str() {
-                "" => "none",
-                default => default,
-            };
-            let text = format!("{}: {values} (default {default})", setting.about);
-            rows.push((format!("  {name}"), text));
-        }
-        if kind.switches.is_some() {
-            let text = "change single switches of the profile: any of `splitbrain list switches`";
-            rows.push(("  set".to_string(), text.to_string()));
-        }
+        rows.extend(settings(&kind).into_iter().map(|(name, text)| (format!("  {name}"), text)));
     }
     Ok(rows)
+}
+
+/// Returns the name and the description of each setting of a target.
+pub(super) fn settings(kind: &Description) -> Rows {
+    let mut rows = Vec::new();
+    for (name, setting) in &kind.set {
+        let values = match name.as_str() {
+            "profile" => "one of `splitbrain list profiles`".to_string(),
+            "bug" => "one of `splitbrain list bugs`".to_string(),
+            _ => setting.values.join(", "),
+        };
+        let default = if setting.default.is_empty() { "none" } else { &setting.default };
+        rows.push((name.clone(), format!("{}: {values} (default {default})", setting.about)));
+    }
+    if kind.switches.is_some() {
+        let text = "change single switches of the profile: any of `splitbrain list switches`";
+        rows.push(("set".to_string(), text.to_string()));
+    }
+    rows
 }
 
 /// Returns a row for each profile of the built-in store, with the anomalies that it allows.

@@ -84,11 +84,11 @@ impl Run<'_> {
         let mut proxies = Vec::new();
         let mut endpoints = Vec::new();
         for node in NodeId::first(self.target.nodes()) {
-            let lane = self.cluster.client_proxy(node).await?;
-            let (address, is_leader) = (lane.addr(), leader == Some(node));
+            let proxy = self.cluster.client_proxy(node).await?;
+            let (address, is_leader) = (proxy.addr(), leader == Some(node));
             let examples = self.examples(node, address);
             endpoints.push(Endpoint { name: node.to_string(), address, is_leader, examples });
-            proxies.push(lane);
+            proxies.push(proxy);
         }
         let (topology, description) = (self.cluster.topology(), self.target.description());
         let listening =

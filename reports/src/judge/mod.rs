@@ -10,8 +10,8 @@
 //! run, on any machine and any day. [`evaluate`] judges one run; [`with_controls`] and [`worst`]
 //! combine the runs of a suite.
 
-mod bypass;
 mod baseline;
+mod bypass;
 mod controls;
 mod evidence;
 mod exit_code;

@@ -1,13 +1,13 @@
-//! `splitbrain check`: judges recorded histories again, with no process and no clock.
+//! `splitbrain check`: judges recorded histories without starting a cluster.
 //!
-//! A history file gets a report of its own, ours or another tool's; several get one line each. The
-//! directory of a run or of a suite gets its whole result recomputed, by [`runs`].
+//! One history gets a full report, and several get one line each. For the directory of a run or a
+//! suite, the new result is compared with the recorded one.
 
-mod beside;
-mod meanings;
+mod ambiguity;
+mod budget;
+mod output_files;
 mod runs;
 mod source;
-mod waiting;
 
 use std::mem::ManuallyDrop;
 use std::path::{Path, PathBuf};
@@ -27,8 +27,8 @@ use splitbrain_workloads::import::{ModelName, ParsedHistory};
 use splitbrain_workloads::judge::{self, Assessment, Conclusion, JudgedFile};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
-use beside::Written;
-pub(super) use meanings::Meanings;
+use ambiguity::AmbiguityArgs;
+use output_files::OutputFiles;
 use source::Source;
 
 use super::style::StyleArgs;
@@ -38,31 +38,31 @@ use crate::results::directory::SuiteDirectory;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// A history file, or the directory of a run, of a suite or of a Jepsen test; if several are given,
-    /// each gets one line
+    /// History file, or directory of a run, a suite or a Jepsen test; with several, each gets one
+    /// line
     #[arg(value_name = "HISTORY|RUN", required = true)]
     paths: Vec<PathBuf>,
-    /// Format of the history; `auto` recognizes it by its first lines
+    /// Format of the history; `auto` detects it from the first lines
     #[arg(long, default_value = "auto", value_parser = formats(), help_heading = "History")]
     format: String,
-    /// Kind of object that the history is about; `auto` recognizes it by the operations
+    /// Data type that the operations act on; `auto` detects it from the operations
     #[arg(long, default_value = "auto", value_parser = models(), help_heading = "History")]
     model: String,
-    /// Initial value, such as 0, nil, x=0,y=1 or held, or the total of a bank; by default that of the
-    /// tool that wrote the history
+    /// Initial value, such as 0, nil, x=0,y=1 or held, or the total of a bank; by default the usual
+    /// one of the tool that wrote the history
     #[arg(long, value_name = "VALUE", help_heading = "History")]
     initial: Option<String>,
-    /// Check this level of consistency instead of the strongest, such as snapshot-isolation;
-    /// `splitbrain list levels` prints all of them
+    /// Consistency level to check instead of the strongest, such as snapshot-isolation; see
+    /// `splitbrain list levels`
     #[arg(long, value_name = "LEVEL", help_heading = "History")]
     consistency: Option<Level>,
-    /// Time limit for each history that has to be searched; what is known by then is the result
+    /// Time limit of the search in each history; a history without a verdict by then is undecided
     #[arg(long, value_name = "TIME", default_value = "1m")]
     budget: Time,
     #[command(flatten)]
-    meanings: Meanings,
+    ambiguity: AmbiguityArgs,
     /// If the history passes, write the proof to FILE: an order of the operations that explains
-    /// every answer
+    /// every response
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     witness: Option<PathBuf>,
     /// Write the history to FILE for another tool; FORMAT must be jepsen-edn
@@ -75,16 +75,15 @@ pub(super) struct Args {
     style: StyleArgs,
 }
 
-/// What no format and no model is called: to find out.
+/// The value of `--format` and `--model` that asks for detection.
 const AUTO: &str = "auto";
 
-/// The values of `--format`.
-pub(super) fn formats() -> PossibleValuesParser {
+fn formats() -> PossibleValuesParser {
     PossibleValuesParser::new([AUTO].into_iter().chain(Format::ALL.map(Format::name)))
 }
 
-/// The values of `--model`: ours, and the names that other tools have for them.
-pub(super) fn models() -> PossibleValuesParser {
+/// Accepts our names of the models, and their aliases in other tools.
+fn models() -> PossibleValuesParser {
     let ours = ModelName::ALL.map(ModelName::name);
     let theirs = ModelName::ALIASES.map(|(name, _)| name);
     PossibleValuesParser::new([AUTO].into_iter().chain(ours).chain(theirs))
@@ -92,11 +91,11 @@ pub(super) fn models() -> PossibleValuesParser {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let [path] = args.paths.as_slice() else {
-        of_one_alone(args)?;
-        return several(args);
+        refuse_output_files(args)?;
+        return check_several(args);
     };
     if let Some(suite) = SuiteDirectory::open(path) {
-        of_one_alone(args)?;
+        refuse_output_files(args)?;
         if args.consistency.is_some() {
             return Err(Failure::usage(format!(
                 "--consistency does not apply to the directory of a suite, whose runs are judged as they \
@@ -109,40 +108,40 @@ pub(super) fn main(args: &Args) -> CommandResult {
     if let Some((run, detail)) = runs::rejudge_run(path, args)? {
         return Ok(runs::print_run(&run, &detail, args));
     }
-    one(&Source::open(path)?, args)
+    check_one(&Source::open(path)?, args)
 }
 
-/// What is about one history is no switch for several.
-fn of_one_alone(args: &Args) -> Result<(), Failure> {
-    let switches = [("--witness", args.witness.is_some()), ("--export", args.export.is_some())];
-    match switches.into_iter().find(|(_, is_given)| *is_given) {
+/// Refuses the options that need exactly one history.
+fn refuse_output_files(args: &Args) -> Result<(), Failure> {
+    let options = [("--witness", args.witness.is_some()), ("--export", args.export.is_some())];
+    match options.into_iter().find(|(_, is_given)| *is_given) {
         None => Ok(()),
-        Some((switch, _)) => {
-            Err(Failure::usage(format!("{switch} needs exactly one history or run, got several")))
+        Some((option, _)) => {
+            Err(Failure::usage(format!("{option} needs exactly one history or run, got several")))
         }
     }
 }
 
-fn one(source: &Source, args: &Args) -> CommandResult {
-    let mut took = Took::new(args);
-    // The program is about to end, which frees millions of operations at once.
-    let judged = ManuallyDrop::new(judged(source, args, &mut took)?);
+fn check_one(source: &Source, args: &Args) -> CommandResult {
+    let mut timer = Timer::new(args);
+    // Freeing millions of operations takes time, and the process exits anyway.
+    let judged = ManuallyDrop::new(judge_file(source, args, &mut timer)?);
     let JudgedFile { file: ParsedFile { history: parsed, format, remarks, .. }, assessment } =
         &*judged;
-    let mut written = took.judging(|| beside::write(parsed, args))?;
-    took.tell(args, parsed.operations());
-    written.lines.splice(0..0, remarks.iter().filter_map(labelled));
+    let mut written = timer.judging(|| output_files::write(parsed, args))?;
+    timer.report(args, parsed.operations());
+    written.lines.splice(0..0, remarks.iter().filter_map(remark_row));
     let path = source.path();
     match (&assessment.conclusion, parsed) {
         (None, ParsedHistory::Operations(history)) => {
             let foreign = (*format != Format::Jsonl).then(|| format.name());
             let Assessment { judgements, levels, .. } = assessment;
-            told(path, args, history, judgements, levels.as_ref(), foreign, &written)
+            report_operations(path, args, history, judgements, levels.as_ref(), foreign, &written)
         }
         (None, _) => unreachable!("the other models always have a conclusion"),
         (Some(Conclusion { sentence, explanation }), _) => {
             let verdict = &assessment.verdict;
-            let code = if written.is_refused { ExitCode::HarnessBug } else { code(*verdict) };
+            let code = if written.witness_rejected { ExitCode::HarnessBug } else { code(*verdict) };
             let report = ModelReport {
                 file: &path.display().to_string(),
                 format: format.name(),
@@ -161,10 +160,10 @@ fn one(source: &Source, args: &Args) -> CommandResult {
     }
 }
 
-/// A remark as a row of the report.
-fn labelled(remark: &Remark) -> Option<(&'static str, String)> {
+/// Returns the label and the text of the report's row for a remark.
+fn remark_row(remark: &Remark) -> Option<(&'static str, String)> {
     Some(match remark.clone() {
-        // The verdict says them where they matter.
+        // The verdict includes these where they matter.
         Remark::NoPass(_) | Remark::NoProof(_) => return None,
         Remark::Interpretation(reading) => ("reading", reading),
         Remark::Order(order) => ("order", order),
@@ -176,43 +175,43 @@ fn labelled(remark: &Remark) -> Option<(&'static str, String)> {
     })
 }
 
-/// Reads and judges a file as the arguments say.
-fn judged(source: &Source, args: &Args, took: &mut Took) -> Result<JudgedFile, Failure> {
-    let reading = reading(args);
-    let opened = took.reading(|| source.read(&reading))?;
+fn judge_file(source: &Source, args: &Args, timer: &mut Timer) -> Result<JudgedFile, Failure> {
+    let reading = read_options(args);
+    let opened = timer.reading(|| source.read(&reading))?;
     let mut again = |reading: &ReadOptions| source.read_again(reading);
-    let judged = took.judging(|| judge::file(opened, &reading, args.consistency, &mut again));
+    let judged = timer.judging(|| judge::file(opened, &reading, args.consistency, &mut again));
     judged.map_err(|error| source.refused(&error))
 }
 
-fn reading(args: &Args) -> ReadOptions {
+fn read_options(args: &Args) -> ReadOptions {
     ReadOptions {
         format: Format::ALL.into_iter().find(|format| format.name() == args.format),
         model: args.model.parse().ok(),
         initial: args.initial.clone(),
-        nil_read: args.meanings.nil_read,
-        order: args.meanings.order,
-        sessions: args.meanings.sessions,
-        ok_false: args.meanings.ok_false,
-        written: args.meanings.written,
-        pairs: args.meanings.pairs,
+        nil_read: args.ambiguity.nil_read,
+        order: args.ambiguity.order,
+        sessions: args.ambiguity.sessions,
+        ok_false: args.ambiguity.ok_false,
+        written: args.ambiguity.written,
+        pairs: args.ambiguity.pairs,
     }
 }
 
-/// Prints what the checkers of a workload say.
-fn told(
+/// Prints the report for a history of our workloads' operations. `foreign` is the name of its
+/// format, if another tool wrote it.
+fn report_operations(
     path: &Path,
     args: &Args,
     history: &History,
     judgements: &[Judgement],
     levels: Option<&LevelSummary>,
     foreign: Option<&str>,
-    written: &Written,
+    written: &OutputFiles,
 ) -> CommandResult {
     let code = code(overall(judgements));
     let shown = main_anomaly(judgements, None);
     let recheck = shown.filter(is_small).map(|shown| recheck(history, shown).0);
-    let disagrees = written.is_refused
+    let disagrees = written.witness_rejected
         || recheck.as_ref().is_some_and(|recheck| recheck.opinion == Opinion::Contradicted);
     let code = if disagrees { ExitCode::HarnessBug } else { code };
     let exit_reason = match shown {
@@ -221,10 +220,11 @@ fn told(
         }
         _ => reason(code).to_string(),
     };
-    let is_phantom = judgements.iter().any(|it| it.found.contains_key(&AnomalyKind::Phantom));
+    let is_phantom =
+        judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::Phantom));
     let mut lines = written.lines.clone();
-    let says_initial = args.initial.is_some() || lines.iter().any(|(what, _)| *what == "initial");
-    if foreign.is_some() && is_phantom && !says_initial {
+    let has_initial = args.initial.is_some() || lines.iter().any(|(what, _)| *what == "initial");
+    if foreign.is_some() && is_phantom && !has_initial {
         let help =
             "none was given; help: if something was there at first, say so with --initial VALUE";
         lines.push(("initial", help.to_string()));
@@ -247,16 +247,16 @@ fn told(
     Ok(code)
 }
 
-/// Whether the counterexample is small enough for the brute force. One from a history whose values
-/// repeat need not be.
+/// Returns whether a counterexample is small enough to recheck by brute force. It may not be if
+/// values repeat in the history.
 fn is_small(shown: &MainAnomaly<'_>) -> bool {
     let operations = shown.anomaly.operations.len() + shown.anomaly.swaps.len();
     operations <= brute_force::OPERATIONS_MAX
 }
 
-/// One line for each history, and the worst code of all.
-fn several(args: &Args) -> CommandResult {
-    let mut took = Took::new(args);
+/// Prints one line for each history, and returns the worst exit code.
+fn check_several(args: &Args) -> CommandResult {
+    let mut timer = Timer::new(args);
     let (mut text, mut operations, mut codes) = (String::new(), 0, Vec::new());
     for path in &args.paths {
         let mut check = || {
@@ -264,7 +264,7 @@ fn several(args: &Args) -> CommandResult {
                 let line = runs::line(&run, &path.display().to_string(), &run.why);
                 return Ok((line, ExitCode::of(run.result)));
             }
-            let judged = judged(&Source::open(path)?, args, &mut took)?;
+            let judged = judge_file(&Source::open(path)?, args, &mut timer)?;
             let verdict = judged.assessment.verdict;
             operations += judged.file.history.operations();
             let line = format!("{verdict:8} {}  {}\n", path.display(), note(&judged));
@@ -281,11 +281,11 @@ fn several(args: &Args) -> CommandResult {
             }
         }
     }
-    took.tell(args, operations);
-    Ok(end_with_worst(&text, &codes))
+    timer.report(args, operations);
+    Ok(finish_with_worst(&text, &codes))
 }
 
-/// What stands behind the verdict of one of several histories.
+/// Returns the text after the verdict in the line of a history.
 fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
     let why = match &assessment.conclusion {
         Some(conclusion) => conclusion.sentence.clone(),
@@ -294,8 +294,8 @@ fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
     let levels = assessment.levels.as_ref();
     let kind = format!("{}, {}", file.format.name(), file.history.model().name());
     let mut note = match (assessment.verdict, file.format) {
-        (Verdict::Fail, Format::Jsonl) => why + &kept(levels),
-        (Verdict::Fail, _) => format!("{why} ({kind}){}", kept(levels)),
+        (Verdict::Fail, Format::Jsonl) => why + &levels_satisfied(levels),
+        (Verdict::Fail, _) => format!("{why} ({kind}){}", levels_satisfied(levels)),
         (Verdict::Unknown, _) | (Verdict::Pass, Format::Jsonl) => why,
         (Verdict::Pass, _) => kind,
     };
@@ -307,24 +307,23 @@ fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
     note
 }
 
-/// The strongest levels that a history keeps although it failed.
-fn kept(levels: Option<&LevelSummary>) -> String {
+/// Names the strongest levels that a failed history still satisfies.
+fn levels_satisfied(levels: Option<&LevelSummary>) -> String {
     let proven = levels.map(|levels| levels.proven.join(" and ")).unwrap_or_default();
     if proven.is_empty() { proven } else { format!("; still {proven}") }
 }
 
-/// The checker that decided, and what it says: `linearizable: 1 lost write`.
+/// Names the deciding checker and its finding: `linearizable: 1 lost write`.
 fn decisive(judgements: &[Judgement]) -> Option<String> {
-    let first = judgements.iter().find(|it| it.verdict == overall(judgements))?;
+    let first = judgements.iter().find(|judgement| judgement.verdict == overall(judgements))?;
     let found = first.found.iter().map(|(kind, number)| wording::anomalies(*number, *kind));
     let found = found.collect::<Vec<_>>().join(", ");
     let what = if found.is_empty() { &first.summary } else { &found };
     Some(format!("{}: {what}", first.checker))
 }
 
-/// Prints the lines of several histories, and ends with the worst code of all: a proven violation is
-/// never masked, and what could not be read is not judged.
-fn end_with_worst(text: &str, codes: &[ExitCode]) -> ExitCode {
+/// Prints `text` and the worst of the exit codes. A proven violation ranks first.
+fn finish_with_worst(text: &str, codes: &[ExitCode]) -> ExitCode {
     let order = [
         ExitCode::Fail,
         ExitCode::HarnessBug,
@@ -337,23 +336,23 @@ fn end_with_worst(text: &str, codes: &[ExitCode]) -> ExitCode {
     worst
 }
 
-/// How long the parts of the work took.
-struct Took {
-    /// How long each search may take.
+/// Measures the time of reading and of judging, and enforces `--budget`.
+struct Timer {
+    /// The time limit of each search.
     budget: Time,
     read: Duration,
     judged: Duration,
 }
 
-impl Took {
-    fn new(args: &Args) -> Took {
+impl Timer {
+    fn new(args: &Args) -> Timer {
         let (read, judged) = (Duration::ZERO, Duration::ZERO);
-        Took { budget: args.budget, read, judged }
+        Timer { budget: args.budget, read, judged }
     }
 
     fn judging<T>(&mut self, judge: impl FnOnce() -> T) -> T {
         let began = Instant::now();
-        let judged = waiting::judging(self.budget, judge);
+        let judged = budget::within(self.budget, judge);
         self.judged += began.elapsed();
         judged
     }
@@ -365,11 +364,11 @@ impl Took {
         opened
     }
 
-    fn tell(&self, args: &Args, operations: usize) {
+    fn report(&self, args: &Args, operations: usize) {
         if !args.timing {
             return;
         }
-        let Took { read, judged, .. } = self;
+        let Timer { read, judged, .. } = self;
         eprint(&format!("read {operations} operations in {read:.2?}, checked in {judged:.2?}"));
     }
 }
@@ -387,7 +386,7 @@ fn code(verdict: Verdict) -> ExitCode {
     }
 }
 
-/// The meaning of a code for histories about which nobody expected anything.
+/// Describes an exit code of `check`, which has no expectations or gates to refer to.
 fn reason(code: ExitCode) -> &'static str {
     match code {
         ExitCode::Pass => "every checker passed",

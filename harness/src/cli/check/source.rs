@@ -1,4 +1,4 @@
-//! Finds the history file that an argument of `splitbrain check` means, and reads it.
+//! Finds and reads the history file that an argument of `splitbrain check` refers to.
 
 use std::io::{self, BufRead};
 use std::os::unix::fs::FileTypeExt;
@@ -25,7 +25,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// The file itself, or the history in a directory.
+    /// Opens a file, or the history in a directory.
     pub(super) fn open(path: &Path) -> Result<Source, Failure> {
         if !path.is_dir() {
             let mut source = Source { path: path.to_path_buf(), piped: None };
@@ -40,7 +40,8 @@ impl Source {
         }
         let run = RunDirectory::open(path).map(|run| run.history());
         // Jepsen links `store/latest` and `store/NAME/latest` to the directory of the last test.
-        let found = run.or_else(|| of_jepsen(path)).or_else(|| of_jepsen(&path.join("latest")));
+        let found =
+            run.or_else(|| jepsen_history(path)).or_else(|| jepsen_history(&path.join("latest")));
         found.map(|path| Source { path, piped: None }).ok_or_else(|| {
             Failure::usage(format!(
                 "{} has neither a summary.json nor a history.jsonl, history.edn or history.txt\n  = help: \
@@ -54,13 +55,13 @@ impl Source {
         &self.path
     }
 
-    pub(super) fn read(&self, reading: &ReadOptions) -> Result<ParsedFile, Failure> {
+    pub(super) fn read(&self, options: &ReadOptions) -> Result<ParsedFile, Failure> {
         let mut input = self.input().map_err(|error| self.unreadable(&error))?;
-        import::read(&mut *input, reading).map_err(|error| self.refused(&error))
+        import::read(&mut *input, options).map_err(|error| self.refused(&error))
     }
 
-    pub(super) fn read_again(&self, reading: &ReadOptions) -> Result<ParsedFile, HistoryError> {
-        import::read(&mut *self.input()?, reading)
+    pub(super) fn read_again(&self, options: &ReadOptions) -> Result<ParsedFile, HistoryError> {
+        import::read(&mut *self.input()?, options)
     }
 
     fn input(&self) -> io::Result<Box<dyn BufRead + '_>> {
@@ -70,7 +71,7 @@ impl Source {
         }
     }
 
-    /// The failure for a file that is no history, or that does not fit the arguments.
+    /// Returns the error for a file that is not a history or contradicts the arguments.
     pub(super) fn refused(&self, error: &HistoryError) -> Failure {
         Failure::usage(format!("{}: {error}", self.path.display()))
     }
@@ -85,7 +86,7 @@ impl Source {
     }
 }
 
-fn of_jepsen(directory: &Path) -> Option<PathBuf> {
+fn jepsen_history(directory: &Path) -> Option<PathBuf> {
     let files = JEPSEN_FILES.iter().map(|name| compressed::find(&directory.join(name)));
     files.into_iter().find(|file| file.is_file())
 }

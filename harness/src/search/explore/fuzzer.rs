@@ -18,7 +18,7 @@ use super::mutate;
 use crate::faults::AnyFault;
 use crate::suite::plan::{PlannedFault, PlannedRun};
 
-/// How many of ten plans are mutations. The rest are new, so that the search can leave the
+/// The number of mutated plans in ten. The rest are new, so that the search can leave the
 /// neighborhood of its first finds.
 const MUTATED_OF_TEN: u32 = 7;
 

@@ -1,5 +1,4 @@
-//! What `splitbrain check` writes beside its report: the witness of a pass, and the history for other
-//! tools. Called by [`super`] alone, which prints what came of it.
+//! Writes the files for `--witness` and `--export`.
 
 use std::fs::File;
 use std::io::BufWriter;
@@ -15,36 +14,36 @@ use splitbrain_workloads::judge::witness::{NoWitness, Witness};
 use super::Args;
 use crate::cli::Failure;
 
-/// The one format that histories are written in for others.
+/// The only format of `--export`.
 const JEPSEN_EDN: &str = "jepsen-edn";
 
-/// What was written, for the report.
+/// The outcome of writing the files, for the report.
 #[derive(Debug, Default)]
-pub(super) struct Written {
-    /// A name and what it is.
+pub(super) struct OutputFiles {
+    /// The label and the text of each row of the report.
     pub(super) lines: Vec<(&'static str, String)>,
-    /// Whether the replayer refused the order of the checkers.
-    pub(super) is_refused: bool,
+    /// Whether verification rejected the order that the checkers found, which is a bug of ours.
+    pub(super) witness_rejected: bool,
 }
 
-/// Writes what the arguments ask for.
-pub(super) fn write(recording: &ParsedHistory, args: &Args) -> Result<Written, Failure> {
-    let mut written = Written::default();
+/// Writes the files that the arguments ask for.
+pub(super) fn write(parsed: &ParsedHistory, args: &Args) -> Result<OutputFiles, Failure> {
+    let mut written = OutputFiles::default();
     if let Some(path) = &args.witness {
-        witness(recording, path, &mut written)?;
+        witness(parsed, path, &mut written)?;
     }
     if let Some([format, path]) = args.export.as_deref() {
         if format != JEPSEN_EDN {
-            let what = format!("--export: expected the format {JEPSEN_EDN}, got \"{format}\"");
-            return Err(Failure::usage(what));
+            let problem = format!("--export: expected the format {JEPSEN_EDN}, got \"{format}\"");
+            return Err(Failure::usage(problem));
         }
-        written.lines.push(("export", export(recording, Path::new(path))?));
+        written.lines.push(("export", export(parsed, Path::new(path))?));
     }
     Ok(written)
 }
 
-fn witness(recording: &ParsedHistory, path: &Path, written: &mut Written) -> Result<(), Failure> {
-    let line = match Witness::of(recording, Budget::default()) {
+fn witness(parsed: &ParsedHistory, path: &Path, written: &mut OutputFiles) -> Result<(), Failure> {
+    let line = match Witness::of(parsed, Budget::default()) {
         Ok(witness) => {
             let out = BufWriter::new(create(path)?);
             witness.write(out).with_context(|| format!("cannot write {}", path.display()))?;
@@ -52,24 +51,24 @@ fn witness(recording: &ParsedHistory, path: &Path, written: &mut Written) -> Res
             let orders = units::counted(witness.orders() as u64, "order");
             format!("{}: {operations} in {orders}, verified", path.display())
         }
-        Err(no @ NoWitness::NoOrder(_)) => format!("not written: {no}"),
-        Err(no @ NoWitness::Refused(_)) => {
-            written.is_refused = true;
-            format!("not written: {no}")
+        Err(reason @ NoWitness::NoOrder(_)) => format!("not written: {reason}"),
+        Err(reason @ NoWitness::Refused(_)) => {
+            written.witness_rejected = true;
+            format!("not written: {reason}")
         }
     };
     written.lines.push(("witness", line));
     Ok(())
 }
 
-fn export(recording: &ParsedHistory, path: &Path) -> Result<String, Failure> {
-    let unfit = |what: String| Failure::usage(format!("--export: {what}"));
-    let ParsedHistory::Operations(history) = recording else {
-        let model = recording.model().name();
-        return Err(unfit(format!("expected a history of registers, got a history of a {model}")));
+fn export(parsed: &ParsedHistory, path: &Path) -> Result<String, Failure> {
+    let refuse = |problem: String| Failure::usage(format!("--export: {problem}"));
+    let ParsedHistory::Operations(history) = parsed else {
+        let model = parsed.model().name();
+        return Err(refuse(format!("expected a history of registers, got a history of a {model}")));
     };
-    // What cannot be said is known before the file is touched.
-    jepsen_edn::write(history, std::io::sink()).map_err(|error| unfit(error.to_string()))?;
+    // Try the export first, so that an unsupported history leaves no partial file.
+    jepsen_edn::write(history, std::io::sink()).map_err(|error| refuse(error.to_string()))?;
     let out = BufWriter::new(create(path)?);
     let exported = jepsen_edn::write(history, out)
         .with_context(|| format!("cannot write {}", path.display()))?;

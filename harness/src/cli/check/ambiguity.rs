@@ -1,0 +1,35 @@
+//! The options of `splitbrain check` that resolve ambiguities in a history file.
+
+use clap::Args;
+use splitbrain_workloads::import::{EventOrder, NilRead, OkFalse, Pairs, Sessions, Written};
+
+/// A verdict that depends on one of these options is undecided until the option is given.
+const HEADING: &str = "Ambiguous files";
+
+#[derive(Debug, Args)]
+pub(super) struct AmbiguityArgs {
+    /// Meaning of a successful read of nil: `absent` (the key had no value) or `unknown` (no
+    /// result)
+    #[arg(long, value_name = "MEANING", help_heading = HEADING)]
+    pub(super) nil_read: Option<NilRead>,
+    /// Order of the events: by `lines` or by `time`
+    #[arg(long, value_name = "BY", help_heading = HEADING)]
+    pub(super) order: Option<EventOrder>,
+    /// Extent of a session: a `process`, a process `until-info` (up to an unknown outcome), or
+    /// `none`; `serial` is like `process`, and assumes that operations without invocations do not
+    /// overlap
+    #[arg(long, value_name = "WHICH", help_heading = HEADING)]
+    pub(super) sessions: Option<Sessions>,
+    /// Meaning of :ok with false for a compare-and-set or acquire: `refused` (the value differed,
+    /// or the lock was held) or `failed` (for any reason)
+    #[arg(long, value_name = "MEANING", help_heading = HEADING)]
+    pub(super) ok_false: Option<OkFalse>,
+    /// Event that has the written value, if the two events of a write differ: `invocation` or
+    /// `completion`
+    #[arg(long, value_name = "EVENT", help_heading = HEADING)]
+    pub(super) written: Option<Written>,
+    /// Meaning of pairs such as [1 2] in a history of registers: `keys` with their values, or
+    /// `values`
+    #[arg(long, value_name = "MEANING", help_heading = HEADING)]
+    pub(super) pairs: Option<Pairs>,
+}
