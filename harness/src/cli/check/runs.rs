@@ -9,7 +9,7 @@ use splitbrain_reports::record::{RunRecord, RunResult};
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_workloads::verdict::Verdict;
 
-use super::{Args, Took};
+use super::{Args, Timer};
 use crate::cli::{CommandResult, Failure, print, style};
 use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::run::evaluate::{read_events, read_history};
@@ -26,7 +26,7 @@ fn rejudge(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, F
     let read = began.elapsed();
     let evaluation = judge::evaluate(&events, &history).ok();
     let judged = began.elapsed().saturating_sub(read);
-    Took { read, judged, ..Took::new(args) }.tell(args, history.operations.len());
+    Timer { read, judged, ..Timer::new(args) }.report(args, history.operations.len());
     Ok(evaluation.map(|evaluation| (evaluation.record, RunDetail { history, events })))
 }
 
