@@ -51,7 +51,8 @@ fn the_wall_clock_jumps_in_an_unmodified_program_and_nothing_is_left_behind() {
     }
     assert!(matches!(output.status.code(), Some(0 | 3)), "{text}");
     let events = fs::read_to_string(directory.path().join("runs/latest/it/events.jsonl")).unwrap();
-    let steps: Vec<f64> = events
+    let note = events.lines().find(|line| line.contains("took effect")).expect(&events);
+    let steps: Vec<f64> = note
         .split(" jumped by ")
         .skip(1)
         .map(|step| step.split(' ').next().unwrap().parse().unwrap())

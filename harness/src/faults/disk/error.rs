@@ -85,8 +85,8 @@ impl Action for DiskErrorAction {
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         order_disks(ctx, DiskControl::default()).await?;
-        let lines = self.counters.affected(ctx, |now| self.failed(now)).await;
-        self.counters.await_exits(ctx, &lines).await;
+        let affected = self.counters.affected(ctx, |now| self.failed(now)).await;
+        self.counters.await_exits(ctx, &affected).await;
         self.counters.record_exits(ctx).await;
         ctx.change_victims(NodeChange::Revive).await
     }
