@@ -1,4 +1,4 @@
-//! The reaper and the processes it owns, with real processes.
+//! Tests of the reaper, with real processes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,8 +17,8 @@ use splitbrain_reports::record::ExitCause;
 use splitbrain_workloads::operation::NodeId;
 use tempfile::TempDir;
 
-/// Longest wait for anything here; a machine under load takes a fraction of it.
-const BOUND: Duration = Duration::from_secs(60);
+/// The timeout of every wait, generous enough for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 
@@ -42,16 +42,16 @@ async fn shell(processes: &Processes, dir: &TempDir, script: &str) -> Process {
     processes.spawn(spec(dir.path(), "sh", &["-c", script])).await.unwrap()
 }
 
-/// Waits until something is so.
-fn until(what: &str, mut so: impl FnMut() -> bool) {
+/// Waits until a condition holds.
+fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let began = Instant::now();
-    while !so() {
-        assert!(began.elapsed() < BOUND, "{what}: not within {BOUND:?}");
+    while !condition() {
+        assert!(began.elapsed() < TIMEOUT, "{what}: not within {TIMEOUT:?}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
 
-/// Waits until a script has written so many pids, one a line, and returns these processes.
+/// Waits until a script has written `count` process IDs, one per line, and returns those processes.
 fn written_pids(file: &Path, count: usize) -> Vec<ProcessStat> {
     let read = || -> Vec<u32> {
         let text = fs::read_to_string(file).unwrap_or_default();
@@ -61,17 +61,18 @@ fn written_pids(file: &Path, count: usize) -> Vec<ProcessStat> {
     read().iter().map(|pid| ProcessStat::read(*pid).expect("a process that lives")).collect()
 }
 
-fn lives(entry: &ProcessStat) -> bool {
-    ProcessStat::read(entry.pid).is_some_and(|now| now.started == entry.started && !now.is_dead())
+fn lives(process: &ProcessStat) -> bool {
+    ProcessStat::read(process.pid)
+        .is_some_and(|now| now.started == process.started && !now.is_dead())
 }
 
 #[tokio::test]
-async fn a_process_gets_its_arguments_environment_folder_and_log_files() {
+async fn a_process_gets_its_arguments_environment_directory_and_log_files() {
     let dir = TempDir::new().unwrap();
     let processes = reaper();
     let process =
         shell(&processes, &dir, "echo $SPLITBRAIN_TEST; pwd; echo loud >&2; exit 3").await;
-    assert_eq!(process.wait(BOUND).await.unwrap(), ExitStatus::Code(3));
+    assert_eq!(process.wait(TIMEOUT).await.unwrap(), ExitStatus::Code(3));
     let here = fs::canonicalize(dir.path()).unwrap();
     let expected = format!("yes\n{}\n", here.display());
     assert_eq!(fs::read_to_string(dir.path().join("stdout.log")).unwrap(), expected);
@@ -80,7 +81,7 @@ async fn a_process_gets_its_arguments_environment_folder_and_log_files() {
 }
 
 #[tokio::test]
-async fn a_prepared_process_is_known_and_runs_nothing_until_it_is_let_go() {
+async fn a_prepared_process_has_an_id_and_does_not_run_until_released() {
     let dir = TempDir::new().unwrap();
     let processes = reaper();
     let mark = dir.path().join("ran");
@@ -91,23 +92,27 @@ async fn a_prepared_process_is_known_and_runs_nothing_until_it_is_let_go() {
     assert!(!mark.exists());
     let process = prepared.run().await.unwrap();
     assert_eq!(process.pid(), pid);
-    assert_eq!(process.wait(BOUND).await.unwrap(), ExitStatus::Code(0));
+    assert_eq!(process.wait(TIMEOUT).await.unwrap(), ExitStatus::Code(0));
     assert!(mark.exists());
     processes.shutdown().await.unwrap();
 }
 
 #[tokio::test]
-async fn a_program_that_is_not_there_is_refused_with_its_name() {
+async fn a_missing_program_is_named_in_the_error() {
     let dir = TempDir::new().unwrap();
     let processes = reaper();
     let refused = processes.spawn(spec(dir.path(), "no-such-program", &[])).await;
-    let Err(ProcessError::Refused { reason, .. }) = refused else { panic!("it was started") };
+    let Err(ProcessError::Refused { reason, .. }) = refused else {
+        panic!("the process was started")
+    };
     assert!(reason.starts_with("exec no-such-program: "), "{reason}");
     let long = "x".repeat(2 << 20);
     let refused = processes.spawn(spec(dir.path(), "echo", &[&long])).await;
     assert!(matches!(refused, Err(ProcessError::Refused { .. })));
     let refused = processes.spawn(spec(Path::new("/no/such/folder"), "true", &[])).await;
-    let Err(ProcessError::Refused { reason, .. }) = refused else { panic!("it was started") };
+    let Err(ProcessError::Refused { reason, .. }) = refused else {
+        panic!("the process was started")
+    };
     assert!(reason.contains("/no/such/folder"), "{reason}");
     processes.shutdown().await.unwrap();
 }
@@ -129,10 +134,10 @@ async fn a_kill_returns_when_nothing_of_the_process_group_is_left() {
 }
 
 #[tokio::test]
-async fn a_pause_is_in_force_when_the_kernel_says_stopped() {
+async fn a_pause_returns_when_the_kernel_reports_all_processes_stopped() {
     let dir = TempDir::new().unwrap();
     let processes = reaper();
-    // Two processes that never wait, so that only a stop keeps them from running.
+    // Two busy loops, which are always either running or stopped.
     let script = "(while :; do :; done) & echo $! > pids; echo $$ >> pids; while :; do :; done";
     let process = shell(&processes, &dir, script).await;
     let family = written_pids(&dir.path().join("pids"), 2);
@@ -150,9 +155,9 @@ async fn a_pause_is_in_force_when_the_kernel_says_stopped() {
     processes.shutdown().await.unwrap();
 }
 
-/// A node like many databases: one process in a session of its own, one that was left by its parent
-/// and works elsewhere, and one that was left and has forgotten its environment. Each forks all the
-/// time and counts in a file.
+/// A node with daemons, like many databases: one in its own session, one orphan that works in
+/// another directory, and one orphan that has cleared its environment. Each forks constantly and
+/// counts in a file.
 const DAEMONS: &str = "
     count='echo $$ >> $1/pids; while :; do i=$((i+1)); echo $i > $1/$0; /bin/true; done'
     setsid sh -c \"$count\" session \"$PWD\" &
@@ -162,8 +167,8 @@ const DAEMONS: &str = "
 ";
 
 #[tokio::test]
-async fn a_pause_and_a_kill_reach_what_has_left_the_process_group() {
-    // In memory: what a stopped process has asked of a disk is still carried out.
+async fn a_pause_and_a_kill_reach_daemons() {
+    // Use tmpfs: a disk may still complete the writes of a stopped process.
     let dir = TempDir::new_in("/dev/shm").unwrap();
     let processes = reaper();
     let node = shell(&processes, &dir, DAEMONS).await;
@@ -188,31 +193,31 @@ async fn a_pause_and_a_kill_reach_what_has_left_the_process_group() {
 }
 
 #[tokio::test]
-async fn an_agent_that_works_in_the_folder_of_a_node_is_no_part_of_it() {
+async fn a_sidecar_that_works_in_the_directory_of_a_node_is_not_part_of_it() {
     let (dir, own) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let processes = reaper();
     let node = shell(&processes, &dir, "exec sleep 1000").await;
-    // Like a program that writes its title over its environment.
+    // Like a program that overwrites its environment with a process title.
     let script = format!("cd {}; echo $$ > pids; exec env -i sleep 1000", dir.path().display());
-    let agent = shell(&processes, &own, &script).await;
+    let sidecar = shell(&processes, &own, &script).await;
     written_pids(&dir.path().join("pids"), 1);
-    until("it has forgotten its environment", || {
-        fs::read(format!("/proc/{}/environ", agent.pid())).unwrap().is_empty()
+    until("the sidecar has cleared its environment", || {
+        fs::read(format!("/proc/{}/environ", sidecar.pid())).unwrap().is_empty()
     });
     assert_eq!(node.family().len(), 1);
     node.kill().await.unwrap();
-    assert_eq!(agent.exit_status(), None);
-    assert_eq!(agent.kill().await.unwrap(), ExitStatus::Signal(Signal::SIGKILL as i32));
+    assert_eq!(sidecar.exit_status(), None);
+    assert_eq!(sidecar.kill().await.unwrap(), ExitStatus::Signal(Signal::SIGKILL as i32));
     processes.shutdown().await.unwrap();
 }
 
 #[tokio::test]
-async fn an_exit_is_told_apart_by_who_caused_it() {
+async fn an_exit_is_classified_by_its_cause() {
     let dir = TempDir::new().unwrap();
     let processes = reaper();
     let (tell, mut exits) = tokio::sync::mpsc::unbounded_channel();
     processes.on_exit(move |exit| drop(tell.send(exit)));
-    let mut next = async || tokio::time::timeout(BOUND, exits.recv()).await.unwrap().unwrap();
+    let mut next = async || tokio::time::timeout(TIMEOUT, exits.recv()).await.unwrap().unwrap();
 
     let crashed = shell(&processes, &dir, "exit 7").await;
     let exit = next().await;
@@ -237,7 +242,7 @@ async fn an_exit_is_told_apart_by_who_caused_it() {
     assert_eq!(exit.status.to_string(), "signal SIGABRT");
 
     let polite = shell(&processes, &dir, "exec sleep 1000").await;
-    polite.terminate(Signal::SIGTERM, &[], BOUND).await.unwrap();
+    polite.terminate(Signal::SIGTERM, &[], TIMEOUT).await.unwrap();
     assert_eq!(next().await.cause, ExitCause::Requested);
     processes.shutdown().await.unwrap();
 }
@@ -246,25 +251,25 @@ async fn an_exit_is_told_apart_by_who_caused_it() {
 async fn a_shutdown_leaves_nothing_behind() {
     let dir = TempDir::new().unwrap();
     let processes = reaper();
-    shell(&processes, &dir, NASTY).await;
+    shell(&processes, &dir, ESCAPEES).await;
     let left = written_pids(&dir.path().join("pids"), 4);
     let reaper = processes.reaper_pid();
     processes.shutdown().await.unwrap();
-    assert!(left.iter().all(|entry| !lives(entry)), "a process outlived the shutdown");
-    assert!(ProcessStat::read(reaper).is_none_or(|entry| entry.is_dead()));
+    assert!(left.iter().all(|process| !lives(process)), "a process outlived the shutdown");
+    assert!(ProcessStat::read(reaper).is_none_or(|process| process.is_dead()));
     let late = processes.spawn(spec(dir.path(), "true", &[])).await;
     assert!(matches!(late, Err(ProcessError::ReaperLost)));
 }
 
 #[tokio::test]
-async fn without_its_reaper_a_process_does_not_live_on() {
+async fn a_process_dies_with_its_reaper() {
     let dir = TempDir::new().unwrap();
     let processes = reaper();
     let process = shell(&processes, &dir, "exec sleep 1000").await;
-    let entry = ProcessStat::read(process.pid()).unwrap();
+    let stat = ProcessStat::read(process.pid()).unwrap();
     kill(Pid::from_raw(processes.reaper_pid() as i32), Signal::SIGKILL).unwrap();
-    until("the process is dead", || !lives(&entry));
-    let lost = process.wait(BOUND).await;
+    until("the process is dead", || !lives(&stat));
+    let lost = process.wait(TIMEOUT).await;
     assert!(matches!(lost, Err(ProcessError::ReaperLost)), "{lost:?}");
 }
 
@@ -276,17 +281,17 @@ async fn signals_to_the_reaper_itself_change_nothing() {
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGPIPE] {
         kill(Pid::from_raw(processes.reaper_pid() as i32), signal).unwrap();
     }
-    // The calls after the signals are answered, and nodes themselves can be terminated.
+    // The reaper still answers requests, and its children do not inherit its blocked signals.
     let other = shell(&processes, &dir, "exec sleep 1000").await;
-    let ended = other.terminate(Signal::SIGTERM, &[], BOUND).await.unwrap();
+    let ended = other.terminate(Signal::SIGTERM, &[], TIMEOUT).await.unwrap();
     assert_eq!(ended, ExitStatus::Signal(Signal::SIGTERM as i32));
     assert!(process.exit_status().is_none());
     processes.shutdown().await.unwrap();
 }
 
-/// Whatever is hard to clean up: a background child, one in a session of its own, one whose parent
-/// is gone, and one that is stopped.
-const NASTY: &str = "
+/// Processes that are hard to clean up: a background child, one in its own session, an orphan, and
+/// a stopped one.
+const ESCAPEES: &str = "
     sleep 1000 & echo $! >> pids
     setsid sh -c 'echo $$ >> pids; exec sleep 1000' &
     (setsid sh -c 'setsid sh -c \"echo \\$\\$ >> pids; exec sleep 1000\" &' &)
@@ -294,8 +299,8 @@ const NASTY: &str = "
     exec sleep 1000
 ";
 
-/// Not a test of its own: the harness that the test below kills. Its process starts a reaper and
-/// nodes, says that it is ready and waits for its death.
+/// Not a test, but the harness that the tests below kill. It starts a reaper and nodes, records
+/// their IDs, and waits.
 #[test]
 #[ignore = "started by `a_killed_harness_leaves_nothing`"]
 fn harness_to_be_killed() {
@@ -306,8 +311,8 @@ fn harness_to_be_killed() {
     runtime.block_on(async {
         let processes = reaper.into_async().unwrap();
         fs::write(dir.join("reaper"), format!("{}\n", processes.reaper_pid())).unwrap();
-        let nasty = processes.spawn(spec(&dir, "sh", &["-c", NASTY])).await.unwrap();
-        // Every node has a folder of its own: whatever works in it belongs to the node.
+        let nasty = processes.spawn(spec(&dir, "sh", &["-c", ESCAPEES])).await.unwrap();
+        // Every node needs its own directory, because orphans are attributed by it.
         let other = dir.join("other");
         fs::create_dir(&other).unwrap();
         let paused = processes.spawn(spec(&other, "sleep", &["1000"])).await.unwrap();
@@ -320,7 +325,7 @@ fn harness_to_be_killed() {
     });
 }
 
-/// The processes that work in a folder: whatever a run has started there, however it is related.
+/// Returns all processes whose working directory is below `dir`, whatever their parents are.
 fn working_in(dir: &Path) -> Vec<PathBuf> {
     let dir = fs::canonicalize(dir).unwrap();
     let processes = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
@@ -340,7 +345,7 @@ fn a_harness_killed_while_it_starts_processes_leaves_nothing() {
             .spawn()
             .unwrap();
         let reaper = written_pids(&dir.path().join("reaper"), 1);
-        // Another moment of the start each time.
+        // Hit a different moment of the start each time.
         std::thread::sleep(Duration::from_micros(500 * delay));
         harness.kill().unwrap();
         harness.wait().unwrap();
@@ -362,7 +367,9 @@ fn a_killed_harness_leaves_nothing() {
         let mut left = written_pids(&dir.path().join("roots"), 3);
         left.extend(written_pids(&dir.path().join("reaper"), 1));
         left.extend(written_pids(&dir.path().join("pids"), 4));
-        left.extend(left.clone().iter().flat_map(|entry| ProcessTable::read().family(entry.pid)));
+        left.extend(
+            left.clone().iter().flat_map(|process| ProcessTable::read().family(process.pid)),
+        );
         harness.kill().unwrap();
         harness.wait().unwrap();
         until("nothing is left", || !left.iter().any(lives));

@@ -1,7 +1,6 @@
-//! The file layer under programs that know nothing of it: what they see, what a loss of power takes, and
-//! that nothing of it is left.
+//! The FUSE file layer under unmodified programs: ordinary use, power failures, and cleanup.
 //!
-//! Where `/dev/fuse` cannot be opened this says so and tests nothing.
+//! The tests are skipped with a notice if `/dev/fuse` cannot be opened.
 
 use std::fs;
 use std::io::Write as _;
@@ -16,44 +15,44 @@ use splitbrain::store::disk;
 
 fn is_possible() -> bool {
     let Some(why) = disk::cannot_mount() else { return true };
-    // Not by `eprintln!`, which the test runner would keep to itself.
+    // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
     writeln!(stderr, "SKIPPED: power cuts of other programs; {why}").unwrap();
     false
 }
 
-/// Runs a shell script in a folder that it sees through the layer.
-fn script(folder: &Path, text: &str) -> Output {
+/// Runs a shell script in a data directory under the file layer.
+fn script(directory: &Path, text: &str) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.args(["disk", "--data", "data", "--orders", "orders", "--", "sh", "-ec"]);
-    let output = command.arg(format!("cd data\n{text}")).current_dir(folder).output().unwrap();
+    let output = command.arg(format!("cd data\n{text}")).current_dir(directory).output().unwrap();
     assert!(output.status.success(), "{text}\n{output:?}");
     output
 }
 
 #[test]
-fn a_program_on_the_file_layer_loses_at_a_power_cut_what_it_did_not_sync() {
+fn a_power_failure_loses_unsynced_changes() {
     if !is_possible() {
         return;
     }
-    let machine = tempfile::tempdir().unwrap();
-    let folder = machine.path();
-    fs::create_dir(folder.join("orders")).unwrap();
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = temporary.path();
+    fs::create_dir(directory.join("orders")).unwrap();
     script(
-        folder,
+        directory,
         "mkdir a; printf one > a/log; ln -s log a/link; sync a/log
          printf kept | dd of=a/kept oflag=dsync status=none
          printf two >> a/log; mv a/log a/moved; printf lost > a/new
          test \"$(cat a/moved)\" = onetwo; test \"$(ls a)\" = \"$(printf 'kept\\nlink\\nmoved\\nnew')\"",
     );
-    // Others see the same files without the layer, and no mount.
-    assert_eq!(fs::read_to_string(folder.join("data/a/moved")).unwrap(), "onetwo");
+    // Other processes see the real files, and no mount.
+    assert_eq!(fs::read_to_string(directory.join("data/a/moved")).unwrap(), "onetwo");
     let mounts = fs::read_to_string("/proc/mounts").unwrap();
-    assert!(!mounts.contains(folder.to_str().unwrap()), "{mounts}");
+    assert!(!mounts.contains(directory.to_str().unwrap()), "{mounts}");
 
     let cut = r#"{"version":1,"power-cut":{"number":1}}"#;
-    fs::write(folder.join("orders/orders"), cut).unwrap();
-    let found = script(folder, "ls a; cat a/kept a/log");
+    fs::write(directory.join("orders/orders"), cut).unwrap();
+    let found = script(directory, "ls a; cat a/kept a/log");
     assert_eq!(String::from_utf8_lossy(&found.stdout), "kept\nlink\nlog\nkeptone");
 }
 
@@ -65,55 +64,55 @@ fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
         UnixStream::connect("socket").unwrap().write_all(b"hello").unwrap();
         assert_eq!(std::io::read_to_string(listener.accept().unwrap().0).unwrap(), "hello");
     } else if is_possible() {
-        let machine = tempfile::tempdir().unwrap();
-        fs::create_dir(machine.path().join("orders")).unwrap();
+        let temporary = tempfile::tempdir().unwrap();
+        fs::create_dir(temporary.path().join("orders")).unwrap();
         let this = std::env::current_exe().unwrap();
         let listen = format!("{LISTENING}=1 '{}' can_listen_on_a_unix_socket", this.display());
-        script(machine.path(), &format!("{listen}; rm socket; {listen}; test -S socket"));
+        script(temporary.path(), &format!("{listen}; rm socket; {listen}; test -S socket"));
         let cut = r#"{"version":1,"power-cut":{"number":1}}"#;
-        fs::write(machine.path().join("orders/orders"), cut).unwrap();
-        script(machine.path(), &format!("rm -f socket; {listen}"));
+        fs::write(temporary.path().join("orders/orders"), cut).unwrap();
+        script(temporary.path(), &format!("rm -f socket; {listen}"));
     }
 }
 
-/// Set in the process that this test starts under the layer.
+/// The environment variable that marks the test process that runs under the layer.
 const UNDER_THE_LAYER: &str = "SPLITBRAIN_TEST_UNDER_THE_LAYER";
 
 #[test]
-fn what_was_written_is_read_while_others_open_the_file() {
+fn a_write_is_visible_while_other_threads_open_the_file() {
     if std::env::var_os(UNDER_THE_LAYER).is_some() {
         return write_while_others_open_and_read(Path::new("data/log"));
     }
     if !is_possible() {
         return;
     }
-    let machine = tempfile::tempdir().unwrap();
-    fs::create_dir(machine.path().join("orders")).unwrap();
+    let temporary = tempfile::tempdir().unwrap();
+    fs::create_dir(temporary.path().join("orders")).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.args(["disk", "--data", "data", "--orders", "orders", "--"]);
     command.arg(std::env::current_exe().unwrap());
-    command.arg("what_was_written_is_read_while_others_open_the_file");
-    let run = command.env(UNDER_THE_LAYER, "1").current_dir(machine.path()).output().unwrap();
+    command.arg("a_write_is_visible_while_other_threads_open_the_file");
+    let run = command.env(UNDER_THE_LAYER, "1").current_dir(temporary.path()).output().unwrap();
     assert!(run.status.success(), "{run:?}");
-    assert!(machine.path().join("data/log").exists(), "it ran: {run:?}");
+    assert!(temporary.path().join("data/log").exists(), "it ran: {run:?}");
 }
 
-/// Databases do so with their logs: each process opens the file, and reads what another one has written.
+/// Mimics the log of a database: several processes open the file and read each other's writes.
 fn write_while_others_open_and_read(path: &Path) {
     const WRITES: u64 = 4000;
     fs::write(path, vec![0; 8 * WRITES as usize]).unwrap();
     let written = AtomicU64::new(0);
-    let goes_on = || written.load(Ordering::SeqCst) < WRITES;
+    let is_writing = || written.load(Ordering::SeqCst) < WRITES;
     thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
-                while goes_on() {
+                while is_writing() {
                     fs::File::options().read(true).write(true).open(path).unwrap();
                 }
             });
             scope.spawn(|| {
                 let file = fs::File::open(path).unwrap();
-                while goes_on() {
+                while is_writing() {
                     let number = written.load(Ordering::SeqCst);
                     let mut bytes = [0; 8];
                     file.read_exact_at(&mut bytes, 8 * number.saturating_sub(1)).unwrap();

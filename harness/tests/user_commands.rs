@@ -1,4 +1,4 @@
-//! A command of the user that fails is never charged to the store, and is never evidence.
+//! A failing user command is never blamed on the store, and never counts as evidence.
 
 use std::fs;
 
