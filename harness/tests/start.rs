@@ -70,7 +70,7 @@ target:
   run: sh -c '{script}'
   after: [{{ POST: /join }}]
   http: {{ read: {{ GET: /key }}, write: {{ PUT: /key }} }}
-runs: [{{ name: it, workload: register }}]"
+runs: [{{ name: it, workload: {{ register: {{ compare-and-sets: 0 }} }} }}]"
     );
     let suite = suite::parse("start.yaml", &text, &[]).unwrap();
     plan::expand(&suite, &[], Seed(1), None).unwrap().remove(0)

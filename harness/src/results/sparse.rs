@@ -133,7 +133,7 @@ fn for_each_data_block(
     file: &File,
     mut take: impl FnMut(u64, &[u8]) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut block = vec![0; BLOCK];
+    let (mut block, zeros) = (vec![0; BLOCK], vec![0; BLOCK]);
     let mut offset = 0;
     loop {
         // Skip holes: some stores preallocate a terabyte.
@@ -145,7 +145,7 @@ fn for_each_data_block(
         if length == 0 {
             return Ok(());
         }
-        if block[..length].iter().any(|byte| *byte != 0) {
+        if block[..length] != zeros[..length] {
             take(offset, &block[..length])?;
         }
         offset += length as u64;

@@ -13,7 +13,7 @@ use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
 
 use super::process_snapshot::ProcessSnapshot;
-use super::stored_byte::{ByteKind, StoredByte};
+use super::stored_byte::{BLOCK, ByteKind, StoredByte};
 use crate::faults::{Action, Evidence, FaultContext, Feature, Needs, Problem, Selector};
 use crate::store::files::{FilePattern, FileRole, Files};
 use crate::testbed::{DataChange, DataDir, NodeChange};
@@ -267,7 +267,6 @@ fn difference(name: &str, old: Option<&[u8]>, new: Option<&[u8]>) -> Option<Stri
 
 /// Returns the offsets at which two files differ. It compares blocks first, because logs are large.
 fn differing_offsets(old: &[u8], new: &[u8]) -> impl Iterator<Item = usize> {
-    const BLOCK: usize = 4096;
     let blocks = old.chunks(BLOCK).zip(new.chunks(BLOCK)).enumerate();
     blocks.filter(|(_, (old, new))| old != new).flat_map(|(block, (old, new))| {
         let bytes = old.iter().zip(new).enumerate();

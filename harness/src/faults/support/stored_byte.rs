@@ -17,6 +17,9 @@ use crate::testbed::{DataDir, FileName};
 /// lengths and checksums; three do so at one offset in fifteen thousand.
 const DIGITS: usize = 3;
 
+/// The number of bytes that are compared at once.
+pub(super) const BLOCK: usize = 4096;
+
 /// The kind of byte that may be damaged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -69,10 +72,16 @@ impl StoredByte {
         let files = ctx.list_data(node, DataDir::Live).await?.unwrap_or_default().files;
         for file in files.into_iter().filter(|file| file.matches(pattern)) {
             // If the kill had no effect, the node may have deleted the file.
-            let Some(contents) = ctx.read_data(node, DataDir::Live, &file).await? else {
+            let Some(mut contents) = ctx.read_data(node, DataDir::Live, &file).await? else {
                 continue;
             };
-            let count = move || (contents.iter().filter(|byte| **byte != 0).count(), contents);
+            let count = move || {
+                // Stores preallocate many megabytes. Skip them by blocks, which is fast in any build.
+                while contents.ends_with(&[0; BLOCK]) {
+                    contents.truncate(contents.len() - BLOCK);
+                }
+                (contents.iter().filter(|byte| **byte != 0).count(), contents)
+            };
             let (count, contents) = spawn_blocking(count).await?;
             if count >= minimum && fullest.as_ref().is_none_or(|(most, ..)| count > *most) {
                 fullest = Some((count, file, contents));
