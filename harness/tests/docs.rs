@@ -17,14 +17,15 @@ fn root() -> &'static Path {
 }
 
 /// Replaces each shell or workflow variable in a line with `1`.
-fn filled(line: &str) -> String {
-    let mut filled = line.to_string();
+fn without_variables(line: &str) -> String {
+    let mut without_variables = line.to_string();
     for (open, close) in [("${{", "}}"), ("$((", "))")] {
-        while let Some((before, rest)) = filled.clone().split_once(open) {
-            filled = format!("{before}1{}", rest.split_once(close).expect("it is closed").1);
+        while let Some((before, rest)) = without_variables.clone().split_once(open) {
+            without_variables =
+                format!("{before}1{}", rest.split_once(close).expect("it is closed").1);
         }
     }
-    let mut parts = filled.split('$');
+    let mut parts = without_variables.split('$');
     let first = parts.next().unwrap_or_default().to_string();
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
     parts.fold(first, |line, part| line + "1" + part.trim_start_matches(is_name))
@@ -34,7 +35,8 @@ fn filled(line: &str) -> String {
 /// redirections.
 fn words(line: &str) -> Vec<String> {
     let line = line.split("  ").next().unwrap_or_default().split(" #").next().unwrap_or_default();
-    let words = shlex::split(&filled(line)).unwrap_or_else(|| panic!("a quote is open: {line}"));
+    let words =
+        shlex::split(&without_variables(line)).unwrap_or_else(|| panic!("a quote is open: {line}"));
     let ends = ["|", "||", "&&", ">", ">>"];
     words.into_iter().take_while(|word| !ends.contains(&word.as_str())).collect()
 }
@@ -184,7 +186,7 @@ pub(crate) fn shows(text: &str, expected: &str) -> Result<(), String> {
 /// Executes a page and returns the number of outputs compared. A YAML or EDN block is the file that
 /// its first line names, an `sh` block is run, and the `text` block after it is its expected
 /// output.
-fn carried_out(page: &str) -> usize {
+fn execute(page: &str) -> usize {
     let folder = tempfile::tempdir().unwrap();
     let programs = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
@@ -214,7 +216,7 @@ fn carried_out(page: &str) -> usize {
 
 #[test]
 fn the_tutorial_does_what_it_says() {
-    let checked = carried_out(&fs::read_to_string(root().join("docs/tutorial.md")).unwrap());
+    let checked = execute(&fs::read_to_string(root().join("docs/tutorial.md")).unwrap());
     assert!(checked >= 3, "only {checked} outputs were compared");
 }
 
@@ -223,7 +225,7 @@ fn the_first_example_of_a_history_is_judged_as_its_page_says() {
     let page = fs::read_to_string(root().join("docs/checker.md")).unwrap();
     let (_, part) = page.split_once("## Checking a history file\n").unwrap();
     let (example, _) = part.split_once("`splitbrain check` reads the format").unwrap();
-    assert_eq!(carried_out(example), 2);
+    assert_eq!(execute(example), 2);
 }
 
 /// Returns the vocabulary of a report: headings, column names, row labels, and the reasons of

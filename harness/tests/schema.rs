@@ -142,7 +142,8 @@ fn every_key_has_a_description() {
             && schema["properties"].as_object().is_some_and(|keys| keys.len() == 1)
             && schema["description"].is_string();
         for (key, value) in schema["properties"].as_object().into_iter().flatten() {
-            if !is_variant && !value["description"].is_string() {
+            // The operations under `http` share the description of a request.
+            if !is_variant && !path.ends_with("/http") && !value["description"].is_string() {
                 found.push(format!("{path}/{key}"));
             }
         }

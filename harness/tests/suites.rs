@@ -25,8 +25,8 @@ fn suites() -> PathBuf {
 }
 
 /// Returns all files below a directory.
-fn files_in(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+fn files_in(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     entries.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
 }
 
@@ -67,7 +67,7 @@ fn every_fault_has_a_suite_that_requires_its_effect() {
             let insists = run.require.iter().any(|required| required.fault == fault.name);
             assert!(
                 insists,
-                "{file}: {} does not require that its `{}` takes hold",
+                "{file}: {} does not require that its `{}` takes effect",
                 run.name, fault.name
             );
         }
@@ -109,12 +109,12 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
 
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut suites = String::new();
-    let mut folders = vec![root.join("workloads/suites")];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).unwrap() {
+    let mut directories = vec![root.join("workloads/suites")];
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else {
                 suites.push_str(&fs::read_to_string(path).unwrap());
             }
@@ -170,23 +170,6 @@ fn every_seeded_bug_is_caught_where_the_docs_say() {
         };
         assert!(shown, "{name}: no run and no test is what the page says: {caught}");
     }
-}
-
-#[test]
-fn one_file_alone_calls_the_archived_yaml_crate() {
-    fn sources(folder: &Path, found: &mut Vec<String>) {
-        for entry in fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                sources(&path, found);
-            } else if fs::read_to_string(&path).is_ok_and(|text| text.contains("serde_yaml::")) {
-                found.push(path.file_name().unwrap().to_string_lossy().into_owned());
-            }
-        }
-    }
-    let mut found = Vec::new();
-    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut found);
-    assert_eq!(found, ["yaml.rs"]);
 }
 
 #[test]

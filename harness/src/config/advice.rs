@@ -211,7 +211,10 @@ impl Advice {
     fn suggest_value(&mut self, failure: &Failure<'_>) {
         let forms = failure.schema.at(failure.path);
         let got = failure.node().text().unwrap_or_default();
-        let words = [forms.strings("enum"), forms.strings("const")].concat();
+        let examples = forms.strings("examples");
+        let mut words = [forms.strings("enum"), forms.strings("const")].concat();
+        // Several examples are the valid names of a type that also has other forms.
+        words.extend(examples.iter().filter(|_| examples.len() > 1));
         let is_time = forms.strings("format").contains(&Time::FORMAT);
         let is_number = forms.strings("type").contains(&"integer");
         let digits = &got[..got.find(|c: char| !c.is_ascii_digit()).unwrap_or(got.len())];
@@ -230,7 +233,7 @@ impl Advice {
             self.suggest(help, Repair::Replace(format!("{got}s")));
         } else if is_time {
             self.help("write a number and its unit, without a sign, such as `3s`");
-        } else if let Some(example) = forms.strings("examples").first() {
+        } else if let Some(example) = examples.first() {
             self.help(format!("write for example {}", failure.written(example)));
         } else if is_number {
             self.help(format!("write the number in digits, such as {}", failure.written("10")));

@@ -490,7 +490,7 @@ fn an_invalid_membership_change_is_refused_by_validation() {
 #[test]
 fn damage_needs_a_declared_file_role_and_a_rollback_must_fit_into_the_run() {
     for (target, fault, expected) in [
-        ("store", "disk-flip: { node: n1, files: data", "expected one of `log`, `snapshot`"),
+        ("store", "disk-flip: { node: n1, files: data", "expected `log` or `snapshot`"),
         (
             "cache",
             "disk-truncate: { node: n1, files: log",

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, Outcome, Reply, Value};
+use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, Outcome, Value};
 
 use super::Run;
+use crate::store::backup;
 
 /// The time limit for a backup and its restore, which take seconds even for an empty store.
 const BOUND: Duration = Duration::from_secs(60);
@@ -31,8 +32,8 @@ impl Run<'_> {
         }
         let copy = self.restore().await?;
         for (client, read) in &reads {
-            let reply =
-                answer(&copy, read).with_context(|| format!("a backup does not answer {read}"))?;
+            let reply = backup::answer(&copy, read)
+                .with_context(|| format!("a backup does not answer {read}"))?;
             recorder.complete(*client, OPERATOR, read, &Outcome::Ok(reply));
         }
         Ok(copy.len() as u64)
@@ -59,42 +60,5 @@ impl Run<'_> {
             })
         });
         pairs.collect()
-    }
-}
-
-/// Answers a read from the copy; `None` if a copy cannot answer that kind of read.
-fn answer(copy: &BTreeMap<Key, Value>, read: &Op) -> Option<Reply> {
-    match read {
-        Op::Read { key, .. } => Some(Reply::Read(copy.get(key).copied())),
-        Op::List { prefix, .. } => {
-            let listed = copy.iter().filter(|(key, _)| key.as_str().starts_with(prefix.as_str()));
-            Some(Reply::Listed(listed.map(|(_, value)| *value).collect()))
-        }
-        _ => None,
-    }
-}
-
-/// Returns whether a copy can answer all these final reads.
-pub(crate) fn answers(reads: &[Op]) -> bool {
-    reads.iter().all(|read| answer(&BTreeMap::new(), read).is_some())
-}
-
-#[cfg(test)]
-mod tests {
-    use splitbrain_workloads::operation::Consistency;
-
-    use super::*;
-
-    #[test]
-    fn a_copy_answers_reads_of_keys_and_of_prefixes() {
-        let pairs = [("r0", 7), ("s/1", 1), ("s/2", 2)];
-        let copy = pairs.map(|(key, value)| (Key::new(key), Value(value))).into();
-        let consistency = Consistency::Linearizable;
-        let read = |key| Op::Read { key: Key::new(key), consistency };
-        assert_eq!(answer(&copy, &read("r0")), Some(Reply::Read(Some(Value(7)))));
-        assert_eq!(answer(&copy, &read("r1")), Some(Reply::Read(None)));
-        let all = Op::List { prefix: Key::new("s/"), consistency };
-        assert_eq!(answer(&copy, &all), Some(Reply::Listed(vec![Value(1), Value(2)])));
-        assert!(!answers(&[Op::ReadList { key: Key::new("l0"), consistency }]));
     }
 }

@@ -23,7 +23,7 @@ use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 use tokio::sync::watch;
 
 use super::evaluate::read_history;
-use crate::suite::stop::{Wanted, shows_early};
+use crate::suite::stop::{StopTrigger, is_provable_early};
 use crate::testbed::events::EventLog;
 
 /// The shortest sleep between two checks. The recorder writes to the file about as often.
@@ -65,7 +65,7 @@ impl LiveCheck {
     /// Starts to check a history file. `wanted` is the anomaly on which the run stops.
     pub(super) fn start(
         history: PathBuf,
-        wanted: Option<Wanted>,
+        wanted: Option<StopTrigger>,
         events: Arc<EventLog>,
     ) -> LiveCheck {
         let events = Arc::new(EventSlot(Mutex::new(Some(events))));
@@ -109,7 +109,7 @@ impl Drop for LiveCheck {
 
 struct Checker {
     history: PathBuf,
-    wanted: Option<Wanted>,
+    wanted: Option<StopTrigger>,
     events: Arc<EventSlot>,
     proven: watch::Sender<Option<AnomalyKind>>,
     has_reported: bool,
@@ -172,7 +172,7 @@ fn first_violation(judgements: &[Judgement], history: &History) -> Option<EarlyV
         operation.completed.unwrap_or(operation.invoked)
     };
     let anomalies = judgements.iter().flat_map(|judgement| &judgement.anomalies);
-    let anomalies = anomalies.filter(|anomaly| shows_early(anomaly.kind));
+    let anomalies = anomalies.filter(|anomaly| is_provable_early(anomaly.kind));
     let proven = anomalies.filter_map(|anomaly| {
         let last = anomaly.operations.iter().map(stamps).max_by_key(|stamp| stamp.seq)?;
         Some((last, anomaly))
@@ -186,7 +186,7 @@ fn first_violation(judgements: &[Judgement], history: &History) -> Option<EarlyV
 fn find_wanted(
     judgements: &[Judgement],
     history: &History,
-    wanted: Wanted,
+    wanted: StopTrigger,
     first_in_force: Option<Micros>,
 ) -> Option<AnomalyKind> {
     let is_late_enough = |culprit: &OperationId| {
@@ -196,7 +196,7 @@ fn find_wanted(
     let mut found = judgements.iter().flat_map(|judgement| &judgement.culprits);
     found
         .find(|(kind, culprits)| {
-            shows_early(**kind)
+            is_provable_early(**kind)
                 && wanted.kind.is_none_or(|wanted| wanted == **kind)
                 && culprits.last().is_some_and(is_late_enough)
         })
@@ -220,7 +220,8 @@ mod tests {
 {"seq":5,"us":60000,"client":2,"ok":{"read":1}}
 {"seq":6,"us":70000,"client":3,"node":"n2","invoke":{"re"#;
 
-    const STALE_READ: Wanted = Wanted { kind: Some(AnomalyKind::StaleRead), after_effect: false };
+    const STALE_READ: StopTrigger =
+        StopTrigger { kind: Some(AnomalyKind::StaleRead), after_effect: false };
 
     struct Run {
         directory: tempfile::TempDir,
@@ -242,7 +243,7 @@ mod tests {
             record.event
         }
 
-        fn check(&self, wanted: Option<Wanted>) -> LiveCheck {
+        fn check(&self, wanted: Option<StopTrigger>) -> LiveCheck {
             let history = self.directory.path().join("history");
             LiveCheck::start(history, wanted, self.events.clone())
         }
@@ -287,7 +288,7 @@ mod tests {
         let judgements = judge(&history, Options::default()).judgements;
         assert_eq!(judgements[0].found.keys().next(), Some(&AnomalyKind::LostWrite));
         assert!(first_violation(&judgements, &history).is_none());
-        let any = Wanted { kind: None, after_effect: false };
+        let any = StopTrigger { kind: None, after_effect: false };
         assert_eq!(find_wanted(&judgements, &history, any, None), None);
     }
 
@@ -297,7 +298,7 @@ mod tests {
         let history = read_history(&run.directory.path().join("history")).unwrap();
         let judgements = judge(&history, Options::default()).judgements;
         let found = |kind, after_effect, in_force: Option<u64>| {
-            let wanted = Wanted { kind, after_effect };
+            let wanted = StopTrigger { kind, after_effect };
             find_wanted(&judgements, &history, wanted, in_force.map(Micros))
         };
         let stale = Some(AnomalyKind::StaleRead);

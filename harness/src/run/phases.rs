@@ -72,7 +72,7 @@ impl Run<'_> {
         if self.unless_interrupted(prepare).await?.is_none() {
             return Ok(());
         }
-        let wanted = self.plan.stop.wanted(&self.plan.expect);
+        let wanted = self.plan.stop.trigger(&self.plan.expect);
         let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
         self.load(&live_check, unfinished).await?;
         self.events.emit(Event::Phase(Phase::CloseClients));

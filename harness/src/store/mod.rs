@@ -6,6 +6,7 @@
 //! Nodes are started by the testbed.
 
 mod answer;
+pub(crate) mod backup;
 pub(crate) mod catalog;
 pub mod clock;
 pub mod description;

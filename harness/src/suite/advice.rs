@@ -3,7 +3,6 @@
 use splitbrain_reports::record::Metric;
 use splitbrain_workloads::verdict::AnomalyKind;
 
-use super::manual;
 use crate::config::{Advice, ErrorKind, Expected, Failure, Path, Repair, Step};
 use crate::faults::KINDS;
 
@@ -107,7 +106,8 @@ fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
             Some(format!("name the target first: `{{ store: {{ {key}: {value} }} }}`"))
         }
         _ if failure.path.keys().any(is_of_target) => None,
-        _ => (parent == "workload" || manual::section(key).is_some())
+        _ => ["workload", "faults"]
+            .contains(&parent)
             .then(|| format!("`splitbrain explain {key}` shows its keys")),
     }
 }

@@ -35,7 +35,8 @@ impl Gates {
 /// bound must have its unit.
 pub fn parse_rule(metric: Metric, text: &str) -> Result<Gate, String> {
     let example = metric.example();
-    let expected = |what: &str| format!("`{text}` is no rule for {metric}, expected {what}");
+    let expected =
+        |what: &str| format!("`{text}` is not a valid rule for {metric}, expected {what}");
     let (comparison, bound) = Comparison::SIGNS
         .iter()
         .find_map(|(sign, comparison)| Some((*comparison, text.trim().strip_prefix(sign)?.trim())))

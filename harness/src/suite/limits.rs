@@ -44,11 +44,5 @@ pub const WEIGHT_MAX: u32 = 1000;
 pub const RUNS_MAX: usize = 200;
 /// The maximum length of a name. Names become directories, whose paths are limited.
 pub const NAME_MAX: usize = 64;
-/// Each key is its own history; the checkers keep all of them.
-pub const KEYS_MAX: u32 = 10_000;
-/// Reads of all elements are as long as the set, so their number bounds the history.
-pub const LISTS_MAX: u32 = 1000;
-/// The largest set one list can carry within the timeout of an operation.
-pub const ELEMENTS_MAX: u32 = 1_000_000;
 /// The maximum number of acknowledged writes in a condition. No run of an hour has more.
 pub const ACKNOWLEDGED_MAX: u64 = 1_000_000_000;

@@ -1,11 +1,10 @@
-//! The long texts that `explain` prints. They are in docs/manual.md, so that people can also read
-//! them without the program.
+//! The sections of docs/manual.md, which `splitbrain explain` prints.
 
 fn manual() -> &'static str {
     include_str!("../../../docs/manual.md")
 }
 
-/// Every name that the manual explains, with its text, in the order of the page.
+/// Returns the name and the text of each section, in the order of the page.
 pub(crate) fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
     manual().split("\n## ").skip(1).filter_map(|section| {
         let (name, block) = section.split_once("\n\n```text\n")?;
@@ -13,7 +12,7 @@ pub(crate) fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
     })
 }
 
-/// The text on a name.
+/// Returns the text of the section with this name.
 pub(crate) fn section(name: &str) -> Option<&'static str> {
     sections().find(|(known, _)| *known == name).map(|(_, text)| text)
 }

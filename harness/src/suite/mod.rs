@@ -13,7 +13,7 @@
 mod advice;
 pub mod fault;
 pub mod gates;
-pub mod known;
+mod known;
 pub mod limits;
 pub(crate) mod manual;
 pub mod mix;
@@ -26,9 +26,6 @@ pub mod stop;
 pub(crate) mod tests;
 pub(crate) mod validate;
 
-use crate::config::{Document, DocumentError, Either, Format, Node, Path, Step, is_default};
-use crate::store::like;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::{Expectation, KnownBug, Requirement};
@@ -36,7 +33,11 @@ use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::workload::WorkloadSpec;
 
+use crate::config::embedded;
 use crate::config::units::{Rate, Time};
+use crate::config::{Document, DocumentError, Either, Format, Node, Path, Step, is_default};
+use crate::store::description::Description;
+use crate::store::like;
 use crate::store::spec::TargetSpec;
 use fault::FaultSpec;
 use gates::Gates;
@@ -45,9 +46,6 @@ use regions::Regions;
 use stop::Stop;
 
 pub use crate::config::write;
-
-use crate::config::embedded;
-use crate::store::description::Description;
 
 /// The version of the suite format that this build reads and writes.
 pub const FORMAT_VERSION: u32 = 1;

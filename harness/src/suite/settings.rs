@@ -72,7 +72,7 @@ pub fn apply(
     }
     if let Some(run) = suite.runs.iter().find(|run| is_renumbered(&suite, run, change.nodes)) {
         return Err(format!(
-            "--set: the run `{}` names a process beside the nodes by a number that depends on `nodes`\n  \
+            "--set: the run `{}` names a sidecar or a service by a number that depends on `nodes`\n  \
              = help: write a suite for {} nodes; `splitbrain plan` prints the numbers",
             run.name, change.nodes
         ));
@@ -177,8 +177,8 @@ runs:
         let suite = apply(suite, &assignments, &kinds())?;
         check(&suite, &kinds())?;
         let runs = plan::expand(&suite, &kinds(), Seed(1), None);
-        let told = |run: &plan::PlannedRun| format!("{}: {}", run.name, run.target);
-        Ok(runs.unwrap().iter().map(told).collect())
+        let describe = |run: &plan::PlannedRun| format!("{}: {}", run.name, run.target);
+        Ok(runs.unwrap().iter().map(describe).collect())
     }
 
     #[test]
@@ -200,7 +200,7 @@ runs:
         let error = planned(&["synk=2"]).unwrap_err();
         assert_eq!(error.matches("has no setting `synk`").count(), 1, "{error}");
         assert!(error.contains("`sync`?"), "{error}");
-        assert!(planned(&["sync=always"]).unwrap_err().contains("`sync` is no number"));
+        assert!(planned(&["sync=always"]).unwrap_err().contains("`sync` is not a number"));
         assert!(planned(&["nodes=2"]).unwrap_err().contains("in the run `killed`, "));
         assert!(planned(&["sync=0", "sync=1"]).unwrap_err().contains("`sync` is given twice"));
     }
@@ -210,7 +210,7 @@ runs:
         let text =
             SUITE.replace("driver: d", "driver: d, sidecars: { agent: a }").replace("n3", "n4");
         let error = planned_in(&text, &["nodes=5"]).unwrap_err();
-        assert!(error.contains("`killed` names a process beside the nodes"), "{error}");
+        assert!(error.contains("`killed` names a sidecar or a service"), "{error}");
         assert!(planned_in(&text, &["nodes=3", "sync=0"]).is_ok());
     }
 

@@ -23,7 +23,7 @@ pub enum Stop {
 
 /// The anomaly whose proof stops a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct StopTrigger {
     /// The kind of anomaly, or `None` for any.
     pub kind: Option<AnomalyKind>,
     /// Whether the anomaly must have begun after a fault took effect, as that of a canary must.
@@ -33,22 +33,22 @@ pub struct Wanted {
 impl Stop {
     /// Stops as soon as `kind` is proven, or at the end if only the final reads can prove it.
     pub fn once_proven(kind: AnomalyKind) -> Stop {
-        match shows_early(kind) {
+        match is_provable_early(kind) {
             true => Stop::Proven(kind),
             false => Stop::AtEnd,
         }
     }
 
     /// Returns the anomaly that stops a run with this expectation, or `None` if it runs to its end.
-    pub fn wanted(self, expect: &Expectation) -> Option<Wanted> {
+    pub fn trigger(self, expect: &Expectation) -> Option<StopTrigger> {
         let after_effect = matches!(expect, Expectation::Fail(_));
         match self {
             Stop::AtEnd => None,
-            Stop::OnViolation if !expect.anomaly().is_none_or(shows_early) => None,
-            Stop::OnViolation => Some(Wanted { kind: expect.anomaly(), after_effect }),
+            Stop::OnViolation if !expect.anomaly().is_none_or(is_provable_early) => None,
+            Stop::OnViolation => Some(StopTrigger { kind: expect.anomaly(), after_effect }),
             Stop::Proven(kind) => {
                 let is_expected = expect.anomaly() == Some(kind);
-                Some(Wanted { kind: Some(kind), after_effect: after_effect && is_expected })
+                Some(StopTrigger { kind: Some(kind), after_effect: after_effect && is_expected })
             }
         }
     }
@@ -56,7 +56,7 @@ impl Stop {
 
 /// Returns whether an anomaly can be identified before the final reads. Until then, a write that
 /// looks lost may only be late.
-pub fn shows_early(kind: AnomalyKind) -> bool {
+pub fn is_provable_early(kind: AnomalyKind) -> bool {
     !matches!(kind, AnomalyKind::LostWrite | AnomalyKind::Divergence)
 }
 
@@ -67,23 +67,23 @@ mod tests {
     #[test]
     fn the_trigger_depends_on_stop_and_expectation() {
         let stale = AnomalyKind::StaleRead;
-        let any = Wanted { kind: None, after_effect: false };
-        let of = |kind, after_effect| Some(Wanted { kind: Some(kind), after_effect });
-        assert_eq!(Stop::AtEnd.wanted(&Expectation::Pass), None);
-        assert_eq!(Stop::OnViolation.wanted(&Expectation::Pass), Some(any));
-        assert_eq!(Stop::OnViolation.wanted(&Expectation::Fail(stale)), of(stale, true));
+        let any = StopTrigger { kind: None, after_effect: false };
+        let of = |kind, after_effect| Some(StopTrigger { kind: Some(kind), after_effect });
+        assert_eq!(Stop::AtEnd.trigger(&Expectation::Pass), None);
+        assert_eq!(Stop::OnViolation.trigger(&Expectation::Pass), Some(any));
+        assert_eq!(Stop::OnViolation.trigger(&Expectation::Fail(stale)), of(stale, true));
         let fault_free = Expectation::FailWithoutFaults(stale);
-        assert_eq!(Stop::OnViolation.wanted(&fault_free), of(stale, false));
-        assert_eq!(Stop::Proven(stale).wanted(&Expectation::Pass), of(stale, false));
-        assert_eq!(Stop::Proven(stale).wanted(&Expectation::Fail(stale)), of(stale, true));
+        assert_eq!(Stop::OnViolation.trigger(&fault_free), of(stale, false));
+        assert_eq!(Stop::Proven(stale).trigger(&Expectation::Pass), of(stale, false));
+        assert_eq!(Stop::Proven(stale).trigger(&Expectation::Fail(stale)), of(stale, true));
         let dirty = AnomalyKind::G0;
-        assert_eq!(Stop::Proven(dirty).wanted(&Expectation::Fail(stale)), of(dirty, false));
+        assert_eq!(Stop::Proven(dirty).trigger(&Expectation::Fail(stale)), of(dirty, false));
     }
 
     #[test]
     fn a_lost_write_never_stops_a_run_early() {
         let lost = AnomalyKind::LostWrite;
-        assert_eq!(Stop::OnViolation.wanted(&Expectation::Fail(lost)), None);
+        assert_eq!(Stop::OnViolation.trigger(&Expectation::Fail(lost)), None);
         assert_eq!(Stop::once_proven(lost), Stop::AtEnd);
         let stale = AnomalyKind::StaleRead;
         assert_eq!(Stop::once_proven(stale), Stop::Proven(stale));

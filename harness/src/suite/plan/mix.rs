@@ -18,10 +18,9 @@ pub(super) fn draw(mix: &Mix, nodes: u16, duration: Time, rng: &mut Stream) -> V
     let mut free = limits::LEAD_IN;
     for _ in 0..mix.at_most {
         let pause = rng.random_range(0..=mix.pause.as_millis().saturating_mul(2));
-        let Some(FaultSpec { fault, schedule }) = chosen(mix, rng) else { break };
+        let Some(FaultSpec { fault, schedule }) = weighted_choice(mix, rng) else { break };
         let fault = fault.randomized(nodes, rng);
-        let (at, before) =
-            placed(free.plus(Time::from_millis(pause)), longest(schedule), mix.quiet);
+        let (at, before) = place(free.plus(Time::from_millis(pause)), longest(schedule), mix.quiet);
         free = at.plus(longest(schedule));
         if free > last {
             break;
@@ -32,22 +31,22 @@ pub(super) fn draw(mix: &Mix, nodes: u16, duration: Time, rng: &mut Stream) -> V
     faults
 }
 
-fn chosen<'m>(mix: &'m Mix, rng: &mut Stream) -> Option<&'m FaultSpec> {
+fn weighted_choice<'m>(mix: &'m Mix, rng: &mut Stream) -> Option<&'m FaultSpec> {
     let all: u32 = mix.faults.iter().map(weight).sum();
     if all == 0 {
         return None;
     }
     let mut drawn = rng.random_range(0..all);
     mix.faults.iter().find(|spec| {
-        let is_it = drawn < weight(spec);
+        let is_chosen = drawn < weight(spec);
         drawn = drawn.saturating_sub(weight(spec));
-        is_it
+        is_chosen
     })
 }
 
 /// Returns the earliest start, from `from` on, at which a fault of length `span` overlaps no quiet
 /// window, and the time by which its heal must begin because of the next window.
-fn placed(from: Time, span: Time, quiet: Option<Quiet>) -> (Time, Option<Time>) {
+fn place(from: Time, span: Time, quiet: Option<Quiet>) -> (Time, Option<Time>) {
     let Some(Quiet { every, lasts }) = quiet else { return (from, None) };
     let begins = |number: u32| Time::from_millis(every.as_millis().saturating_mul(number));
     let number = from.as_millis() / every.as_millis().max(1);
@@ -69,15 +68,15 @@ mod tests {
     #[test]
     fn a_fault_that_would_touch_a_quiet_window_waits_for_its_end() {
         let quiet = Some(Quiet { every: Time::from_secs(10), lasts: Time::from_secs(3) });
-        let placed = |from, span| {
-            let (at, before) = placed(Time::from_secs(from), Time::from_secs(span), quiet);
+        let place = |from, span| {
+            let (at, before) = place(Time::from_secs(from), Time::from_secs(span), quiet);
             (at.as_millis() / 1000, before.unwrap().as_millis() / 1000)
         };
-        assert_eq!(placed(2, 3), (2, 9), "long before the first window");
-        assert_eq!(placed(6, 3), (6, 9), "healed just in time");
-        assert_eq!(placed(7, 3), (13, 19), "its heal would reach into the window");
-        assert_eq!(placed(11, 3), (13, 19), "in the window");
-        assert_eq!(placed(13, 3), (13, 19));
-        assert_eq!(placed(17, 3), (23, 29));
+        assert_eq!(place(2, 3), (2, 9), "long before the first window");
+        assert_eq!(place(6, 3), (6, 9), "healed just in time");
+        assert_eq!(place(7, 3), (13, 19), "its heal would reach into the window");
+        assert_eq!(place(11, 3), (13, 19), "in the window");
+        assert_eq!(place(13, 3), (13, 19));
+        assert_eq!(place(17, 3), (23, 29));
     }
 }

@@ -9,6 +9,7 @@
 mod mix;
 mod text;
 
+use glob::Pattern;
 use rand::RngExt;
 use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Purpose, Requirement};
 use splitbrain_workloads::history::level::Level;
@@ -98,7 +99,7 @@ impl PlannedRun {
 #[error(
     "no run of the suite `{suite}` matches `{pattern}`\n  = note: its runs are {names}\n  = help: {help}"
 )]
-pub struct NothingSelected {
+pub struct NoMatchingRun {
     pattern: String,
     suite: String,
     names: String,
@@ -114,9 +115,11 @@ pub fn expand(
     kinds: &[Description],
     seed: Seed,
     only: Option<&str>,
-) -> Result<Vec<PlannedRun>, NothingSelected> {
+) -> Result<Vec<PlannedRun>, NoMatchingRun> {
     let mut planned: Vec<PlannedRun> = Vec::new();
-    for run in suite.runs.iter().filter(|run| only.is_none_or(|only| matches(only, &run.name))) {
+    // A malformed pattern matches nothing.
+    let pattern = Pattern::new(only.unwrap_or("*")).unwrap_or_default();
+    for run in suite.runs.iter().filter(|run| pattern.matches(&run.name)) {
         // Validation ensures that every run has a target.
         let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { continue };
         let main = plan(suite, run, target.with_defaults(kinds), kinds, seed);
@@ -139,7 +142,7 @@ pub fn expand(
             ..main.clone()
         };
         let fault_free = PlannedRun {
-            name: calm_name(&main.name),
+            name: fault_free_name(&main.name),
             purpose: Purpose::FaultFree { of: main.name.clone() },
             duration: main.duration.min(limits::FAULT_FREE),
             backup: None,
@@ -161,7 +164,7 @@ pub fn expand(
         }
     }
     match (planned.is_empty(), only) {
-        (true, Some(pattern)) => Err(nothing(suite, pattern)),
+        (true, Some(pattern)) => Err(no_match(suite, pattern)),
         _ => Ok(planned),
     }
 }
@@ -172,42 +175,24 @@ pub fn control_name(canary: &str) -> String {
 }
 
 /// Returns the name of a canary's fault-free run.
-pub fn calm_name(canary: &str) -> String {
+pub fn fault_free_name(canary: &str) -> String {
     format!("{canary}-fault-free")
 }
 
-fn nothing(suite: &Suite, pattern: &str) -> NothingSelected {
+fn no_match(suite: &Suite, pattern: &str) -> NoMatchingRun {
     let names: Vec<&str> = suite.runs.iter().map(|run| run.name.as_str()).collect();
     let is_its_canary =
-        |name: &&&str| [control_name(name), calm_name(name)].contains(&pattern.to_string());
+        |name: &&&str| [control_name(name), fault_free_name(name)].contains(&pattern.to_string());
     let help = match (names.iter().find(is_its_canary), nearest(pattern, names.iter().copied())) {
         (Some(canary), _) => format!("`{pattern}` runs with its canary: choose `{canary}`"),
         (None, Some(name)) => format!("did you mean `{name}`?"),
-        (None, None) => "`*` stands for anything, as in `leader-*`".to_string(),
+        (None, None) => "`*` matches anything, as in `leader-*`".to_string(),
     };
-    NothingSelected {
+    NoMatchingRun {
         pattern: pattern.to_string(),
         suite: suite.suite.clone(),
         names: names.join(", "),
         help,
-    }
-}
-
-/// Whether a name matches a pattern of `*`, `?` and plain characters.
-fn matches(pattern: &str, name: &str) -> bool {
-    let mut pattern_rest = pattern.chars();
-    match pattern_rest.next() {
-        None => name.is_empty(),
-        Some('*') => {
-            let rest = pattern_rest.as_str();
-            let ends = name.char_indices().map(|(at, _)| at).chain([name.len()]);
-            rest.is_empty() || ends.into_iter().any(|at| matches(rest, &name[at..]))
-        }
-        Some(wanted) => {
-            let mut name_rest = name.chars();
-            name_rest.next().is_some_and(|c| c == wanted || wanted == '?')
-                && matches(pattern_rest.as_str(), name_rest.as_str())
-        }
     }
 }
 

@@ -8,7 +8,7 @@ use splitbrain_reports::text;
 use super::PlannedRun;
 use crate::config::units::{Rate, Time};
 use crate::suite::gates::format_rule;
-use crate::suite::stop::Wanted;
+use crate::suite::stop::StopTrigger;
 
 /// Describes the planned runs of a suite and their faults.
 pub fn render(suite: &str, runs: &[PlannedRun]) -> String {
@@ -20,21 +20,21 @@ pub fn render(suite: &str, runs: &[PlannedRun]) -> String {
 
 impl fmt::Display for PlannedRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let part = match &self.purpose {
+        let purpose = match &self.purpose {
             Purpose::Test => String::new(),
             Purpose::Canary => "  (canary)".to_string(),
             Purpose::Control { of } => format!("  (control of {of})"),
             Purpose::FaultFree { of } => format!("  (fault-free run of {of})"),
         };
-        writeln!(f, "{}{part}", self.name)?;
-        let mut say = |name: &str, text: &dyn fmt::Display| {
+        writeln!(f, "{}{purpose}", self.name)?;
+        let mut row = |name: &str, text: &dyn fmt::Display| {
             let lines = text::wrapped(&format!("  {name:<10}"), &text.to_string());
             lines.iter().try_for_each(|line| writeln!(f, "{line}"))
         };
-        say("target", &self.target)?;
-        say("workload", &self.workload.describe())?;
+        row("target", &self.target)?;
+        row("workload", &self.workload.describe())?;
         if let Some(level) = self.consistency {
-            say("promises", &level)?;
+            row("promises", &level)?;
         }
         let rate = match self.rate {
             Rate::PerSecond(rate) => format!("{rate} operations/s"),
@@ -43,37 +43,37 @@ impl fmt::Display for PlannedRun {
         let PlannedRun { clients, duration, timeout, seed, .. } = self;
         let load =
             format!("{clients} clients, {rate}, for {duration}, timeout {timeout}, seed {seed}");
-        say("load", &load)?;
+        row("load", &load)?;
         let expect = match self.expect {
             Expectation::Pass => "pass".to_string(),
             Expectation::Fail(kind) => format!("fail ({kind})"),
             Expectation::FailWithoutFaults(kind) => format!("fail without faults ({kind})"),
         };
-        say("expect", &expect)?;
-        match self.stop.wanted(&self.expect) {
+        row("expect", &expect)?;
+        match self.stop.trigger(&self.expect) {
             None => {}
-            Some(Wanted { kind: None, .. }) => say("stop", &"on a violation")?,
-            Some(Wanted { kind: Some(kind), .. }) => {
-                say("stop", &format!("once {kind} is proven"))?;
+            Some(StopTrigger { kind: None, .. }) => row("stop", &"on a violation")?,
+            Some(StopTrigger { kind: Some(kind), .. }) => {
+                row("stop", &format!("once {kind} is proven"))?;
             }
         }
         if !self.gates.is_empty() {
             let gates =
                 self.gates.iter().map(|gate| format!("{} {}", gate.metric, format_rule(gate)));
-            say("gates", &gates.collect::<Vec<_>>().join(", "))?;
+            row("gates", &gates.collect::<Vec<_>>().join(", "))?;
         }
         if let Some(bound) = self.liveness {
-            say("liveness", &format!("no write waits longer than {bound} while a majority is up"))?;
+            row("liveness", &format!("no write waits longer than {bound} while a majority is up"))?;
         }
         if let Some(regions) = &self.regions {
-            say("regions", regions)?;
+            row("regions", regions)?;
         }
         if let Some(at) = self.backup {
-            say("backup", &format!("at {at}, and the restored copy is compared"))?;
+            row("backup", &format!("at {at}, and the restored copy is compared"))?;
         }
         if !self.require.is_empty() {
             let required: Vec<String> = self.require.iter().map(ToString::to_string).collect();
-            say("require", &required.join(", "))?;
+            row("require", &required.join(", "))?;
         }
         if self.faults.is_empty() {
             return writeln!(f, "  faults    none");
@@ -83,10 +83,10 @@ impl fmt::Display for PlannedRun {
         // Times are aligned in a column; a condition is too long for that.
         let width = starts.iter().map(String::len).filter(|len| *len <= 12).max().unwrap_or(0);
         for (fault, start) in self.faults.iter().zip(starts) {
-            let (id, kind, shape) = (fault.id.0, fault.fault.kind(), fault.describe());
+            let (id, kind, details) = (fault.id.0, fault.fault.kind(), fault.describe());
             let (first, text) = match start.len() <= width {
-                true => (format!("    {id:>3}  {start:<width$}  "), format!("{kind} {shape}")),
-                false => (format!("    {id:>3}  "), format!("{start}: {kind} {shape}")),
+                true => (format!("    {id:>3}  {start:<width$}  "), format!("{kind} {details}")),
+                false => (format!("    {id:>3}  "), format!("{start}: {kind} {details}")),
             };
             for line in text::wrapped(&first, &text) {
                 writeln!(f, "{line}")?;

@@ -1,13 +1,15 @@
 //! Tests of suites, and the targets that they use.
 
 mod errors;
-mod mistakes;
 mod plans;
 
 use std::collections::BTreeMap;
 
+use serde_json::json;
+use splitbrain_workloads::workload::WorkloadSpec;
+
 use super::{Suite, parse};
-use crate::config::Path;
+use crate::config::{Path, from_json};
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
 
@@ -112,7 +114,6 @@ fn the_reference_names_every_key_default_and_limit() {
         ("rate", limits::RATE.to_string()),
         ("duration", limits::DURATION.to_string()),
         ("timeout", limits::TIMEOUT.to_string()),
-        ("nodes", crate::store::spec::DEFAULT_NODES.to_string()),
     ] {
         words.push(format!("default of `{what}`: {value}"));
     }
@@ -129,16 +130,23 @@ fn the_reference_names_every_key_default_and_limit() {
         ("runs", format!("at most {}", limits::RUNS_MAX)),
         ("names", format!("1 to {} characters", limits::NAME_MAX)),
         ("a file", format!("at most {} bytes", crate::config::FILE_MAX)),
-        ("`keys`", format!("1 to {}", limits::KEYS_MAX)),
-        ("`lists`", format!("0 to {}", limits::LISTS_MAX)),
-        ("`elements`", format!("1 to {}", limits::ELEMENTS_MAX)),
         ("`acknowledged`", format!("1 to {}", limits::ACKNOWLEDGED_MAX)),
     ] {
         words.push(format!("| {what} | {value} |"));
     }
+    // The workloads have their own limits, and name them in their errors.
+    for (workload, key, least) in
+        [("register", "keys", 1), ("set", "lists", 0), ("set", "elements", 1)]
+    {
+        let spec: WorkloadSpec = from_json(&json!({ workload: { key: u32::MAX } })).unwrap();
+        let error = spec.validate().unwrap_err();
+        let most = error.split(" (").next().unwrap().rsplit(' ').next().unwrap();
+        words.push(format!("| `{key}` | {least} to {most} |"));
+    }
     let register = splitbrain_workloads::workload::RegisterSpec::default();
     let set = splitbrain_workloads::workload::SetSpec::default();
     words.extend([
+        format!("| `nodes` | number | {} |", crate::store::spec::DEFAULT_NODES),
         format!("| `keys` | number | {} |", register.keys),
         format!("| `reads` | of 100 | {} |", register.reads),
         format!("| `compare-and-sets` | of 100 | {} |", register.compare_and_sets),

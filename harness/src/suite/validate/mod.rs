@@ -10,16 +10,14 @@ use std::collections::BTreeSet;
 
 use splitbrain_reports::record::{Bound, Expectation, Gate, Metric};
 use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::operation::Capability;
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::workload::WorkloadSpec;
 
-use crate::config::{Path, Problem, Problems};
-
-use super::stop::{Stop, shows_early};
+use super::stop::{Stop, is_provable_early};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 use crate::config::units::{Rate, Time};
-use crate::run::backup;
+use crate::config::{Path, Problem, Problems};
+use crate::store::backup;
 use crate::store::description::Description;
 use crate::store::problems::NameChecker;
 use crate::store::spec::TargetSpec;
@@ -37,7 +35,7 @@ pub(super) fn validate(suite: &Suite, kinds: &[Description]) -> Vec<Problem> {
             .label(format!("expected {FORMAT_VERSION}"))
             .help("use the release of splitbrain that the suite was written for");
     }
-    name(&mut problems, root.key("suite"), "suite", &suite.suite);
+    check_name(&mut problems, root.key("suite"), "suite", &suite.suite);
     if let Some(spec) = &suite.target {
         target::check(&mut problems, &root.key("target"), spec, kinds);
     }
@@ -57,17 +55,22 @@ pub(super) fn validate(suite: &Suite, kinds: &[Description]) -> Vec<Problem> {
     let mut names = BTreeSet::new();
     for (index, run) in suite.runs.iter().enumerate() {
         let path = root.key("runs").index(index);
-        unique(&mut problems, &path, run, &mut names);
+        check_unique_name(&mut problems, &path, run, &mut names);
         check_run(&mut problems, &path, suite, run, kinds);
     }
     problems.0
 }
 
 /// Checks that the name of a run, and those of its control and fault-free run, are not taken.
-fn unique(problems: &mut Problems, path: &Path, run: &Run, names: &mut BTreeSet<String>) {
+fn check_unique_name(
+    problems: &mut Problems,
+    path: &Path,
+    run: &Run,
+    names: &mut BTreeSet<String>,
+) {
     let mut taken = vec![run.name.clone()];
     if run.expect != Expectation::Pass {
-        taken.extend([plan::control_name(&run.name), plan::calm_name(&run.name)]);
+        taken.extend([plan::control_name(&run.name), plan::fault_free_name(&run.name)]);
     }
     for name in taken {
         if !names.insert(name.clone()) {
@@ -92,7 +95,7 @@ fn check_run(
     run: &Run,
     kinds: &[Description],
 ) {
-    name(problems, path.key("name"), "run", &run.name);
+    check_name(problems, path.key("name"), "run", &run.name);
     check_load(problems, path, run.clients, run.rate, run.duration, run.timeout);
     let load = run.load(suite);
     if load.timeout > load.duration {
@@ -115,7 +118,10 @@ fn check_run(
         let key = if run.consistency.is_some() { "consistency" } else { "workload" };
         let workload = run.workload.name();
         problems
-            .add(path.key(key), format!("a history of `{workload}` says nothing about `{level}`"))
+            .add(
+                path.key(key),
+                format!("a history of `{workload}` cannot be checked for `{level}`"),
+            )
             .help("choose one of the workloads register, deletes and append");
     }
     if let Some(spec) = &run.target {
@@ -128,21 +134,22 @@ fn check_run(
             .help("add for example `target: store`; `splitbrain list targets` prints all");
         return;
     };
-    for lacking in lacking(spec, kinds, &run.workload) {
+    let kind = spec.kind_in(kinds);
+    let is_lacking = |need: &_| kind.is_some_and(|kind| !kind.capabilities().contains(need));
+    for lacking in run.workload.needs().into_iter().filter(is_lacking) {
         let message = format!(
             "the workload `{}` needs {lacking}, which the target `{}` does not support",
             run.workload.name(),
             spec.kind
         );
-        problems.add(path.key("workload"), message).help(match (run.workload.name(), &spec.own) {
-            ("register", Some(_)) => {
+        problems.add(path.key("workload"), message).help(match (&run.workload, &spec.own) {
+            (WorkloadSpec::Register(_), Some(_)) => {
                 "describe it in the target, or set `register: { compare-and-sets: 0 }`"
             }
             (_, Some(_)) => "describe it in the target, or choose another workload",
             _ => "choose another workload; `splitbrain list workloads` prints all of them",
         });
     }
-    let kind = spec.kind_in(kinds);
     if let Some(kind) = kind {
         target::check_faults(problems, path, run, kind);
         target::check_spares(problems, path, run, spec);
@@ -165,26 +172,11 @@ fn check_run(
             .label(format!("expected more than 0s and less than the load of {}", load.duration))
             .help("make it shorter, or make the `duration` of the run longer");
     }
-    if let Some(at) = run.backup {
-        let problem = if at >= load.duration {
-            Some((format!("it would begin at {at}, when the load has ended"), "make it earlier"))
-        } else if !backup::answers(&run.workload.final_operations()) {
-            let workload = run.workload.name();
-            let what = format!("a copy cannot be asked what `{workload}` reads at the end");
-            Some((what, "choose the workload `set` or `register`"))
-        } else if kind.is_some() && description.backup.is_none() {
-            let what = format!("the description of {} does not say how", spec.kind);
-            Some((what, "add `backup` to the description; docs/targets.md explains it"))
-        } else {
-            None
-        };
-        if let Some((label, help)) = problem {
-            let what = "the store cannot be backed up in this run";
-            problems.add(path.key("backup"), what.to_string()).label(label).help(help);
-        }
-    }
+    let description = kind.map(|_| &description);
+    check_backup(problems, path, run, (spec, description), load.duration);
+    check_gates(problems, path, run, (spec, description), level);
     if let Stop::Proven(kind) = run.stop
-        && !shows_early(kind)
+        && !is_provable_early(kind)
     {
         problems
             .add(
@@ -194,8 +186,44 @@ fn check_run(
             .label("expected an anomaly that can be proven while the run is active")
             .help("remove `stop`, so that the run goes to its end");
     }
+    check_canary(problems, path, run, (spec, level), kinds);
+}
+
+/// Checks that the backup of a run can be made and compared. An unknown target has no description.
+fn check_backup(
+    problems: &mut Problems,
+    path: &Path,
+    run: &Run,
+    (target, description): (&TargetSpec, Option<&Description>),
+    duration: Time,
+) {
+    let Some(at) = run.backup else { return };
+    let (label, help) = if at >= duration {
+        (format!("it would begin at {at}, when the load has ended"), "make it earlier")
+    } else if !backup::can_answer(&run.workload.final_operations()) {
+        let label = format!("a copy cannot answer the final reads of `{}`", run.workload.name());
+        (label, "choose the workload `set` or `register`")
+    } else if description.is_some_and(|known| known.backup.is_none()) {
+        let label = format!("the description of {} has no `backup` command", target.kind);
+        (label, "add `backup` to the description; docs/targets.md explains it")
+    } else {
+        return;
+    };
+    let message = "the store cannot be backed up in this run";
+    problems.add(path.key("backup"), message).label(label).help(help);
+}
+
+/// Checks that each gate has something to measure. An unknown target has no description.
+fn check_gates(
+    problems: &mut Problems,
+    path: &Path,
+    run: &Run,
+    (target, description): (&TargetSpec, Option<&Description>),
+    level: Option<Level>,
+) {
     for metric in run.gates.iter().map(|gate| gate.metric) {
-        let is_counted = || run.workload.checkers().iter().any(|it| it.name == "lost-write");
+        let is_counted =
+            || run.workload.checkers().iter().any(|checker| checker.name == "lost-write");
         let (label, help) = if metric.needs_faults() && run.is_fault_free() {
             let label = "it measures faults, but this run has none".to_string();
             (label, "add a fault, or remove the gate")
@@ -203,17 +231,20 @@ fn check_run(
             let label = format!("the workload `{}` has no checker lost-write", run.workload.name());
             (label, "choose another workload, or remove the gate")
         } else if metric.needs_lost_writes()
-            && run.workload.name() == "register"
+            && matches!(run.workload, WorkloadSpec::Register(_))
             && let Some(level) = level.filter(|level| !level.is_strongest())
         {
             let label = format!("under `{level}` an overwritten write may have been lost before");
             (label, "choose the workload `set`, which overwrites nothing, or remove the gate")
-        } else if metric == Metric::LeaderChanges && kind.is_some() && !description.reports_leader()
+        } else if metric == Metric::LeaderChanges
+            && description.is_some_and(|known| !known.reports_leader())
         {
-            let label = format!("the description of {} does not say who leads", spec.kind);
+            let label = format!("the description of {} does not identify the leader", target.kind);
             (label, "add `leader` or `role` to the description, or remove the gate")
-        } else if metric == Metric::Lag && kind.is_some() && description.committed.is_none() {
-            let label = format!("the description of {} does not say how far nodes are", spec.kind);
+        } else if metric == Metric::Lag
+            && description.is_some_and(|known| known.committed.is_none())
+        {
+            let label = format!("the description of {} has no log positions", target.kind);
             (label, "add `applied` and `committed` to the description, or remove the gate")
         } else {
             continue;
@@ -226,7 +257,6 @@ fn check_run(
             .label(label)
             .help(help);
     }
-    check_canary(problems, path, run, (spec, level), kinds);
 }
 
 /// Checks `expect` and `control`. An expected failure proves something only if the control passes.
@@ -291,14 +321,7 @@ fn check_canary(
     }
 }
 
-fn lacking(spec: &TargetSpec, kinds: &[Description], workload: &WorkloadSpec) -> Vec<Capability> {
-    let Some(kind) = spec.kind_in(kinds) else { return Vec::new() };
-    let mut needs = workload.needs();
-    needs.retain(|need| !kind.capabilities().contains(need));
-    needs
-}
-
-fn name(problems: &mut Problems, path: Path, what: &str, name: &str) {
+fn check_name(problems: &mut Problems, path: Path, what: &str, name: &str) {
     let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let starts = name.chars().next().is_some_and(|c| c.is_ascii_alphanumeric());
     let valid: String = name.chars().map(|c| if fits(c) { c } else { '-' }).collect();
@@ -344,46 +367,12 @@ fn check_load(
     }
 }
 
-fn check_workload(problems: &mut Problems, path: &Path, spec: &WorkloadSpec) {
-    match spec {
-        WorkloadSpec::Register(register) => {
-            let path = path.key("register");
-            let keys = format!("{} keys is out of range", register.keys);
-            problems.range(path.key("keys"), keys, register.keys, 1..=limits::KEYS_MAX);
-            let (reads, swaps) = (register.reads, register.compare_and_sets);
-            if u32::from(reads) + u32::from(swaps) > 100 {
-                let message = format!(
-                    "{reads} % reads and {swaps} % compare-and-sets are more than 100 % of the \
-                     operations"
-                );
-                problems.add(path.clone(), message).label("expected at most 100 together").help(
-                    "both are percentages of all operations; the remaining operations are \
-                         writes",
-                );
-            }
-            if register.hot > 100 {
-                problems
-                    .add(path.key("hot"), format!("hot: {} is out of range", register.hot))
-                    .label("expected 0 to 100: the percentage of operations on one key")
-                    .help("write for example `hot: 50`");
-            }
-        }
-        WorkloadSpec::Set(set) => {
-            let path = path.key("set");
-            let lists = format!("{} lists is out of range", set.lists);
-            problems.range(path.key("lists"), lists, set.lists, 0..=limits::LISTS_MAX);
-            let elements = format!("{} elements is out of range", set.elements);
-            let range = 1..=limits::ELEMENTS_MAX;
-            problems.range(path.key("elements"), elements, set.elements, range);
-        }
-        other => {
-            let Err(error) = other.validate() else { return };
-            // Errors of workloads begin with the field.
-            let (field, what) = error.split_once(": ").unwrap_or(("", &error));
-            problems
-                .add(path.key(other.name()).key(field), format!("{field} is out of range"))
-                .label(what.to_string())
-                .help(format!("`splitbrain explain {}` explains its keys", other.name()));
-        }
-    }
+fn check_workload(problems: &mut Problems, path: &Path, workload: &WorkloadSpec) {
+    let Err(error) = workload.validate() else { return };
+    // The error begins with the name of the parameter.
+    let (key, expected) = error.split_once(": ").unwrap_or(("a parameter", &error));
+    problems
+        .add(path.key(workload.name()).key(key), format!("the value of {key} is out of range"))
+        .label(expected)
+        .help(format!("`splitbrain explain {}` explains its keys", workload.name()));
 }

@@ -1,6 +1,6 @@
 //! Validates the regions of a run, and the faults that select a region.
 
-use super::target::placed;
+use super::target::all_faults;
 use crate::config::{Path, Problems};
 use crate::faults::Selector;
 use crate::store::description::Description;
@@ -27,11 +27,11 @@ pub(super) fn check(
             let message = "the nodes of this target cannot be put into regions";
             problems
                 .add(path, message)
-                .label("somebody else starts them and connects them to each other")
+                .label("they are external, so splitbrain does not carry their traffic")
                 .help("let splitbrain start them, with `run`");
         }
     }
-    for (path, spec) in placed(run_path, run) {
+    for (path, spec) in all_faults(run_path, run) {
         let Some(Selector::Region(region)) = spec.fault.selector() else { continue };
         if regions.is_none_or(|regions| !regions.nodes.contains_key(&region)) {
             let known = regions.iter().flat_map(|regions| regions.nodes.keys());

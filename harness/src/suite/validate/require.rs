@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 use splitbrain_reports::record::{ClusterState, Expectation, Requirement, VictimRole};
 use splitbrain_reports::units;
 
-use crate::config::similar;
 use crate::config::units::Time;
-use crate::config::{Path, Problems};
+use crate::config::{Path, Problems, one_of, similar};
 use crate::faults::{AnyFault, Selector};
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits, plan};
@@ -69,7 +68,7 @@ fn is_planned(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
             .add(path.key("fault"), format!("this run has no fault `{}`", required.fault))
             .label(match kinds.is_empty() {
                 true => "it has no faults".to_string(),
-                false => format!("expected one of {}", listed(&kinds)),
+                false => one_of(&Vec::from_iter(kinds.iter().copied())),
             })
             .help = similar(
             &required.fault,
@@ -90,7 +89,7 @@ fn is_planned(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
             )
             .label(match forms.is_empty() {
                 true => "this fault has only one form, so remove `form`".to_string(),
-                false => format!("expected one of {}", listed(&forms)),
+                false => one_of(&Vec::from_iter(forms.iter().copied())),
             })
             .help =
             similar(form, forms.iter().copied(), "plan a fault of this form, or remove `form`");
@@ -109,8 +108,4 @@ fn may_hit(fault: &AnyFault, required: &Requirement) -> bool {
             (Some(role), Some(Selector::Follower)) => role != VictimRole::Leader,
             _ => true,
         }
-}
-
-fn listed(names: &BTreeSet<&str>) -> String {
-    names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
 }

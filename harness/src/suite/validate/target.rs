@@ -3,8 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::config::similar;
-use crate::config::{Path, Problems};
+use crate::config::{Path, Problems, one_of, similar};
 use crate::faults::Feature;
 use crate::store::description::{Description, Quantity, Setting};
 use crate::store::keys::{self, Scope};
@@ -31,7 +30,7 @@ pub(super) fn check(
                 ),
                 file => (
                     format!("there is no file `{file}`"),
-                    "its path begins at the folder of the suite; `splitbrain init` writes one",
+                    "its path is relative to the directory of the suite; `splitbrain init` writes one",
                 ),
             };
             problems.add(path.name(&spec.kind), message).help(help);
@@ -39,7 +38,7 @@ pub(super) fn check(
         }
         let problem = problems
             .add(path.name(&spec.kind), format!("unknown target `{}`", spec.kind))
-            .label(one_of(names.iter().map(String::as_str)));
+            .label(one_of(&Vec::from_iter(names.iter().map(String::as_str))));
         problem.help = similar(
             &spec.kind,
             names.iter().map(String::as_str),
@@ -80,7 +79,7 @@ pub(super) fn check(
         if !values.is_empty() && !value.is_empty() && !values.contains(&value.as_str()) {
             problems
                 .add(path.key(name), format!("unknown {name} `{value}`"))
-                .label(one_of(values.iter().copied()))
+                .label(one_of(&values))
                 .help =
                 similar(value, values.iter().copied(), "`splitbrain list targets` explains each");
         }
@@ -88,7 +87,7 @@ pub(super) fn check(
         let is_number = |text: &str| text.parse::<u64>().is_ok();
         if values.is_empty() && is_number(&setting.default) && !is_number(value) {
             problems
-                .add(path.key(name), format!("`{name}` is no number: `{value}`"))
+                .add(path.key(name), format!("`{name}` is not a number: `{value}`"))
                 .label(format!("expected a whole number, such as {}", setting.default))
                 .help(meaning(name, setting));
         }
@@ -98,7 +97,7 @@ pub(super) fn check(
     // A suite may be untrusted, so run only a `check` command that ships with the program.
     let is_ours = kinds.iter().any(|ours| ours.check == kind.check);
     if problems.0.len() == before && is_ours {
-        check_sense(problems, &path, &spec.with_defaults(kinds), kind);
+        run_check_command(problems, &path, &spec.with_defaults(kinds), kind);
     }
 }
 
@@ -147,7 +146,7 @@ fn check_nodes(
 }
 
 /// Runs the target's own `check` command, which knows the valid values and their combinations.
-fn check_sense(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
+fn run_check_command(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
     let Err(why) = target::check(spec, kind) else { return };
     let (why, help) = match why.split_once("; help: ") {
         Some((why, help)) => (why, help),
@@ -164,7 +163,7 @@ fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &D
     known.extend(kind.switches.is_some().then_some("set"));
     problems
         .add(path, format!("the target `{}` has no setting `{name}`", kind.name()))
-        .label(one_of(known.iter().copied()))
+        .label(one_of(&known))
         .help = similar(name, known.iter().copied(), "`splitbrain list targets` explains each");
 }
 
@@ -183,7 +182,7 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
             format!("the target `{}` has no switch `{name}`", kind.name()),
         );
         if !known.is_empty() {
-            problem.label(one_of(known.iter().copied()));
+            problem.label(one_of(&known));
         }
         let names = known.iter().copied().chain(kind.set.keys().map(String::as_str));
         problem.help = similar(name, names, "`splitbrain list switches` explains each");
@@ -191,7 +190,10 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
 }
 
 /// Returns every fault of a run, including those of its mix, with its path.
-pub(super) fn placed<'r>(path: &Path, run: &'r Run) -> impl Iterator<Item = (Path, &'r FaultSpec)> {
+pub(super) fn all_faults<'r>(
+    path: &Path,
+    run: &'r Run,
+) -> impl Iterator<Item = (Path, &'r FaultSpec)> {
     let (own, drawn) = (path.key("faults"), path.key("mix").key("faults"));
     let own = run.faults.iter().enumerate().map(move |(index, spec)| (own.index(index), spec));
     let of_mix = run.mix.iter().flat_map(|mix| &mix.faults).enumerate();
@@ -201,7 +203,7 @@ pub(super) fn placed<'r>(path: &Path, run: &'r Run) -> impl Iterator<Item = (Pat
 
 /// Checks that the target supports the faults of a run.
 pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind: &Description) {
-    for (path, spec) in placed(path, run) {
+    for (path, spec) in all_faults(path, run) {
         if let Some(refusal) = spec.fault.refusal(&spec.schedule, kind) {
             let message =
                 format!("the target `{}` does not support this {}", kind.name(), spec.fault.kind());
@@ -217,7 +219,7 @@ pub(super) fn check_commands(
     run: &Run,
     known: &NameChecker<'_>,
 ) {
-    for (path, spec) in placed(path, run) {
+    for (path, spec) in all_faults(path, run) {
         for (key, line) in &spec.fault.needs().commands {
             for problem in known.unknown_in(line, keys::FAULT) {
                 problems.add(path.key(key), problem).help("docs/targets.md lists the names");
@@ -233,14 +235,16 @@ pub(super) fn check_files(
     run: &Run,
     description: &Description,
 ) {
-    for (path, spec) in placed(path, run) {
+    for (path, spec) in all_faults(path, run) {
         let Some(role) =
             spec.fault.needs().files.filter(|role| !description.on_disk.contains_key(role))
         else {
             continue;
         };
-        let (name, known) =
-            (role.name(), one_of(description.on_disk.keys().map(|role| role.name())));
+        let (name, known) = (
+            role.name(),
+            one_of(&Vec::from_iter(description.on_disk.keys().map(|role| role.name()))),
+        );
         let message = format!(
             "the target `{}` does not say which files its {name} is in",
             description.name()
@@ -260,7 +264,7 @@ pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec
         return;
     }
     for (path, FaultSpec { fault, .. }) in
-        placed(path, run).filter(|(_, spec)| spec.fault.needs().has(Feature::SpareNode))
+        all_faults(path, run).filter(|(_, spec)| spec.fault.needs().has(Feature::SpareNode))
     {
         problems
             .add(path, format!("`{}: {}` needs a spare node", fault.kind(), fault.describe()))
@@ -306,14 +310,5 @@ pub(super) fn check_control(
             .add(path.clone(), format!("the control differs in {count} settings: {names}"))
             .label(format!("expected exactly one setting different from {canary}"))
             .help("with several differences, the run cannot show which protection was missing");
-    }
-}
-
-fn one_of<'a>(names: impl Iterator<Item = &'a str>) -> String {
-    let names: Vec<String> = names.map(|name| format!("`{name}`")).collect();
-    match names.as_slice() {
-        [] => "expected nothing, because there are none".to_string(),
-        [only] => format!("expected {only}"),
-        _ => format!("expected one of {}", names.join(", ")),
     }
 }
