@@ -198,3 +198,26 @@ fn supported_kinds(target: &Description) -> Vec<&'static str> {
     });
     kinds.map(|kind| kind.name).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn supported(description: &str) -> Vec<&'static str> {
+        supported_kinds(&Description::parse(description).unwrap())
+    }
+
+    #[test]
+    fn a_target_supports_the_faults_whose_needs_it_meets() {
+        let local = supported("{ run: kv, refuses: { stop: it ignores SIGTERM } }");
+        assert!(["kill", "disk-loss", "partition"].iter().all(|kind| local.contains(kind)));
+        assert!(!["stop", "wipe", "promote", "clock-jump"].iter().any(|kind| local.contains(kind)));
+
+        let external = supported("{ addresses: ['127.0.0.1:1'], pause: a, resume: b }");
+        assert!(["pause", "partition", "command"].iter().all(|kind| external.contains(kind)));
+        assert!(!["kill", "slow", "disk-flip"].iter().any(|kind| external.contains(kind)));
+
+        let faketime = supported("{ run: kv, clock: libfaketime, time: /t, running: /r }");
+        assert!(faketime.contains(&"clock-jump") && !faketime.contains(&"clock-drift"));
+    }
+}
