@@ -26,6 +26,24 @@ fn edited(suite: &str, edit: &str) -> String {
     }
 }
 
+/// Shortens the lists of all faults, so that a new fault does not change the expected output.
+fn without_fault_lists(error: &str) -> String {
+    let (mut output, mut in_list) = (String::new(), false);
+    for line in error.split_inclusive('\n') {
+        if let Some(start) = ["`kill`, `stop`, ", "supports kill, stop, "]
+            .iter()
+            .find_map(|start| Some(line.find(start)? + start.len()))
+        {
+            output += &format!("{}...\n", &line[..start]);
+            in_list = true;
+        } else if !(in_list && line.starts_with("          ")) {
+            output += line;
+            in_list = false;
+        }
+    }
+    output
+}
+
 fn check_cases(file: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/suite/tests").join(file);
     let text = fs::read_to_string(&path).unwrap();
@@ -37,8 +55,9 @@ fn check_cases(file: &str) {
         let (edit, expected) = case.split_once("\n\n").unwrap();
         let error = parse("suite.yaml", &edited(suite, edit), &kinds).expect_err(edit);
         assert!(error.problems().all(|problem| problem.help.is_some()), "no help: {error}");
+        let error = without_fault_lists(&error.to_string());
         updated += &format!("\n## {edit}\n\n{error}");
-        if error.to_string() != expected {
+        if error != expected {
             changed += &format!("## {edit}\n\nexpected:\n{expected}\ngot:\n{error}\n");
         }
     }
