@@ -316,7 +316,7 @@ impl HttpClient {
                 .unwrap_or_default(),
         };
         let message = secret::masked(&template::plain(&message));
-        // Drop a prefix such as `etcdserver: `.
+        // Drop a prefix that names the server.
         let message = message.split_once(": ").map_or(message.as_str(), |(_, rest)| rest);
         let short: String = message.chars().take(40).collect();
         let word = short.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
