@@ -249,7 +249,11 @@ mod tests {
             version: "1".to_string(),
             binary: "abc".to_string(),
         };
-        let setup = setup(plan, &crate::store::open(&plan.target).unwrap(), target);
+        // Opening the built-in store would execute the test program, so use a stand-in.
+        let yaml = "suite: s\ntarget: { name: kv, run: sleep 1, driver: cat, can: [atomic-list] }\n\
+                    runs: [{ name: a, workload: set }]\n";
+        let stand_in = plans(&crate::suite::parse("s.yaml", yaml, &[]).unwrap()).remove(0).target;
+        let setup = setup(plan, &crate::store::open(&stand_in).unwrap(), target);
         RunRecord::new(&setup, RunResult::Pass, String::new())
     }
 
