@@ -31,16 +31,17 @@ impl Run<'_> {
         let began = Instant::now();
         let mut id = self.clients.next_id();
         let mut refusals = Vec::new();
-        let is_over = |refusals: usize| {
-            began.elapsed() >= bound && (refusals == 0 || refusals >= nodes.len())
+        // Reads that time out can use up the bound, so after any failure every node gets a write.
+        let is_over = |failures: usize, refusals: usize| {
+            began.elapsed() >= bound && (failures == 0 || refusals >= nodes.len())
                 || began.elapsed() >= bound + SETTLE_BOUND
         };
-        let mut turn = 0;
-        while !is_over(refusals.len()) {
+        let mut failures = 0;
+        while !is_over(failures, refusals.len()) {
             let Some(op) = generator().next(id) else {
                 return FinalWrite::Skipped("the workload has no operation left".to_string());
             };
-            let node = nodes[turn % nodes.len()];
+            let node = nodes[failures % nodes.len()];
             let mut client = self.clients.direct(node);
             let outcome = client.call(&op).await;
             generator().completed(id, &op, &outcome);
@@ -55,7 +56,7 @@ impl Run<'_> {
                 Outcome::Ok(_) => {}
                 Outcome::Fail(reason) | Outcome::Info(reason) => {
                     refusals.extend(is_write.then(|| format!("`{op}` at {node}: {reason}")));
-                    turn += 1;
+                    failures += 1;
                     id = self.clients.next_id();
                 }
             }

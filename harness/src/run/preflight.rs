@@ -2,7 +2,7 @@
 //! and by parsing the status.
 //!
 //! A mistake in the description makes any store look broken. While all nodes are healthy, it can
-//! still be told from a bug of the store.
+//! still be distinguished from a bug of the store.
 
 use std::time::Duration;
 

@@ -3,9 +3,7 @@
 
 use std::io::{self, Write};
 
-use crate::record::{
-    Effect, Expectation, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
-};
+use crate::record::{Expectation, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord};
 use crate::text::words;
 use crate::units;
 
@@ -101,7 +99,7 @@ pub(crate) fn faults(run: &RunRecord) -> String {
             "" => fault.kind.clone(),
             form => format!("{}: {form}", fault.kind),
         };
-        let took = u64::from(matches!(fault.effect, Effect::Seen(_)));
+        let took = u64::from(fault.took_effect());
         match kinds.iter_mut().find(|(known, _, _)| *known == name) {
             Some((_, seen, planned)) => {
                 *seen += took;

@@ -9,7 +9,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
 use super::Window;
-use crate::record::{Effect, Event, EventRecord, FaultRecord, OnLinks, ProcessChange, Role};
+use crate::record::{Event, EventRecord, FaultRecord, OnLinks, ProcessChange, Role};
 
 /// The state of a node at one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -226,7 +226,7 @@ fn changes_of(
         }
     }
     // Ignore cuts without evidence of an effect.
-    let had_effect = |fault: &&FaultRecord| matches!(fault.effect, Effect::Seen(_));
+    let had_effect = |fault: &&FaultRecord| fault.took_effect();
     let is_cut = |fault: &&FaultRecord| {
         !fault.links.is_empty() && matches!(fault.on_links, OnLinks::Cut | OnLinks::CutByTurns)
     };

@@ -321,7 +321,7 @@ fn gates(ok: u64, asked: u64) -> Vec<GateRecord> {
 }
 
 fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
-    let seen = faults.iter().filter(|fault| matches!(fault.effect, Effect::Seen(_))).count();
+    let seen = faults.iter().filter(|fault| fault.took_effect()).count();
     let question = |name: &str, rule: &str, observed: String, enough| EvidenceRecord {
         name: name.into(),
         rule: rule.into(),

@@ -189,7 +189,7 @@ pub(super) fn successes(run: &RunRecord) -> u64 {
 
 /// Returns the number of faults that took effect, and the number planned.
 pub(super) fn faults_seen(run: &RunRecord) -> (u64, u64) {
-    let seen = run.faults.iter().filter(|fault| matches!(fault.effect, Effect::Seen(_))).count();
+    let seen = run.faults.iter().filter(|fault| fault.took_effect()).count();
     (seen as u64, run.faults.len() as u64)
 }
 
