@@ -51,7 +51,7 @@ pub(crate) enum Order {
 
 /// The anti-dependency (rw) edges that a forbidden cycle may contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
-pub(crate) enum Missed {
+pub(crate) enum RwEdges {
     None,
     /// At most one.
     One,
@@ -65,7 +65,7 @@ pub(crate) enum Missed {
 pub(crate) struct Cycles {
     /// Whether read dependencies (wr) count. Only the check for dirty writes (G0) excludes them.
     pub(crate) reads: bool,
-    pub(crate) missed: Missed,
+    pub(crate) rw_edges: RwEdges,
     pub(crate) order: Order,
 }
 
@@ -148,8 +148,8 @@ pub(crate) struct LevelSpec {
     meaning: &'static str,
 }
 
-const fn cycles(missed: Missed, order: Order) -> Rule {
-    Rule::Cycles(Cycles { reads: true, missed, order })
+const fn cycles(rw_edges: RwEdges, order: Order) -> Rule {
+    Rule::Cycles(Cycles { reads: true, rw_edges, order })
 }
 
 /// Defines one static [`LevelSpec`] per row, and [`LEVELS`]. A row has the name with its aliases, the scope,
@@ -174,41 +174,41 @@ macro_rules! levels {
 levels! {
     STRICT_SERIALIZABLE
         ["strict-serializable", "strong-serializable", "strict-1sr", "pl-ss"], Transactions,
-        cycles(Missed::Any, Order::RealTime),
+        cycles(RwEdges::Any, Order::RealTime),
         implies [STRONG_SESSION_SERIALIZABLE, STRONG_SNAPSHOT_ISOLATION, LINEARIZABLE],
         "transactions take effect one after the other, each between its start and its end";
     STRONG_SESSION_SERIALIZABLE ["strong-session-serializable"], Transactions,
-        cycles(Missed::Any, Order::Sessions),
+        cycles(RwEdges::Any, Order::Sessions),
         implies [SERIALIZABLE, STRONG_SESSION_SNAPSHOT_ISOLATION],
         "one order of all transactions explains every answer and keeps the order of each session";
     SERIALIZABLE ["serializable", "conflict-serializable", "pl-3"], Transactions,
-        cycles(Missed::Any, Order::Dependencies), implies [REPEATABLE_READ, SNAPSHOT_ISOLATION],
+        cycles(RwEdges::Any, Order::Dependencies), implies [REPEATABLE_READ, SNAPSHOT_ISOLATION],
         "one order of all transactions explains every answer";
     STRONG_SNAPSHOT_ISOLATION ["strong-snapshot-isolation"], Transactions,
-        cycles(Missed::Apart, Order::RealTime), implies [STRONG_SESSION_SNAPSHOT_ISOLATION],
+        cycles(RwEdges::Apart, Order::RealTime), implies [STRONG_SESSION_SNAPSHOT_ISOLATION],
         "like snapshot-isolation, and a snapshot has everything that was committed before the \
          transaction began";
     STRONG_SESSION_SNAPSHOT_ISOLATION ["strong-session-snapshot-isolation"], Transactions,
-        cycles(Missed::Apart, Order::Sessions),
+        cycles(RwEdges::Apart, Order::Sessions),
         implies [SNAPSHOT_ISOLATION, CAUSAL_CONVERGENCE, CAUSAL_MEMORY],
         "like snapshot-isolation, and a snapshot has everything that its session did before";
     SNAPSHOT_ISOLATION ["snapshot-isolation", "si", "pl-si"], Transactions,
-        cycles(Missed::Apart, Order::Dependencies), implies [PARALLEL_SNAPSHOT_ISOLATION],
+        cycles(RwEdges::Apart, Order::Dependencies), implies [PARALLEL_SNAPSHOT_ISOLATION],
         "a transaction reads one snapshot, and no two write the same object at the same time";
     PARALLEL_SNAPSHOT_ISOLATION ["parallel-snapshot-isolation", "psi"], Transactions,
-        cycles(Missed::One, Order::Dependencies), implies [CONSISTENT_VIEW],
+        cycles(RwEdges::One, Order::Dependencies), implies [CONSISTENT_VIEW],
         "like snapshot-isolation, but readers can see independent writes in different orders";
     CONSISTENT_VIEW ["consistent-view", "pl-2+"], Transactions,
-        cycles(Missed::One, Order::Dependencies), implies [CURSOR_STABILITY, READ_ATOMIC],
+        cycles(RwEdges::One, Order::Dependencies), implies [CURSOR_STABILITY, READ_ATOMIC],
         "a transaction that sees another one misses nothing that this one saw or wrote";
     REPEATABLE_READ ["repeatable-read", "pl-2.99"], Transactions,
-        cycles(Missed::Any, Order::Dependencies), implies [CURSOR_STABILITY, READ_ATOMIC],
+        cycles(RwEdges::Any, Order::Dependencies), implies [CURSOR_STABILITY, READ_ATOMIC],
         "like serializable, except for reads by a condition instead of a key";
     LINEARIZABLE ["linearizable", "atomic"], Operations,
         Rule::Linearizable, implies [SEQUENTIAL, BOUNDED_STALENESS, K_ATOMICITY],
         "operations take effect one after the other, each between its start and its end";
     SEQUENTIAL ["sequential", "sequentially-consistent"], Operations,
-        cycles(Missed::Any, Order::Sessions), implies [CAUSAL_CONVERGENCE, CAUSAL_MEMORY],
+        cycles(RwEdges::Any, Order::Sessions), implies [CAUSAL_CONVERGENCE, CAUSAL_MEMORY],
         "one order of all operations explains every answer and keeps the order of each client";
     CAUSAL_CONVERGENCE ["causal-convergence", "causal+", "ccv", "awdit-causal"], Both,
         Rule::CommitOrder { visible: Visible::CausalPast, sessions: true },

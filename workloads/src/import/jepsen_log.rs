@@ -166,7 +166,7 @@ fn event<'a>(
     }
     let rest = std::str::from_utf8(&bytes[end..]).unwrap_or("an error that is no UTF-8").trim();
     if is_certain && !rest.is_empty() && !rest.starts_with(':') {
-        let what = format!("expected one value and nothing behind it, got {rest}");
+        let what = format!("expected one value and nothing after it, got {rest}");
         return Err(position_of(end).malformed(what));
     }
     if !rest.is_empty() {

@@ -162,7 +162,7 @@ fn lost_element(calls: &[CallOf<Queue>], refused: usize) -> Option<String> {
     });
     let lost = enqueued.find(|element| matches(wanted, element) && !may_be_dequeued(element))?;
     Some(format!(
-        "This is a lost write: {lost} was added, nobody took it, and then the queue was empty."
+        "This is a lost write: {lost} was added and never removed, and then the queue was empty."
     ))
 }
 

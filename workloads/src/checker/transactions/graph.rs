@@ -24,7 +24,7 @@ use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 use crate::checker::support::time::{LogicalTime, NEVER};
-use crate::history::level::{Cycles, Missed, Order};
+use crate::history::level::{Cycles, Order, RwEdges};
 use crate::operation::ClientId;
 
 /// The reason why one transaction (the source) must precede another (the target).
@@ -204,9 +204,9 @@ impl<'t, 'h> Graph<'t, 'h> {
 
     /// Returns the components that can contain a forbidden cycle.
     fn candidate_components(&self, cycles: Cycles) -> Vec<Vec<Node>> {
-        match cycles.missed {
+        match cycles.rw_edges {
             // A cycle with one anti-dependency is also a cycle with any number of them.
-            Missed::One => self.components(Cycles { missed: Missed::Any, ..cycles }),
+            RwEdges::One => self.components(Cycles { rw_edges: RwEdges::Any, ..cycles }),
             _ => self.components(cycles),
         }
     }
@@ -215,18 +215,18 @@ impl<'t, 'h> Graph<'t, 'h> {
     pub(super) fn components(&self, cycles: Cycles) -> Vec<Vec<Node>> {
         // To forbid adjacent anti-dependencies, each node has a second state that an rw edge enters
         // and no rw edge leaves.
-        let states = if cycles.missed == Missed::Apart { 2 } else { 1 };
+        let states = if cycles.rw_edges == RwEdges::Apart { 2 } else { 1 };
         let nodes = self.nodes.len() as u32;
         let position = |node: &Node| self.positions[*node as usize];
         let mut edges: Vec<(u32, u32)> = Vec::new();
         for from in 0..nodes {
             for edge in self.edges.get(from) {
                 for state in 0..states {
-                    let next = match (edge.label & 3, cycles.missed) {
+                    let next = match (edge.label & 3, cycles.rw_edges) {
                         (WW, _) => 0,
                         (WR, _) if cycles.reads => 0,
-                        (RW, Missed::Any) => 0,
-                        (RW, Missed::Apart) if state == 0 && !is_seeded(Bug::AllowsLongFork) => 1,
+                        (RW, RwEdges::Any) => 0,
+                        (RW, RwEdges::Apart) if state == 0 && !is_seeded(Bug::AllowsLongFork) => 1,
                         _ => continue,
                     };
                     edges.push((states * from + state, states * position(&edge.to) + next));
@@ -325,14 +325,15 @@ impl<'t, 'h> Graph<'t, 'h> {
             if best.as_ref().is_none_or(|best| steps.len() < best.len()) {
                 best = Some(steps);
             }
-            if best.as_ref().is_some_and(|best| best.len() == 2 || cycles.missed == Missed::One) {
+            if best.as_ref().is_some_and(|best| best.len() == 2 || cycles.rw_edges == RwEdges::One)
+            {
                 break;
             }
         }
         match best {
             Some(steps) => CycleSearch::Cycle(steps),
             // Only after trying every start node is it certain that no G-single cycle exists.
-            None if cycles.missed == Missed::One && search.left > 0 => CycleSearch::Acyclic,
+            None if cycles.rw_edges == RwEdges::One && search.left > 0 => CycleSearch::Acyclic,
             None => CycleSearch::OverBudget,
         }
     }
@@ -346,7 +347,7 @@ impl<'t, 'h> Graph<'t, 'h> {
         let txns = self.transactions;
         let back = |edge: &&Edge| {
             txns.ends[edge.to as usize] < txns.begins[node as usize]
-                && (edge.label & 3 != RW || cycles.missed != Missed::None)
+                && (edge.label & 3 != RW || cycles.rw_edges != RwEdges::None)
                 && (edge.label & 3 != WR || cycles.reads)
         };
         let edge = self.edges(node).iter().find(back)?;
@@ -360,7 +361,7 @@ impl<'t, 'h> Graph<'t, 'h> {
         // State 1 means that no anti-dependency may follow: directly (`Apart`) or at all (`One`).
         // The search starts in that state for `Apart`, so the cycle cannot both begin and end with
         // one.
-        let first = u8::from(cycles.missed == Missed::Apart);
+        let first = u8::from(cycles.rw_edges == RwEdges::Apart);
         search.starts += 1;
         let round = search.starts;
         let mut queue = std::collections::VecDeque::from([(start, first)]);
@@ -369,18 +370,18 @@ impl<'t, 'h> Graph<'t, 'h> {
             let mut successors: Vec<(Node, u8, Dependency)> = Vec::new();
             for edge in self.edges(node) {
                 search.left = search.left.saturating_sub(1);
-                let next = match (edge.label & 3, cycles.missed, state) {
-                    (WW, Missed::One, _) => state,
-                    (WR, Missed::One, _) if cycles.reads => state,
+                let next = match (edge.label & 3, cycles.rw_edges, state) {
+                    (WW, RwEdges::One, _) => state,
+                    (WR, RwEdges::One, _) if cycles.reads => state,
                     (WW, ..) => 0,
                     (WR, ..) if cycles.reads => 0,
-                    (RW, Missed::Any, _) => 0,
-                    (RW, Missed::One | Missed::Apart, 0) => 1,
+                    (RW, RwEdges::Any, _) => 0,
+                    (RW, RwEdges::One | RwEdges::Apart, 0) => 1,
                     _ => continue,
                 };
                 successors.push((edge.to, next, dependency(edge.label)));
             }
-            let next = if cycles.missed == Missed::One { state } else { 0 };
+            let next = if cycles.rw_edges == RwEdges::One { state } else { 0 };
             later.of(node, next, |to, how| successors.push((to, next, how)));
             search.left = search.left.saturating_sub(successors.len() as u64);
             for (to, next, how) in successors {

@@ -7,7 +7,7 @@ use super::{Analysis, Cycle, Holds, STRICT, client_order, commit_order, interlea
 use crate::checker::search::is_time_over;
 use crate::checker::sessions;
 use crate::checker::support::findings::Candidate;
-use crate::history::level::{self, Cycles, LEVELS, LevelSpec, Missed, Order, Rule};
+use crate::history::level::{self, Cycles, LEVELS, LevelSpec, Order, Rule, RwEdges};
 use crate::history::{History, OperationId};
 use crate::names::counted;
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
@@ -246,7 +246,7 @@ impl Analysis<'_> {
         let is_ambiguous = self.ambiguity().is_some();
         let is_budget_low = self.transactions.is_budget_low;
         let holds = match row.rule {
-            Rule::Cycles(Cycles { missed: Missed::Any, order: Order::Sessions, .. })
+            Rule::Cycles(Cycles { rw_edges: RwEdges::Any, order: Order::Sessions, .. })
                 if is_ambiguous =>
             {
                 return interleavings::check(history, is_budget_low);

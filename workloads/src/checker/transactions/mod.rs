@@ -35,7 +35,7 @@ use super::search::is_time_over;
 use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::{LogicalTime, NEVER};
 use super::{list, unjudged};
-use crate::history::level::{self, Cycles, Missed, Order};
+use crate::history::level::{self, Cycles, Order, RwEdges};
 use crate::history::{History, OperationId};
 use crate::names::counted;
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
@@ -52,7 +52,7 @@ pub(super) const NAME: &str = "transactions";
 
 /// The cycles that strict serializability forbids: all of them, including real-time edges.
 pub(super) const STRICT: Cycles =
-    Cycles { reads: true, missed: Missed::Any, order: Order::RealTime };
+    Cycles { reads: true, rw_edges: RwEdges::Any, order: Order::RealTime };
 
 /// Checks strict serializability. The check is complete: it passes exactly the histories that have
 /// a valid serial order. The verdict is `unknown` if values repeat or the search for version orders
@@ -472,7 +472,7 @@ impl<'h> Analysis<'h> {
         let (mut cycles, mut reported) = (Vec::new(), vec![false; txns.is_included.len()]);
         let mut search = graph.search();
         for class in classes(forbidden) {
-            if class.missed == Missed::None
+            if class.rw_edges == RwEdges::None
                 && graph.components(Cycles { order: class.order, ..forbidden }).is_empty()
             {
                 continue;
@@ -573,20 +573,20 @@ fn cycle(steps: Vec<Step>) -> Cycle {
 /// real-time edges before the others.
 fn classes(forbidden: Cycles) -> Vec<Cycles> {
     let by_severity = [
-        (false, Missed::None),
-        (true, Missed::None),
-        (true, Missed::One),
-        (true, Missed::Apart),
-        (true, Missed::Any),
+        (false, RwEdges::None),
+        (true, RwEdges::None),
+        (true, RwEdges::One),
+        (true, RwEdges::Apart),
+        (true, RwEdges::Any),
     ];
     let orders = [Order::Dependencies, forbidden.order];
     let orders = &orders[..if forbidden.order == Order::Dependencies { 1 } else { 2 }];
     let classes = orders.iter().flat_map(|order| {
-        let is_forbidden = |(reads, missed): &(bool, Missed)| {
-            *missed <= forbidden.missed && (forbidden.reads || !reads)
+        let is_forbidden = |(reads, rw_edges): &(bool, RwEdges)| {
+            *rw_edges <= forbidden.rw_edges && (forbidden.reads || !reads)
         };
         let by_severity = by_severity.into_iter().filter(is_forbidden);
-        by_severity.map(|(reads, missed)| Cycles { reads, missed, order: *order })
+        by_severity.map(|(reads, rw_edges)| Cycles { reads, rw_edges, order: *order })
     });
     classes.collect()
 }

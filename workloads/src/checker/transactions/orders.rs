@@ -17,7 +17,7 @@ use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::time::LogicalTime;
 use crate::history::OperationId;
-use crate::history::level::{Cycles, Missed, Order};
+use crate::history::level::{Cycles, Order, RwEdges};
 use crate::operation::Op;
 
 /// The budget of one search, in nodes of all graphs that it builds: about a second.
@@ -331,7 +331,7 @@ impl Transactions<'_> {
                 let client = |node: Node| self.history.operations[node as usize].client;
                 client(by) == client(then) && self.begins[by as usize] < self.begins[then as usize]
             }
-            Order::RealTime if cycles.missed == Missed::None => {
+            Order::RealTime if cycles.rw_edges == RwEdges::None => {
                 self.ends[by as usize] < self.begins[then as usize]
             }
             Order::RealTime => spans[one as usize].0 < spans[two as usize].1,

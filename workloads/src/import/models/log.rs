@@ -142,7 +142,7 @@ impl Reader {
                     .and_then(|argument| argument.items().get(2))
                     .filter(|sent| **sent != Edn::Nil);
                 if let Some(sent) = sent.filter(|sent| !message.holds(sent)) {
-                    let expected = format!("the message {sent} that was sent, behind its offset");
+                    let expected = format!("the message {sent} that was sent, after its offset");
                     return Err(raw.malformed(&expected, answered));
                 }
                 if let Some(key) = argument.and_then(|argument| argument.items().get(1))
@@ -183,7 +183,7 @@ impl Reader {
         {
             return Ok((offset, value_or_nil(value)));
         }
-        Err(raw.malformed("a message behind its offset, such as [0 a]", message))
+        Err(raw.malformed("a message after its offset, such as [0 a]", message))
     }
 
     fn offset(

@@ -126,7 +126,7 @@ fn call<'t>(
     };
     let key = match key(raw, are_keyed) {
         None if are_keyed && answer.is_some_and(|answer| answer != Edn::Nil) => {
-            return Err(raw.malformed("a set behind its key, such as [7 #{1 2}]", &raw.argument));
+            return Err(raw.malformed("a set after its key, such as [7 #{1 2}]", &raw.argument));
         }
         // This read has neither a key nor a result.
         None if are_keyed => return Ok(None),

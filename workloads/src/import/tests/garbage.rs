@@ -65,17 +65,17 @@ fn garbage() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         ("random letters", "", letters.clone()),
         ("zeros", "", vec![0]),
         ("line feeds", "", b"\n".to_vec()),
-        ("random bytes behind a header", HEADER, random),
-        ("one endless line behind a header", HEADER, b" ".to_vec()),
-        ("one endless key behind a header", "{\"history\":1,\"", letters.clone()),
+        ("random bytes after a header", HEADER, random),
+        ("one endless line after a header", HEADER, b" ".to_vec()),
+        ("one endless key after a header", "{\"history\":1,\"", letters.clone()),
         (
             "an endless list in one event",
             "{\"history\":1,\"workload\":\"set\",\"nodes\":3}\n{\"seq\":0,\"ok\":{\"listed\":[0",
             b",0".to_vec(),
         ),
-        ("nesting behind a header", HEADER, b"[".to_vec()),
+        ("nesting after a header", HEADER, b"[".to_vec()),
         (
-            "the same event behind a header",
+            "the same event after a header",
             HEADER,
             b"{\"seq\":0,\"us\":1,\"client\":1,\"ok\":\"written\"}\n".to_vec(),
         ),
@@ -140,6 +140,6 @@ fn gigabytes_without_client_events_are_read_in_little_memory() {
     let peak: u64 =
         peak.split_whitespace().nth(1).and_then(|kb| kb.parse().ok()).unwrap_or(0) / 1024;
     assert!(peak < 256, "{peak} MB at most");
-    let figure = format!("3 GiB of what nobody did were read in at most {peak} MB\n");
+    let figure = format!("3 GiB without client events were read in at most {peak} MB\n");
     std::io::stderr().write_all(figure.as_bytes()).expect("a figure for scripts/dev/prove.sh");
 }
