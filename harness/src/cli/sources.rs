@@ -15,11 +15,11 @@ use crate::suite::{self, Suite};
 use super::{Failure, style};
 
 /// A suite and the SHA-256 of its file.
-type Hashed = (Suite, String);
+type HashedSuite = (Suite, String);
 
 /// Loads and validates suites, by default the built-in release suite. Reports the errors of all
 /// files together.
-pub(super) fn load(paths: &[PathBuf]) -> Result<Vec<Hashed>, Failure> {
+pub(super) fn load(paths: &[PathBuf]) -> Result<Vec<HashedSuite>, Failure> {
     let (suites, failure) = load_valid(paths)?;
     failure.map_or(Ok(suites), Err)
 }
@@ -58,7 +58,7 @@ pub(super) fn plan_one(
 }
 
 /// Returns the valid suites, and the errors of the others.
-pub(super) fn load_valid(paths: &[PathBuf]) -> Result<(Vec<Hashed>, Option<Failure>), Failure> {
+pub(super) fn load_valid(paths: &[PathBuf]) -> Result<(Vec<HashedSuite>, Option<Failure>), Failure> {
     let kinds = store::kinds()?;
     let mut texts = Vec::new();
     let mut errors = Vec::new();

@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 
 use super::advice::{Advice, Failure, Format};
 use super::de::{self, Error, ErrorKind};
-use super::error::{DocumentError, Located};
+use super::error::{DocumentError, LocatedProblem};
 use super::schema::Schema;
 use super::tree::Node;
 use super::{Problem, Step, yaml};
@@ -30,7 +30,7 @@ pub struct Document {
     pub file: String,
     pub(crate) root: Node,
     text: String,
-    problems: Vec<Located>,
+    problems: Vec<LocatedProblem>,
 }
 
 impl Document {
@@ -114,7 +114,7 @@ impl Document {
         }
         let is_first = parent.value.entries().is_empty();
         let (parent, key) = (&parent.key, &child.key);
-        let located = Located::new(
+        let located = LocatedProblem::new(
             child.key_span,
             format!("`{key}` is at the same level as `{parent}`, not inside it"),
             format!("indent the keys of `{parent}` further than `{parent}` itself"),
@@ -144,11 +144,11 @@ impl Document {
         self.error_of(vec![self.locate(problem)], false)
     }
 
-    fn locate(&self, problem: Problem) -> Located {
-        Located { span: self.root.span_of(&problem.path), problem, first: None }
+    fn locate(&self, problem: Problem) -> LocatedProblem {
+        LocatedProblem { span: self.root.span_of(&problem.path), problem, first: None }
     }
 
-    fn error_of(&self, mut problems: Vec<Located>, is_incomplete: bool) -> DocumentError {
+    fn error_of(&self, mut problems: Vec<LocatedProblem>, is_incomplete: bool) -> DocumentError {
         problems.sort_by_key(|located| located.span.start.index());
         DocumentError { file: self.file.clone(), text: self.text.clone(), problems, is_incomplete }
     }

@@ -18,18 +18,18 @@ const NOTE_INDENT: &str = "             ";
 /// A problem and its position. The position is resolved at once, because removing an item from a
 /// list changes the paths of those after it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Located {
+pub(super) struct LocatedProblem {
     pub problem: Problem,
     pub span: Span,
     /// The first occurrence of a duplicate key.
     pub first: Option<Span>,
 }
 
-impl Located {
+impl LocatedProblem {
     /// Creates a problem that has no path, such as a syntax error.
-    pub(super) fn new(span: Span, message: impl Into<String>, help: impl Into<String>) -> Located {
+    pub(super) fn new(span: Span, message: impl Into<String>, help: impl Into<String>) -> LocatedProblem {
         let problem = Problem { help: Some(help.into()), ..Problem::new(Path::root(), message) };
-        Located { problem, span, first: None }
+        LocatedProblem { problem, span, first: None }
     }
 }
 
@@ -39,7 +39,7 @@ pub struct DocumentError {
     pub(super) file: String,
     pub(super) text: String,
     /// In the order of the text; never empty.
-    pub(super) problems: Vec<Located>,
+    pub(super) problems: Vec<LocatedProblem>,
     /// Whether a part of the file was unreadable, and so may hide further problems.
     pub(super) is_incomplete: bool,
 }
@@ -54,7 +54,7 @@ impl DocumentError {
     pub fn render(&self, color: bool) -> String {
         let renderer = if color { Renderer::styled() } else { Renderer::plain() };
         let mut out = String::new();
-        for Located { problem, span, first } in &self.problems {
+        for LocatedProblem { problem, span, first } in &self.problems {
             let is_long = problem.label.chars().count() > LABEL_MAX;
             let label = Some(problem.label.as_str()).filter(|label| !label.is_empty() && !is_long);
             let first = first.map(|first| {

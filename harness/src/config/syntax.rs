@@ -5,7 +5,7 @@
 use saphyr_parser::{Marker, ScanError, Span};
 use splitbrain_reports::units;
 
-use super::error::Located;
+use super::error::LocatedProblem;
 
 /// A line, from one, and a column in characters, from zero.
 type Position = (usize, usize);
@@ -17,7 +17,7 @@ struct Context<'t> {
 }
 
 /// Returns the likely cause of a parser error, or else the parser's own message.
-pub(super) fn explain(text: &str, error: &ScanError) -> Box<Located> {
+pub(super) fn explain(text: &str, error: &ScanError) -> Box<LocatedProblem> {
     let at = (error.marker().line(), error.marker().col());
     let context = Context { lines: text.lines().collect(), at };
     let causes = [
@@ -38,14 +38,14 @@ pub(super) fn explain(text: &str, error: &ScanError) -> Box<Located> {
 }
 
 /// Returns the error for a second document, which begins with `---` if it is explicit.
-pub(super) fn second_document(span: Span, is_explicit: bool) -> Box<Located> {
+pub(super) fn second_document(span: Span, is_explicit: bool) -> Box<LocatedProblem> {
     Box::new(match is_explicit {
-        true => Located::new(
+        true => LocatedProblem::new(
             span,
             "a second YAML document begins here",
             "give each suite a file of its own, without `---`",
         ),
-        false => Located::new(
+        false => LocatedProblem::new(
             span,
             "this is not valid YAML: the text continues after the end of the document",
             "write `key: value` in each line; `splitbrain init` writes a first suite",
@@ -55,13 +55,13 @@ pub(super) fn second_document(span: Span, is_explicit: bool) -> Box<Located> {
 
 impl<'t> Context<'t> {
     /// Creates an error that underlines the text from `at` to the next punctuation.
-    fn error(&self, at: Position, message: impl Into<String>, help: impl Into<String>) -> Located {
+    fn error(&self, at: Position, message: impl Into<String>, help: impl Into<String>) -> LocatedProblem {
         let rest = self.after(at);
         let ends = [",", " }", "}", "]", ": ", " #"].into_iter().filter_map(|end| rest.find(end));
         let token = rest[..ends.min().unwrap_or(rest.len())].trim_end_matches(':');
         let marker = |column| Marker::new(0, at.0, column);
         let end = at.1 + token.chars().count().max(1);
-        Located::new(Span::new(marker(at.1), marker(end)), message, help)
+        LocatedProblem::new(Span::new(marker(at.1), marker(end)), message, help)
     }
 
     fn line(&self, number: usize) -> &'t str {
@@ -103,7 +103,7 @@ impl<'t> Context<'t> {
         open.pop()
     }
 
-    fn foreign_comment(&self) -> Option<Located> {
+    fn foreign_comment(&self) -> Option<LocatedProblem> {
         let is_comment = |sign: &&str| self.after(self.at).starts_with(sign);
         ["//", "/*", "--", ";"]
             .iter()
@@ -111,7 +111,7 @@ impl<'t> Context<'t> {
             .then(|| self.error(self.at, "this is not a YAML comment", "begin comments with ` # `"))
     }
 
-    fn tab(&self) -> Option<Located> {
+    fn tab(&self) -> Option<LocatedProblem> {
         let has_tab = |line: &&str| line[..indentation(line)].contains('\t');
         let index = self.lines.iter().take(self.at.0 + 1).position(has_tab)?;
         let at = (index + 1, self.lines[index].find('\t')?);
@@ -120,7 +120,7 @@ impl<'t> Context<'t> {
     }
 
     /// Finds a value that begins with one of YAML's indicators.
-    fn missing_quotes(&self) -> Option<Located> {
+    fn missing_quotes(&self) -> Option<LocatedProblem> {
         let value = self.after(self.at).split([',', '}', ']']).next()?.trim_end();
         let sign = value.chars().next()?;
         let meaning = match sign {
@@ -133,7 +133,7 @@ impl<'t> Context<'t> {
         Some(self.error(self.at, message, format!("put the value in quotes: `\"{value}\"`")))
     }
 
-    fn unclosed_quote(&self) -> Option<Located> {
+    fn unclosed_quote(&self) -> Option<LocatedProblem> {
         let rest = self.after(self.at);
         let quote = rest.chars().next().filter(|c| ['"', '\''].contains(c))?;
         if !rest[1..].contains(quote) {
@@ -146,7 +146,7 @@ impl<'t> Context<'t> {
     }
 
     /// Finds a key without its colon, as in `kill { node: leader }`.
-    fn no_colon_before_bracket(&self) -> Option<Located> {
+    fn no_colon_before_bracket(&self) -> Option<LocatedProblem> {
         let line = self.line(self.at.0);
         let bracket = line.find(['{', '['])?;
         let key = line[..bracket].trim_start_matches([' ', '-']);
@@ -160,7 +160,7 @@ impl<'t> Context<'t> {
     }
 
     /// Finds unbalanced brackets, and mistakes between brackets.
-    fn brackets(&self) -> Option<Located> {
+    fn brackets(&self) -> Option<LocatedProblem> {
         let (before, next) = (self.before(), self.after(self.at).chars().next());
         let Some(open) = self.open_bracket(self.at) else {
             let extra = next.filter(|c| ['}', ']'].contains(c))?;
@@ -199,7 +199,7 @@ impl<'t> Context<'t> {
     }
 
     /// Finds a colon too many, a missing one, or a missing space after one.
-    fn colon(&self) -> Option<Located> {
+    fn colon(&self) -> Option<LocatedProblem> {
         let is_at_colon = self.after(self.at).starts_with(':');
         if let Some((key, value)) = self.before().split_once(": ").filter(|_| is_at_colon) {
             let word = last_word(value);
@@ -227,7 +227,7 @@ impl<'t> Context<'t> {
     }
 
     /// Finds a line that is not aligned with the line above, or an item not with the item above.
-    fn indentation(&self) -> Option<Located> {
+    fn indentation(&self) -> Option<LocatedProblem> {
         let line = self.line(self.at.0);
         let is_item = |line: &&str| line.trim_start().starts_with("- ");
         let (noun, expected) = if is_item(&line) {

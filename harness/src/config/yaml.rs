@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span, Tag};
 use serde::Serialize;
 
-use super::error::Located;
+use super::error::LocatedProblem;
 use super::syntax;
 use super::tree::{Entry, Node, Scalar, Value};
 
@@ -19,12 +19,12 @@ const DEPTH_MAX: usize = 128;
 /// The limit on the values and bytes of a tree. Aliases can expand a short file exponentially.
 const EXPANSION_MAX: usize = 2 * FILE_MAX;
 
-type Parsed<T> = Result<T, Box<Located>>;
+type YamlResult<T> = Result<T, Box<LocatedProblem>>;
 
 /// Parses one YAML document. Also returns an error for each duplicate key; the first value wins.
 ///
 /// Fails at the first syntax error, because the parser cannot continue after one.
-pub(super) fn parse(text: &str) -> Parsed<(Node, Vec<Located>)> {
+pub(super) fn parse(text: &str) -> YamlResult<(Node, Vec<LocatedProblem>)> {
     let start = Span::empty(Marker::new(0, 1, 0));
     if text.len() > FILE_MAX {
         let message = format!("a file has at most {FILE_MAX} bytes, got {}", text.len());
@@ -66,8 +66,8 @@ pub fn write(value: &impl Serialize, header: &[String]) -> String {
     String::from_utf8(out).expect("YAML is UTF-8")
 }
 
-fn fail<T>(span: Span, message: impl Into<String>, help: &str) -> Parsed<T> {
-    Err(Box::new(Located::new(span, message, help)))
+fn fail<T>(span: Span, message: impl Into<String>, help: &str) -> YamlResult<T> {
+    Err(Box::new(LocatedProblem::new(span, message, help)))
 }
 
 /// Builds a tree from the parser's events. An alias replays the events of its anchor.
@@ -78,11 +78,11 @@ struct Builder<'t> {
     anchors: HashMap<usize, usize>,
     /// The values and bytes built so far.
     size: usize,
-    duplicates: Vec<Located>,
+    duplicates: Vec<LocatedProblem>,
 }
 
 impl<'t> Builder<'t> {
-    fn record(&mut self, text: &str, event: Event<'t>, span: Span) -> Parsed<()> {
+    fn record(&mut self, text: &str, event: Event<'t>, span: Span) -> YamlResult<()> {
         if let Event::Scalar(_, _, anchor, tag)
         | Event::SequenceStart(anchor, tag)
         | Event::MappingStart(anchor, tag) = &event
@@ -105,7 +105,7 @@ impl<'t> Builder<'t> {
     }
 
     /// Builds the value whose first event has the index `next`, and moves `next` past it.
-    fn node(&mut self, next: &mut usize, depth: usize) -> Parsed<Node> {
+    fn node(&mut self, next: &mut usize, depth: usize) -> YamlResult<Node> {
         let (event, span) = self.events[*next].clone();
         *next += 1;
         self.size += if let Event::Scalar(text, ..) = &event { 1 + text.len() } else { 1 };
@@ -142,7 +142,7 @@ impl<'t> Builder<'t> {
         Ok(Node::new(value, span))
     }
 
-    fn entries(&mut self, next: &mut usize, depth: usize) -> Parsed<Vec<Entry>> {
+    fn entries(&mut self, next: &mut usize, depth: usize) -> YamlResult<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut first_spans = HashMap::new();
         while self.events[*next].0 != Event::MappingEnd {
@@ -161,9 +161,9 @@ impl<'t> Builder<'t> {
                 continue;
             };
             let message = format!("the key `{key}` is given twice in one map");
-            let mut duplicate = Located::new(key_span, message, "remove one of them");
+            let mut duplicate = LocatedProblem::new(key_span, message, "remove one of them");
             duplicate.problem.label("given again here");
-            self.duplicates.push(Located { first: Some(*first), ..duplicate });
+            self.duplicates.push(LocatedProblem { first: Some(*first), ..duplicate });
         }
         Ok(entries)
     }

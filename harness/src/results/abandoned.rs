@@ -63,15 +63,15 @@ fn read_prefix(file: &File) -> Option<String> {
 
 /// Marks a directory as in use until this value is dropped.
 #[derive(Debug)]
-pub struct InUse {
+pub struct InUseGuard {
     dir: Dir,
     _lock: Flock<File>,
 }
 
-impl InUse {
+impl InUseGuard {
     /// Marks `dir`. Returns `None` if the file system has no locks; the directory is then never
     /// swept.
-    pub(crate) fn mark(dir: Dir) -> io::Result<Option<InUse>> {
+    pub(crate) fn mark(dir: Dir) -> io::Result<Option<InUseGuard>> {
         let mut lock = None;
         // Locked before it has its name, so that no sweep finds it unlocked.
         let marked = dir.replace(Path::new(RUNNING), |mut file| {
@@ -82,12 +82,12 @@ impl InUse {
         });
         match marked {
             Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(error),
-            _ => Ok(lock.map(|lock| InUse { dir, _lock: lock })),
+            _ => Ok(lock.map(|lock| InUseGuard { dir, _lock: lock })),
         }
     }
 }
 
-impl Drop for InUse {
+impl Drop for InUseGuard {
     fn drop(&mut self) {
         // The lock is still held. If the removal fails, a later sweep removes the nodes' data.
         self.dir.remove(RUNNING).ok();
@@ -215,7 +215,7 @@ mod tests {
     fn writer_reports_the_process_and_whether_it_is_alive() {
         let out = tempfile::tempdir().unwrap();
         assert_eq!(writer(out.path()), None);
-        let mark = InUse::mark(Dir::open(out.path()).unwrap())
+        let mark = InUseGuard::mark(Dir::open(out.path()).unwrap())
             .unwrap()
             .expect("locks on this file system");
         let process = Some(std::process::id());
@@ -231,7 +231,7 @@ mod tests {
         let out = tempfile::tempdir().unwrap();
         let (in_use, data) = suite(out.path(), "in-use");
         let mark =
-            InUse::mark(Dir::open(&in_use).unwrap()).unwrap().expect("locks on this file system");
+            InUseGuard::mark(Dir::open(&in_use).unwrap()).unwrap().expect("locks on this file system");
         let (_, kept) = suite(out.path(), "finished");
         assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
         assert!(data.exists() && kept.exists());

@@ -27,7 +27,7 @@ use anyhow::Context as _;
 use chrono::NaiveDateTime;
 use splitbrain_workloads::operation::NodeId;
 
-use super::abandoned::{self, InUse};
+use super::abandoned::{self, InUseGuard};
 use super::compressed;
 use super::sparse::shrink;
 use crate::results::nofollow::{self, Dir};
@@ -88,7 +88,7 @@ pub struct SuiteDirectory {
     path: PathBuf,
     location: Location,
     /// Set if this process writes to the directory.
-    _in_use: Option<Arc<InUse>>,
+    _in_use: Option<Arc<InUseGuard>>,
 }
 
 impl SuiteDirectory {
@@ -108,12 +108,12 @@ impl SuiteDirectory {
         let directory = SuiteDirectory::at(out).inner(&name);
         let dir = directory.location.open()?;
         abandoned::claim(&dir)?;
-        Ok(SuiteDirectory { _in_use: InUse::mark(dir)?.map(Arc::new), ..directory })
+        Ok(SuiteDirectory { _in_use: InUseGuard::mark(dir)?.map(Arc::new), ..directory })
     }
 
     /// Opens the directory of an earlier search in order to continue it.
     pub fn resume(path: &Path) -> io::Result<SuiteDirectory> {
-        let in_use = InUse::mark(Dir::trusted(path)?)?.map(Arc::new);
+        let in_use = InUseGuard::mark(Dir::trusted(path)?)?.map(Arc::new);
         Ok(SuiteDirectory { _in_use: in_use, ..SuiteDirectory::at(path) })
     }
 

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use anyhow::{anyhow, ensure};
 use rustix::process::setpriority_process;
 use splitbrain_reports::record::{EarlyViolation, Event, FaultStep};
-use splitbrain_workloads::history::{History, Micros, OperationId, Stamp};
+use splitbrain_workloads::history::{History, Micros, OperationId, Timestamp};
 use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 use tokio::sync::watch;
@@ -177,7 +177,7 @@ fn first_violation(judgements: &[Judgement], history: &History) -> Option<EarlyV
         let last = anomaly.operations.iter().map(stamps).max_by_key(|stamp| stamp.seq)?;
         Some((last, anomaly))
     });
-    let (Stamp { at, .. }, anomaly) = proven.min_by_key(|(last, _)| last.seq)?;
+    let (Timestamp { at, .. }, anomaly) = proven.min_by_key(|(last, _)| last.seq)?;
     let (kind, key, what) = (anomaly.kind, anomaly.key.clone(), anomaly.explanation.join(" "));
     Some(EarlyViolation { kind, key, at, what })
 }

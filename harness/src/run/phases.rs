@@ -29,7 +29,7 @@ const STABLE_FOR: Duration = Duration::from_millis(300);
 
 /// The state that must be wound up if an error cancels the phases.
 #[derive(Default)]
-struct Unfinished {
+struct CleanupState {
     injection: Option<Injection>,
     load: bool,
 }
@@ -37,7 +37,7 @@ struct Unfinished {
 impl Run<'_> {
     /// Runs the phases, records the facts that are known only at the end, and stops the cluster.
     pub(super) async fn run_and_stop(self) -> anyhow::Result<()> {
-        let mut unfinished = Unfinished::default();
+        let mut unfinished = CleanupState::default();
         let result = tokio::select! {
             result = self.phases(&mut unfinished) => result,
             never = starvation::watch(&self.events) => match never {},
@@ -64,7 +64,7 @@ impl Run<'_> {
         stopped.and(fetched).and(result).and(monitored)
     }
 
-    async fn phases(&self, unfinished: &mut Unfinished) -> anyhow::Result<()> {
+    async fn phases(&self, unfinished: &mut CleanupState) -> anyhow::Result<()> {
         let prepare = async {
             self.await_ready().await?;
             self.preflight().await
@@ -136,7 +136,7 @@ impl Run<'_> {
     async fn load(
         &self,
         live_check: &LiveCheck,
-        unfinished: &mut Unfinished,
+        unfinished: &mut CleanupState,
     ) -> anyhow::Result<()> {
         let plan = self.plan;
         let mut workers = Vec::new();
@@ -157,7 +157,7 @@ impl Run<'_> {
         }
         self.events.emit(Event::Phase(Phase::Load));
         let cpu_before = CpuTime::now();
-        *unfinished = Unfinished { injection: Some(self.inject()), load: true };
+        *unfinished = CleanupState { injection: Some(self.inject()), load: true };
         let (stop, is_stopped) = watch::channel(false);
         let mut clients = pin!(load.drive(plan.duration.duration(), is_stopped));
         // The run continues after a failed backup, because it may still prove a violation.

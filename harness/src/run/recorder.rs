@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use splitbrain_workloads::history::jsonl::Writer;
-use splitbrain_workloads::history::{Header, Micros, Stamp};
+use splitbrain_workloads::history::{Header, Micros, Timestamp};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome};
 
 use crate::results::write_behind::WriteBehind;
@@ -98,10 +98,10 @@ impl Recorder {
     fn write(
         &self,
         at: Option<Micros>,
-        line: impl FnOnce(&mut Writer<WriteBehind>, Stamp) -> io::Result<()>,
+        line: impl FnOnce(&mut Writer<WriteBehind>, Timestamp) -> io::Result<()>,
     ) {
         let mut order = self.order.lock().expect("no holder of this lock panics");
-        let stamp = Stamp { seq: order.next, at: at.unwrap_or_else(|| self.clock.now()) };
+        let stamp = Timestamp { seq: order.next, at: at.unwrap_or_else(|| self.clock.now()) };
         order.next += 1;
         if let Some(writer) = &mut order.writer {
             // `finish` reports the first error.

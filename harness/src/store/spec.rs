@@ -207,7 +207,7 @@ impl<'de> Visitor<'de> for TargetVisitor {
             return Err(A::Error::custom("expected a target such as `store`, got an empty map"));
         };
         if Description::has_key(&key) {
-            let description = MapAccessDeserializer::new(Rejoined { key: Some(key), map });
+            let description = MapAccessDeserializer::new(PeekedMap { key: Some(key), map });
             return Description::deserialize(description).map(TargetSpec::described);
         }
         let (CommonSettings { nodes, set }, settings) = map.next_value()?;
@@ -216,12 +216,12 @@ impl<'de> Visitor<'de> for TargetVisitor {
 }
 
 /// A map whose first key was read already.
-struct Rejoined<A> {
+struct PeekedMap<A> {
     key: Option<String>,
     map: A,
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for Rejoined<A> {
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for PeekedMap<A> {
     type Error = A::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(

@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::journal::Journal;
 use super::open_options;
-use super::orders::{DiskControl, Fail, Full};
+use super::orders::{DiskControl, Fail, NoSpaceMode};
 use super::pending::{DirectoryChange, Event, UnlinkedFile};
 use super::report::Report;
 use super::undo::undo;
@@ -80,8 +80,8 @@ impl FaultyDisk {
     /// Fails with `ENOSPC` if the disk is full.
     fn find_space(&self, orders: &DiskControl, grows: bool) -> io::Result<()> {
         match orders.full {
-            Some(Full::Writes) => {}
-            Some(Full::Growth) if grows => {}
+            Some(NoSpaceMode::Writes) => {}
+            Some(NoSpaceMode::Growth) if grows => {}
             _ => return Ok(()),
         }
         self.count(|report| report.refused += 1)?;

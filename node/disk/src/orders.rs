@@ -28,7 +28,7 @@ pub(super) struct DiskControl {
     #[serde(default)]
     pub(super) power_cut: Option<PowerCut>,
     #[serde(default)]
-    pub(super) full: Option<Full>,
+    pub(super) full: Option<NoSpaceMode>,
     #[serde(default)]
     pub(super) fail: Option<Fail>,
     #[serde(default)]
@@ -51,7 +51,7 @@ pub(super) struct PowerCut {
 /// Which calls fail with `ENOSPC`.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Full {
+pub(super) enum NoSpaceMode {
     /// Those that need new space, as on ext4 and XFS.
     Growth,
     /// All writes, as on the copy-on-write file systems Btrfs and ZFS.
@@ -134,7 +134,7 @@ mod tests {
         let expected = DiskControl {
             version: VERSION,
             power_cut: Some(PowerCut { number: 1, torn: Some(77) }),
-            full: Some(Full::Growth),
+            full: Some(NoSpaceMode::Growth),
             fail: Some(Fail::Syncs),
             sync_delay_ms: 20,
             stall_syncs: true,

@@ -71,7 +71,7 @@ pub(crate) enum PointError {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Replayed {
+pub(crate) struct ReplayOutcome {
     pub(crate) snapshot: Snapshot,
     /// The first entry that was not replayed.
     pub(crate) next: Option<Entry>,
@@ -83,7 +83,7 @@ pub(crate) struct Replayed {
 
 impl RecoveredState {
     /// Statements are evaluated again, with the time of their entry.
-    pub(crate) fn replay_to(&self, point: Point) -> Result<Replayed, PointError> {
+    pub(crate) fn replay_to(&self, point: Point) -> Result<ReplayOutcome, PointError> {
         let last = self.index_of(point)?;
         let mut snapshot = Snapshot::clone(&self.snapshot);
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(0);
@@ -101,7 +101,7 @@ impl RecoveredState {
         }
         snapshot.epochs = self.log.epochs().upto(last);
         let next = self.log.get(last + 1).cloned();
-        Ok(Replayed { snapshot, next, evaluated, hard: self.hard })
+        Ok(ReplayOutcome { snapshot, next, evaluated, hard: self.hard })
     }
 
     fn index_of(&self, point: Point) -> Result<u64, PointError> {

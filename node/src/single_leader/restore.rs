@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::disk_identity::DiskIdentity;
 use super::log::{RecoveredState, WalRecord};
-use super::point_in_time::{Point, Replayed};
+use super::point_in_time::{Point, ReplayOutcome};
 use crate::replica::Startup;
 use crate::state::{Answer, LIST_ENTRIES_MAX, Query};
 use crate::storage::snapshot_file;
@@ -29,7 +29,7 @@ pub(crate) fn restore(
     into: Option<&Path>,
 ) -> Result<Value> {
     let replayed = read(data_dir, identity)?.replay_to(point)?;
-    let Replayed { snapshot, next, evaluated, .. } = &replayed;
+    let ReplayOutcome { snapshot, next, evaluated, .. } = &replayed;
     let gtid = |id| Gtid(id).to_string();
     let mut report = json!({
         "index": snapshot.last.index,
@@ -70,7 +70,7 @@ fn read(data_dir: &Path, identity: Identity) -> Result<RecoveredState> {
     RecoveredState::decode(&startup, |_| ()).with_context(|| format!("in {}", data_dir.display()))
 }
 
-fn values(replayed: &Replayed) -> Result<BTreeMap<Arc<str>, Arc<str>>> {
+fn values(replayed: &ReplayOutcome) -> Result<BTreeMap<Arc<str>, Arc<str>>> {
     match replayed.snapshot.state.read(&Query::List { prefix: "".into() }) {
         Some(Answer::Entries(entries)) => Ok(entries.into_iter().collect()),
         _ => bail!(
@@ -82,12 +82,12 @@ fn values(replayed: &Replayed) -> Result<BTreeMap<Arc<str>, Arc<str>>> {
 
 /// Writes the state as a snapshot with an empty log. The hard state is kept, so that no epoch is
 /// used twice.
-fn write(into: &Path, identity: Identity, replayed: Replayed) -> Result<()> {
+fn write(into: &Path, identity: Identity, replayed: ReplayOutcome) -> Result<()> {
     let shown = into.display();
     let taken = into.exists() && fs::read_dir(into).map_or(true, |mut all| all.next().is_some());
     ensure!(!taken, "--into {shown}: expected a new or an empty directory, got one with content");
     fs::create_dir_all(into).with_context(|| format!("cannot create {shown}"))?;
-    let Replayed { snapshot, hard, .. } = replayed;
+    let ReplayOutcome { snapshot, hard, .. } = replayed;
     let base = snapshot.last;
     let context = || format!("cannot write into {shown}");
     // The log refers to the snapshot, so the snapshot is written first.

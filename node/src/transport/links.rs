@@ -134,7 +134,7 @@ fn states(of: &LinkStates) -> MutexGuard<'_, BTreeMap<NodeId, Arc<LinkState>>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Advertised;
+    use super::super::HelloAddresses;
     use super::*;
     use crate::state::Member;
 
@@ -142,7 +142,7 @@ mod tests {
     fn a_remote_address_from_the_network_is_dialled_only_with_allow_remote() {
         let remote = SocketAddr::from(([192, 0, 2, 1], 7102));
         let (introduced, added) = (NodeId(2), NodeId(3));
-        let advertised = Advertised { clients: remote, peers: remote };
+        let advertised = HelloAddresses { clients: remote, peers: remote };
         let member = Member { voter: true, address: Some(remote) };
         let members = Configuration::default().with(added, member);
         for allow_remote in [false, true] {

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::frame::{FRAME_BYTES_MAX, FrameError, HELLO_BYTES_MAX, Hello, decode_hello, read};
-use super::{Advertised, AdvertisedAddresses, Event, Inbox, Liveness, LivenessTable};
+use super::{HelloAddresses, AdvertisedAddresses, Event, Inbox, Liveness, LivenessTable};
 use crate::types::NodeId;
 
 /// A connection without a hello is closed after this time.
@@ -131,7 +131,7 @@ impl Listener {
         if known.len() >= CONNECTIONS_MAX && !known.contains_key(&from) {
             return Arc::default();
         }
-        known.insert(from, Advertised { clients, peers });
+        known.insert(from, HelloAddresses { clients, peers });
         self.liveness.of(from)
     }
 

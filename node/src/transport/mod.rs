@@ -43,12 +43,12 @@ pub(crate) struct LinkState {
 
 /// The addresses in a node's hello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Advertised {
+pub(crate) struct HelloAddresses {
     pub(crate) clients: SocketAddr,
     pub(crate) peers: SocketAddr,
 }
 
-pub(crate) type AdvertisedAddresses = Mutex<BTreeMap<NodeId, Advertised>>;
+pub(crate) type AdvertisedAddresses = Mutex<BTreeMap<NodeId, HelloAddresses>>;
 
 pub(crate) type Inbox = tokio::sync::mpsc::Sender<Event>;
 

@@ -13,12 +13,12 @@ const LISTED_MAX: usize = 2;
 
 /// The traffic of a run that the proxies did not carry.
 #[derive(Default)]
-pub(super) struct Unproxied<'a> {
+pub(super) struct UnproxiedTraffic<'a> {
     pub bypasses: Vec<&'a Bypass>,
     pub dropped: Vec<&'a DroppedUdp>,
 }
 
-impl Unproxied<'_> {
+impl UnproxiedTraffic<'_> {
     /// Discards the irrelevant bypasses, and withdraws the evidence of the faults that the others evade.
     ///
     /// A bypass between two `members` is relevant as soon as a fault or a region uses any link between
@@ -88,7 +88,7 @@ mod tests {
     fn against(bypass: Bypass, link: &str) -> (bool, bool) {
         let (links, effect) = (vec![link.parse().unwrap()], Effect::Seen("held".to_string()));
         let mut faults = [FaultRecord { links, effect, ..FaultRecord::pending(FaultId(1), "x") }];
-        let mut unproxied = Unproxied { bypasses: vec![&bypass], dropped: Vec::new() };
+        let mut unproxied = UnproxiedTraffic { bypasses: vec![&bypass], dropped: Vec::new() };
         unproxied.apply(&NodeId::first(3).collect(), false, &mut faults);
         (!unproxied.bypasses.is_empty(), faults[0].took_effect())
     }

@@ -3,7 +3,7 @@
 use splitbrain_workloads::history::History;
 use splitbrain_workloads::operation::{NodeId, Reason};
 
-use super::bypass::Unproxied;
+use super::bypass::UnproxiedTraffic;
 use crate::measure::Window;
 use crate::measure::starvation::Starvation;
 use crate::record::{
@@ -30,7 +30,7 @@ pub(super) struct Facts<'a> {
     pub silent_nodes: Option<&'a [(NodeId, Reason)]>,
     pub backup: Option<&'a Backup>,
     pub regions: Option<&'a RegionsRecord>,
-    pub unproxied: Unproxied<'a>,
+    pub unproxied: UnproxiedTraffic<'a>,
     pub live_check: LiveCheckRecord,
     /// The error that aborted the run.
     pub error: Option<&'a str>,
@@ -59,7 +59,7 @@ impl<'a> Facts<'a> {
             silent_nodes: None,
             backup: None,
             regions: None,
-            unproxied: Unproxied::default(),
+            unproxied: UnproxiedTraffic::default(),
             live_check: LiveCheckRecord::default(),
             error: None,
             is_interrupted: false,

@@ -7,7 +7,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::{Judgement, Verdict};
 
 use super::facts::Facts;
-use crate::measure::recovery::{Longest, NO_POSITIONS};
+use crate::measure::recovery::{LongestDuration, NO_POSITIONS};
 use crate::measure::restored::ServiceLevel;
 use crate::measure::starvation::Starvation;
 use crate::measure::{RunMeasures, Window};
@@ -215,9 +215,9 @@ fn sample(metric: Metric, judgements: &[Judgement], measures: &RunMeasures) -> S
         sample.unwrap_or_else(|| Sample::Missing(why.to_string()))
     };
     let longest = |longest, if_none: &str| match longest {
-        Longest::Exactly(time) => Sample::Time(time),
-        Longest::AtLeast(time, why) => Sample::AtLeast(time, why),
-        Longest::Unknown => Sample::Missing(if_none.to_string()),
+        LongestDuration::Exactly(time) => Sample::Time(time),
+        LongestDuration::AtLeast(time, why) => Sample::AtLeast(time, why),
+        LongestDuration::Unknown => Sample::Missing(if_none.to_string()),
     };
     let of_lost_writes = |sample| match judgements.iter().find(|one| one.checker == "lost-write") {
         Some(judgement) if judgement.verdict != Verdict::Unknown => sample,

@@ -30,7 +30,7 @@ use crate::record::{EventRecord, FaultId, FaultRecord, LatencyRecord, OperationS
 use availability::Availability;
 use cluster::ClusterHistory;
 use loss::Loss;
-use recovery::{Longest, Recovery, Service};
+use recovery::{LongestDuration, Recovery, Service};
 use restored::ServiceLevel;
 
 /// A half-open time interval.
@@ -148,13 +148,13 @@ impl RunMeasures {
     }
 
     /// Returns the recovery of the run: the longest over all faults.
-    pub fn recovery(&self) -> Longest {
-        Longest::of(self.faults.iter().map(|fault| fault.recovery.duration()))
+    pub fn recovery(&self) -> LongestDuration {
+        LongestDuration::of(self.faults.iter().map(|fault| fault.recovery.duration()))
     }
 
     /// Returns the unavailability of the run: the longest over all faults.
-    pub fn unavailability(&self) -> Longest {
-        Longest::of(self.faults.iter().map(|fault| fault.service.outage()))
+    pub fn unavailability(&self) -> LongestDuration {
+        LongestDuration::of(self.faults.iter().map(|fault| fault.service.outage()))
     }
 
     /// Copies the measures of each fault into its record.

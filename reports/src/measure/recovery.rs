@@ -60,17 +60,17 @@ pub enum Service {
 }
 
 impl Service {
-    pub(super) fn outage(self) -> Longest {
+    pub(super) fn outage(self) -> LongestDuration {
         match self {
-            Service::Lost { from, until } => Longest::Exactly(Micros(until.0 - from.0)),
-            Service::Uninterrupted => Longest::Exactly(Micros(0)),
+            Service::Lost { from, until } => LongestDuration::Exactly(Micros(until.0 - from.0)),
+            Service::Uninterrupted => LongestDuration::Exactly(Micros(0)),
             Service::NotRestored { at_least, .. } => {
-                Longest::AtLeast(at_least, "no write succeeded until the load ended".to_string())
+                LongestDuration::AtLeast(at_least, "no write succeeded until the load ended".to_string())
             }
             Service::NotObserved { last_sent: Some(last), at_least: Some(time) } => {
-                Longest::AtLeast(time, format!("no write was sent after {}", units::moment(last)))
+                LongestDuration::AtLeast(time, format!("no write was sent after {}", units::moment(last)))
             }
-            Service::NoFault | Service::NotObserved { .. } => Longest::Unknown,
+            Service::NoFault | Service::NotObserved { .. } => LongestDuration::Unknown,
         }
     }
 
@@ -111,7 +111,7 @@ pub(crate) const NO_POSITIONS: &str =
 
 /// The longest recovery or outage among some faults, as far as it is known.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Longest {
+pub enum LongestDuration {
     /// No fault was measured.
     Unknown,
     /// The exact duration.
@@ -120,12 +120,12 @@ pub enum Longest {
     AtLeast(Micros, String),
 }
 
-impl Longest {
+impl LongestDuration {
     /// Returns the maximum. If one duration is only a lower bound, so is the result.
-    pub(super) fn of(durations: impl Iterator<Item = Longest> + Clone) -> Longest {
+    pub(super) fn of(durations: impl Iterator<Item = LongestDuration> + Clone) -> LongestDuration {
         let exact = durations.clone().filter_map(|duration| duration.exact()).max();
-        match durations.max().unwrap_or(Longest::Unknown) {
-            Longest::AtLeast(time, why) => Longest::AtLeast(time.max(exact.unwrap_or(time)), why),
+        match durations.max().unwrap_or(LongestDuration::Unknown) {
+            LongestDuration::AtLeast(time, why) => LongestDuration::AtLeast(time.max(exact.unwrap_or(time)), why),
             longest => longest,
         }
     }
@@ -133,25 +133,25 @@ impl Longest {
     /// Returns the duration if it is known exactly.
     pub fn exact(&self) -> Option<Micros> {
         match self {
-            Longest::Exactly(time) => Some(*time),
-            Longest::Unknown | Longest::AtLeast(..) => None,
+            LongestDuration::Exactly(time) => Some(*time),
+            LongestDuration::Unknown | LongestDuration::AtLeast(..) => None,
         }
     }
 }
 
 impl Recovery {
-    pub(super) fn duration(&self) -> Longest {
+    pub(super) fn duration(&self) -> LongestDuration {
         match self {
-            Recovery::After(time) => Longest::Exactly(*time),
-            Recovery::Served(time) => Longest::AtLeast(*time, NO_POSITIONS.to_string()),
+            Recovery::After(time) => LongestDuration::Exactly(*time),
+            Recovery::Served(time) => LongestDuration::AtLeast(*time, NO_POSITIONS.to_string()),
             Recovery::Never { missing, at_least } => {
                 let missing: Vec<String> = missing.iter().map(ToString::to_string).collect();
-                Longest::AtLeast(
+                LongestDuration::AtLeast(
                     *at_least,
                     format!("{} had not come back by then", missing.join(", ")),
                 )
             }
-            Recovery::NotObserved => Longest::Unknown,
+            Recovery::NotObserved => LongestDuration::Unknown,
         }
     }
 

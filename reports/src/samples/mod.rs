@@ -9,7 +9,7 @@ pub(crate) mod suites;
 use std::collections::BTreeMap;
 
 use splitbrain_workloads::history::{
-    Header, History, Micros, Operation, OperationId, Operations, Stamp,
+    Header, History, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use splitbrain_workloads::operation::{
     ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Value,
@@ -130,7 +130,7 @@ impl HistoryBuilder {
         from: u64,
         to: u64,
     ) {
-        let stamp = |at| Stamp { seq: 0, at: Micros(at) };
+        let stamp = |at| Timestamp { seq: 0, at: Micros(at) };
         self.operations.push(Operation {
             id: OperationId(0),
             client: ClientId(client),

@@ -11,7 +11,7 @@ use serde_json::error::Category;
 
 use super::error::HistoryError;
 use super::{
-    FORMAT_VERSION, Header, History, Micros, Operation, OperationId, Operations, SEQ_MAX, Stamp,
+    FORMAT_VERSION, Header, History, Micros, Operation, OperationId, Operations, SEQ_MAX, Timestamp,
 };
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reason, Reply};
 
@@ -38,7 +38,7 @@ impl<W: Write> Writer<W> {
     /// Records an invocation. See [`Operation`] for `is_final` and `waited`.
     pub fn invoke(
         &mut self,
-        stamp: Stamp,
+        stamp: Timestamp,
         client: ClientId,
         node: Option<NodeId>,
         is_final: bool,
@@ -46,14 +46,14 @@ impl<W: Write> Writer<W> {
         op: &Op,
     ) -> io::Result<()> {
         self.events += 1;
-        let Stamp { seq, at: us } = stamp;
+        let Timestamp { seq, at: us } = stamp;
         self.put(&InvokeLine { seq, us, client, node, is_final, waited, invoke: op })
     }
 
     /// Records the completion of a client's open operation.
     pub fn complete(
         &mut self,
-        stamp: Stamp,
+        stamp: Timestamp,
         client: ClientId,
         outcome: &Outcome,
     ) -> io::Result<()> {
@@ -294,7 +294,7 @@ impl Reader {
         }
         self.last_seq = Some(seq);
         self.events += 1;
-        let stamp = Stamp { seq, at };
+        let stamp = Timestamp { seq, at };
         match (invoke, ok, fail, info) {
             (Some(op), None, None, None) => self.invoke(stamp, client, node, is_final, waited, op),
             (None, Some(reply), None, None) => self.complete(stamp, client, Outcome::Ok(reply)),
@@ -309,7 +309,7 @@ impl Reader {
 
     fn invoke(
         &mut self,
-        invoked: Stamp,
+        invoked: Timestamp,
         client: ClientId,
         node: Option<NodeId>,
         is_final: bool,
@@ -354,7 +354,7 @@ impl Reader {
 
     fn complete(
         &mut self,
-        stamp: Stamp,
+        stamp: Timestamp,
         client: ClientId,
         outcome: Outcome,
     ) -> Result<(), EventError> {

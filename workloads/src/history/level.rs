@@ -72,7 +72,7 @@ pub(crate) struct Cycles {
 /// The transactions whose writes a read must not miss (R. Biswas and C. Enea, "On the complexity of
 /// checking transactional consistency", 2019).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Visible {
+pub(crate) enum VisibleWriters {
     None,
     /// The transactions that an earlier step of the reader read from.
     ReadEarlier,
@@ -101,7 +101,7 @@ pub(crate) enum Rule {
     WriteOrder,
     /// Some commit order makes each read return the newest write that is visible to it, or a later
     /// one. With `sessions`, the commit order must respect session order.
-    CommitOrder { visible: Visible, sessions: bool },
+    CommitOrder { visible: VisibleWriters, sessions: bool },
     /// Each client has its own order of all writes that explains its reads and respects causality.
     CausalMemory,
     /// Like `CausalMemory`, but the orders only respect each client's write order.
@@ -211,7 +211,7 @@ levels! {
         cycles(RwEdges::Any, Order::Sessions), implies [CAUSAL_CONVERGENCE, CAUSAL_MEMORY],
         "one order of all operations explains every answer and keeps the order of each client";
     CAUSAL_CONVERGENCE ["causal-convergence", "causal+", "ccv", "awdit-causal"], Both,
-        Rule::CommitOrder { visible: Visible::CausalPast, sessions: true },
+        Rule::CommitOrder { visible: VisibleWriters::CausalPast, sessions: true },
         implies [CAUSAL, STRONG_SESSION_READ_ATOMIC],
         "causal, and all clients agree which of two concurrent writes wins";
     CAUSAL_MEMORY ["causal-memory"], Both,
@@ -223,12 +223,12 @@ levels! {
         "a client that sees a write sees everything that its writer had seen and done before: \
          causal-convergence or causal-memory";
     STRONG_SESSION_READ_ATOMIC ["strong-session-read-atomic", "awdit-read-atomic"], OnRequest,
-        Rule::CommitOrder { visible: Visible::ReadFrom, sessions: true },
+        Rule::CommitOrder { visible: VisibleWriters::ReadFrom, sessions: true },
         implies [READ_ATOMIC, STRONG_SESSION_ATOMIC_VIEW],
         "like read-atomic, and a transaction sees the earlier ones of its session (read atomic \
          in AWDIT and Plume)";
     STRONG_SESSION_ATOMIC_VIEW ["strong-session-atomic-view", "awdit-read-committed"], OnRequest,
-        Rule::CommitOrder { visible: Visible::ReadEarlier, sessions: true },
+        Rule::CommitOrder { visible: VisibleWriters::ReadEarlier, sessions: true },
         implies [MONOTONIC_ATOMIC_VIEW],
         "like monotonic-atomic-view, and each session commits in its order (read committed in \
          AWDIT and Plume)";
@@ -236,16 +236,16 @@ levels! {
         Rule::LostUpdates, implies [READ_COMMITTED],
         "like read-committed, and no update of a value that was read is lost";
     READ_ATOMIC ["read-atomic"], Transactions,
-        Rule::CommitOrder { visible: Visible::ReadFrom, sessions: false },
+        Rule::CommitOrder { visible: VisibleWriters::ReadFrom, sessions: false },
         implies [MONOTONIC_ATOMIC_VIEW],
         "like read-committed, and a transaction that sees one write of another sees all of them";
     MONOTONIC_ATOMIC_VIEW ["monotonic-atomic-view"], Transactions,
-        Rule::CommitOrder { visible: Visible::ReadEarlier, sessions: false },
+        Rule::CommitOrder { visible: VisibleWriters::ReadEarlier, sessions: false },
         implies [READ_COMMITTED],
         "like read-committed, and a transaction that has seen one write of another sees all of \
          them from then on";
     READ_COMMITTED ["read-committed", "pl-2"], Transactions,
-        Rule::CommitOrder { visible: Visible::None, sessions: false }, implies [READ_UNCOMMITTED],
+        Rule::CommitOrder { visible: VisibleWriters::None, sessions: false }, implies [READ_UNCOMMITTED],
         "a transaction sees only what was committed, and no half of another one's writes to an \
          object";
     READ_UNCOMMITTED ["read-uncommitted", "pl-1"], Transactions,

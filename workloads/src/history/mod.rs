@@ -84,7 +84,7 @@ pub struct OperationId(pub u32);
 
 /// The time of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stamp {
+pub struct Timestamp {
     /// The event's position in the total order of the run.
     pub seq: u64,
     /// The time since the start of the run, for reports and measurements.
@@ -121,10 +121,10 @@ pub struct Operation {
     /// How long the operation was queued for a free client. Always zero in a closed-loop run.
     pub waited: Micros,
     /// Taken before the first byte was sent.
-    pub invoked: Stamp,
+    pub invoked: Timestamp,
     /// Taken after the last byte of the response was read, or when the client gave up; `None` if
     /// the history ends first. An [`Outcome::Info`] operation may still take effect later.
-    pub completed: Option<Stamp>,
+    pub completed: Option<Timestamp>,
     /// The outcome. An operation that was still open at the end is `Info("open")`.
     pub outcome: Outcome,
 }
@@ -182,7 +182,7 @@ impl History {
     /// holds.
     pub(crate) fn into_truncated(self) -> Self {
         let mut operations = self.operations.into_vec();
-        let mut stamps: Vec<&mut Stamp> = operations
+        let mut stamps: Vec<&mut Timestamp> = operations
             .iter_mut()
             .flat_map(|op| [Some(&mut op.invoked), op.completed.as_mut()].into_iter().flatten())
             .collect();

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
     use crate::checker::run_all as judge;
     use crate::checker::testing;
-    use crate::history::{Micros, Stamp};
+    use crate::history::{Micros, Timestamp};
     use crate::operation::{Reason, Reply, Value};
     use crate::verdict::Verdict;
 
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn contradictory_operations_are_rejected_with_the_reason() {
-        let stamp = |seq| Stamp { seq, at: Micros(0) };
+        let stamp = |seq| Timestamp { seq, at: Micros(0) };
         let refused = |edit: &dyn Fn(&mut Operation)| {
             let mut operations = shuffled();
             edit(&mut operations[0]);

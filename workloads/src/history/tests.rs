@@ -49,7 +49,7 @@ fn a_file_round_trips() {
 fn the_writer_writes_the_documented_format() {
     let header = Header::new("register", 3);
     let mut writer = Writer::new(Vec::new(), header).unwrap();
-    let stamp = |seq, us| Stamp { seq, at: Micros(us) };
+    let stamp = |seq, us| Timestamp { seq, at: Micros(us) };
     let key = Key::new("r3");
     let (write, read) = (
         Op::Write { key: key.clone(), value: Value(7) },

@@ -14,7 +14,7 @@ use std::io::{BufRead, Read as _};
 use rustc_hash::FxHashMap;
 
 use crate::history::{
-    Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Stamp,
+    Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Step, StepReply, Value};
 
@@ -177,7 +177,7 @@ fn opening(transactions: &[PlumeTransaction], initial: Value) -> Option<PlumeTra
 fn operation((transactions, id): (PlumeTransaction, u32)) -> Operation {
     let PlumeTransaction { client, is_aborted, lines, steps, results } = transactions;
     let stamp =
-        |end: usize| Stamp { seq: 2 * u64::from(id) + end as u64, at: Micros(1000 * lines[end]) };
+        |end: usize| Timestamp { seq: 2 * u64::from(id) + end as u64, at: Micros(1000 * lines[end]) };
     Operation {
         id: OperationId(id),
         client,

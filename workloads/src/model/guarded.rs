@@ -6,7 +6,7 @@ use crate::operation::{Token, Value};
 
 /// A fenced register, initially absent and without a token.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Guarded;
+pub struct FencedRegister;
 
 /// The state of a fenced register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -37,7 +37,7 @@ pub enum Output {
     Held(Option<Value>),
 }
 
-impl Model for Guarded {
+impl Model for FencedRegister {
     type State = State;
     type Input = Input;
     type Output = Output;

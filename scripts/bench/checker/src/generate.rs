@@ -12,7 +12,7 @@ use clap::Args;
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 use splitbrain_workloads::history::{
-    Header, History, Micros, Operation, OperationId, Operations, Stamp,
+    Header, History, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use splitbrain_workloads::operation::{
     ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Value,
@@ -66,7 +66,7 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
         queue.push(Reverse(((unit() * 100.0) as u64, client, What::Invoke)));
     }
     while let Some(Reverse((time, client, what))) = queue.pop() {
-        let stamp = Stamp { seq, at: Micros(time) };
+        let stamp = Timestamp { seq, at: Micros(time) };
         match what {
             What::Invoke if started == parameters.ops => {}
             What::Invoke => {

@@ -11,21 +11,21 @@ use splitbrain_workloads::operation::{Op, Outcome, Reply, Value};
 struct Register;
 
 #[derive(Clone, Debug)]
-struct Asked {
+struct PorcupineOperation {
     op: Op,
     reply: Option<Reply>,
 }
 
 impl Model for Register {
     type State = Option<Value>;
-    type Op = Asked;
+    type Op = PorcupineOperation;
     type Metadata = ();
 
     fn init() -> Self::State {
         None
     }
 
-    fn step(state: &Self::State, asked: &Asked) -> (bool, Self::State) {
+    fn step(state: &Self::State, asked: &PorcupineOperation) -> (bool, Self::State) {
         match (&asked.op, &asked.reply) {
             (Op::Read { .. }, Some(Reply::Read(seen))) => (seen == state, *state),
             (Op::Write { value, .. }, _) => (true, Some(*value)),
@@ -52,7 +52,7 @@ pub(crate) fn judge(history: &History, limit: Duration) -> &'static str {
             client_id: Some(operation.client.0),
             call_time: operation.invoked.seq as i64,
             return_time: operation.ended().map_or(i64::MAX, |seq| seq as i64),
-            op: Asked {
+            op: PorcupineOperation {
                 op: operation.op.clone(),
                 reply: match &operation.outcome {
                     Outcome::Ok(reply) => Some(reply.clone()),

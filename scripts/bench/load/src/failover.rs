@@ -42,7 +42,7 @@ pub struct Trial {
     victim: u32,
     /// The signal to send
     #[arg(long)]
-    signal: Strike,
+    signal: FailoverSignal,
     /// The client address of a survivor; once for each
     #[arg(long = "survivor", required = true)]
     survivors: Vec<SocketAddr>,
@@ -52,7 +52,7 @@ pub struct Trial {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Strike {
+enum FailoverSignal {
     /// SIGKILL: the kernel closes its connections.
     Kill,
     /// SIGSTOP: the other nodes can detect it only by a timeout.
@@ -98,17 +98,17 @@ pub async fn run(trial: Trial) -> Result<()> {
 }
 
 /// Sends the signal and waits until the kernel shows its effect.
-fn strike(victim: u32, strike: Strike) -> Result<()> {
+fn strike(victim: u32, strike: FailoverSignal) -> Result<()> {
     let (signal, states) = match strike {
-        Strike::Kill => (Signal::SIGKILL, "ZX"),
-        Strike::Stop => (Signal::SIGSTOP, "T"),
+        FailoverSignal::Kill => (Signal::SIGKILL, "ZX"),
+        FailoverSignal::Stop => (Signal::SIGSTOP, "T"),
     };
     let pid = Pid::from_raw(i32::try_from(victim).context("--victim: expected a process")?);
     kill(pid, signal).with_context(|| format!("cannot send {signal} to process {victim}"))?;
     let begin = Instant::now();
     loop {
         match state(victim) {
-            None if strike == Strike::Kill => return Ok(()),
+            None if strike == FailoverSignal::Kill => return Ok(()),
             None => bail!("process {victim} is gone and was to be stopped"),
             Some(state) if states.contains(state) => return Ok(()),
             Some(_) => std::thread::yield_now(),

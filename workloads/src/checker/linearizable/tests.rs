@@ -8,7 +8,7 @@ use crate::checker::recheck::{brute_force, minimal};
 use crate::checker::search::{Budget, Decision};
 use crate::checker::testing::{self, Model, file, random};
 use crate::checker::{Checker, run, run_all};
-use crate::history::{History, Micros, Operation, Operations, Stamp, jsonl};
+use crate::history::{History, Micros, Operation, Operations, Timestamp, jsonl};
 use crate::long_tests::cases;
 use crate::operation::{ClientId, Op, Outcome, Reply, Value};
 use crate::seed::Seed;
@@ -131,7 +131,7 @@ fn correct_history(count: usize) -> History {
         };
         // Each operation's interval surrounds its effect and overlaps its neighbors. The final
         // reads begin after all others have ended. At the same instant, invocations come first.
-        let at = |instant: usize, is_end: bool| Stamp {
+        let at = |instant: usize, is_end: bool| Timestamp {
             seq: 2 * instant as u64 + u64::from(is_end),
             at: Micros(instant as u64),
         };

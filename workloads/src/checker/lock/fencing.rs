@@ -9,7 +9,7 @@
 //! Together with the linearizability of the register this is exact, as long as an operation with a
 //! greater token ended before each refusal did. The operations can then be ordered by token, and
 //! within a token as the register requires. If only a longer or unanswered write can explain a
-//! refusal, the general search decides the whole resource ([`Guarded`]).
+//! refusal, the general search decides the whole resource ([`FencedRegister`]).
 //!
 //! If a read returns the value of a write that ended before the newer write began, the read is
 //! stale and no token was ignored. The register checker reports that.
@@ -24,7 +24,7 @@ use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::findings::Findings;
 use crate::checker::support::time::{LogicalTime, begin, end};
 use crate::history::{History, Operation, OperationId};
-use crate::model::guarded::{Guarded, Input, Output};
+use crate::model::guarded::{FencedRegister, Input, Output};
 
 use crate::operation::{Key, Op, Outcome, Reply, Token, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
@@ -119,7 +119,7 @@ pub(super) fn check(history: &History, findings: &mut Findings<LockViolation>) -
         if findings.count() > before || resource.are_refusals_explained() {
             continue;
         }
-        match adapter::search_key(&Guarded, history, key, translate) {
+        match adapter::search_key(&FencedRegister, history, key, translate) {
             SearchResult::Linearizable => {}
             SearchResult::Violation(anomaly) => found.push(anomaly),
             SearchResult::Undecided(overrun) => {

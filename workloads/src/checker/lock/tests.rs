@@ -7,7 +7,7 @@ use rand::RngExt;
 use crate::checker::run_all;
 
 use crate::checker::testing::{complete, file, history, invoked, is_possible, stamp, stays_proven};
-use crate::history::{History, Operation, OperationId, Stamp};
+use crate::history::{History, Operation, OperationId, Timestamp};
 use crate::long_tests::cases;
 use crate::operation::{ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Token, Value};
 use crate::seed::{Seed, Stream};
@@ -161,7 +161,7 @@ fn alter(random: &mut Stream, operations: &mut [Operation]) -> bool {
         // Swap two completions, if both stay after their invocations.
         let other = random.random_range(0..operations.len());
         let (one, two) = (operations[index].completed, operations[other].completed);
-        let fits = |end: Option<Stamp>, at: usize| {
+        let fits = |end: Option<Timestamp>, at: usize| {
             end.is_some_and(|end| end.seq > operations[at].invoked.seq)
         };
         if index == other || !fits(one, other) || !fits(two, index) {

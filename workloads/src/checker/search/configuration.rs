@@ -29,16 +29,16 @@ pub(super) struct Configuration {
     pub(super) done: Slots,
     pub(super) used: UsedCalls,
     /// The path to this configuration, if paths are recorded.
-    pub(super) trail: Trail,
+    pub(super) trail: PathIndex,
 }
 
 /// The index in [`PathLog`] of the last step of a path; zero is the empty path.
-pub(super) type Trail = u32;
+pub(super) type PathIndex = u32;
 
 /// The paths to all configurations, as pairs of previous step and call. They grow with the search,
 /// so they are recorded only for a witness.
 #[derive(Debug, Default)]
-pub(super) struct PathLog(Option<Vec<(Trail, usize)>>);
+pub(super) struct PathLog(Option<Vec<(PathIndex, usize)>>);
 
 impl PathLog {
     /// Returns a log that records steps; the default one does not.
@@ -49,14 +49,14 @@ impl PathLog {
 
     /// Extends the path `before` by a call.
     #[inline]
-    pub(super) fn push(&mut self, before: Trail, call: usize) -> Trail {
+    pub(super) fn push(&mut self, before: PathIndex, call: usize) -> PathIndex {
         let Some(steps) = &mut self.0 else { return 0 };
         steps.push((before, call));
-        Trail::try_from(steps.len() - 1).unwrap_or(0)
+        PathIndex::try_from(steps.len() - 1).unwrap_or(0)
     }
 
     /// Returns the calls of a path, in order.
-    pub(super) fn calls(&self, mut trail: Trail) -> Vec<usize> {
+    pub(super) fn calls(&self, mut trail: PathIndex) -> Vec<usize> {
         let mut calls = Vec::new();
         while let Some((before, call)) = self.0.as_ref().and_then(|steps| steps.get(trail as usize))
             && trail != 0
@@ -85,7 +85,7 @@ pub(super) struct Frontier {
 struct Variant {
     completed_reads: Slots,
     used: UsedCalls,
-    trail: Trail,
+    trail: PathIndex,
 }
 
 impl Variant {

@@ -11,7 +11,7 @@ pub(crate) use random::{Model, move_end, random, three_clients};
 
 use super::recheck::brute_force::{self, ParsedOperation};
 use super::run_all;
-use crate::history::{Header, History, Micros, Operation, OperationId, Operations, Stamp};
+use crate::history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
 use crate::operation::{ClientId, Key, NodeId, Op, Outcome, Reason};
 use crate::verdict::Verdict;
 
@@ -20,12 +20,12 @@ pub(crate) fn header(workload: &str) -> Header {
 }
 
 /// Returns the stamp of an event in a history whose events are a millisecond apart.
-pub(crate) fn stamp(seq: u64) -> Stamp {
-    Stamp { seq, at: Micros(seq * 1000) }
+pub(crate) fn stamp(seq: u64) -> Timestamp {
+    Timestamp { seq, at: Micros(seq * 1000) }
 }
 
 /// Returns an operation at `n1` that has not completed. [`complete`] gives it its ID.
-pub(crate) fn invoked(client: u32, op: Op, invoked: Stamp) -> Operation {
+pub(crate) fn invoked(client: u32, op: Op, invoked: Timestamp) -> Operation {
     let (id, client, node) = (OperationId(0), ClientId(client), Some(NodeId(1)));
     let (waited, outcome) = (Micros(0), Outcome::Info(Reason::new("open")));
     Operation { id, client, node, op, is_final: false, waited, invoked, completed: None, outcome }

@@ -1,6 +1,6 @@
 //! Compact notations for hand-written histories, shared by the unit tests and `tests/cases`.
 
-use crate::history::{Header, History, Micros, Operation, OperationId, Operations, Stamp};
+use crate::history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
 use crate::operation::{
     ClientId, Condition, Consistency, InvalidAnswer, Key, Op, Outcome, Reason, Reply, RequestKey,
     Step, StepReply, Token, Transaction, Value,
@@ -40,7 +40,7 @@ use crate::operation::{
 pub(crate) fn history(workload: &str, lines: &str) -> History {
     let lines = lines.lines().filter(|line| !line.trim().is_empty());
     let mut operations: Vec<Operation> = lines.map(operation).collect();
-    let mut stamps: Vec<&mut Stamp> = operations
+    let mut stamps: Vec<&mut Timestamp> = operations
         .iter_mut()
         .flat_map(|operation| [Some(&mut operation.invoked), operation.completed.as_mut()])
         .flatten()
@@ -88,7 +88,7 @@ fn operation(line: &str) -> Operation {
         panic!("expected a client, a node, times and an operation: {line}")
     };
     let client = ClientId(client[1..].parse().unwrap());
-    let stamp = |ms: &str| ms.parse().ok().map(|ms: u64| Stamp { seq: 0, at: Micros(ms * 1000) });
+    let stamp = |ms: &str| ms.parse().ok().map(|ms: u64| Timestamp { seq: 0, at: Micros(ms * 1000) });
     let (invoked, completed) = times.split_once('-').unwrap();
     let (invoked, completed) = (stamp(invoked).unwrap(), stamp(completed));
     let (mut is_final, mut consistency, mut holder) = (false, Consistency::Linearizable, client);

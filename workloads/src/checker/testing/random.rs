@@ -3,7 +3,7 @@
 use rand::RngExt;
 
 use super::{complete, invoked, key, stamp};
-use crate::history::{History, Micros, Operation, Stamp};
+use crate::history::{History, Micros, Operation, Timestamp};
 use crate::operation::{Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Value};
 use crate::seed::Stream;
 
@@ -299,7 +299,7 @@ fn alter_answer(random: &mut Stream, operations: &mut [Operation], store: &Store
 /// Moves the invocation or the completion of one operation to an unused position.
 pub(crate) fn move_end(random: &mut Stream, operations: &mut [Operation], index: usize) {
     // Double all sequence numbers, which frees the odd ones.
-    let spread = |stamp: &mut Stamp| stamp.seq = 2 * stamp.seq + 2;
+    let spread = |stamp: &mut Timestamp| stamp.seq = 2 * stamp.seq + 2;
     for operation in operations.iter_mut() {
         spread(&mut operation.invoked);
         operation.completed.as_mut().map(spread);
@@ -308,7 +308,7 @@ pub(crate) fn move_end(random: &mut Stream, operations: &mut [Operation], index:
         operations.iter().filter_map(|operation| operation.completed).map(|stamp| stamp.seq).max();
     let last = last.unwrap_or(1) + 2;
     let operation = &mut operations[index];
-    let stamp = |seq: u64| Stamp { seq: seq | 1, at: Micros(seq * 500) };
+    let stamp = |seq: u64| Timestamp { seq: seq | 1, at: Micros(seq * 500) };
     match &mut operation.completed {
         Some(completed) if random.random_range(0..2) == 0 => {
             *completed = stamp(random.random_range(operation.invoked.seq + 1..=last));

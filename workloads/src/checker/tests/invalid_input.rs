@@ -10,7 +10,7 @@ use crate::checker::{
     bank, consistency, counter, list, lock, queue, sessions, transactions, unique_ids,
 };
 use crate::history::level::Level;
-use crate::history::{History, Stamp};
+use crate::history::{History, Timestamp};
 use crate::model::register::{Action, Input, Output, Register};
 use crate::model::{Call, CallOf};
 use crate::operation::{ClientId, Key, Outcome, Reply, Value};
@@ -89,7 +89,7 @@ fn the_fast_path_does_not_pass_malformed_operations() {
     // A completion before its invocation; then replies that do not fit the request.
     let at = whole.operations[0].invoked.at;
     assert!(!is_proven(
-        &|operation| operation.invoked = Stamp { seq: 100 + operation.invoked.seq, at }
+        &|operation| operation.invoked = Timestamp { seq: 100 + operation.invoked.seq, at }
     ));
     for reply in [Reply::Written, Reply::Read(Some(Value(1))), Reply::Deleted] {
         assert!(

@@ -8,7 +8,7 @@ use crate::checker::linearizable::{check_registers, witness_registers};
 use crate::checker::recheck::replay;
 use crate::checker::search::Budget;
 use crate::checker::testing::{complete, invoked, key};
-use crate::history::{Micros, Operation, OperationId, Stamp};
+use crate::history::{Micros, Operation, OperationId, Timestamp};
 use crate::long_tests::cases;
 use crate::operation::{Consistency, Op, Outcome, Reason, Reply, Value};
 use crate::seed::{Seed, Stream};
@@ -34,7 +34,7 @@ fn busy(clients: usize, seed: u64) -> Vec<Operation> {
         || states.iter().any(|state| !matches!(state, ClientState::Free))
     {
         let client = random.random_range(0..clients);
-        let stamp = Stamp { seq, at: Micros(seq) };
+        let stamp = Timestamp { seq, at: Micros(seq) };
         match std::mem::replace(&mut states[client], ClientState::Free) {
             ClientState::Free if operations.len() == *OPERATIONS => continue,
             ClientState::Free => {
@@ -71,7 +71,7 @@ fn random_operation(
     random: &mut Stream,
     index: usize,
     expect: Option<Value>,
-    at: Stamp,
+    at: Timestamp,
 ) -> Operation {
     let value = Value(index as i64);
     let key = key("r");

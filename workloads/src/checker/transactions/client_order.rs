@@ -134,7 +134,7 @@ impl Edges {
 }
 
 /// The reason why no order exists for a client.
-enum Stuck {
+enum OrderConflict {
     /// This transaction cannot be placed at this time, and leads to a cycle.
     At(Node, u32),
     /// A cycle of two pins, or one read that missed a write which comes before it.
@@ -173,21 +173,21 @@ impl ClientOrder<'_, '_> {
         self.sessions.positions[node as usize].0 == self.session
     }
 
-    fn build(&mut self) -> Result<(), Stuck> {
+    fn build(&mut self) -> Result<(), OrderConflict> {
         let (transactions, sessions) = (self.transactions, self.sessions);
         let is_ready = |node: &Node| self.waits[*node as usize] == 0 && !self.is_own(*node);
         self.ready = sessions.nodes.iter().copied().filter(is_ready).collect();
         for reader in sessions.members.get(self.session).iter().copied().rev() {
             self.place_others();
             if self.waits[reader as usize] > 0 || self.blocking(reader).is_some() {
-                return Err(Stuck::At(reader, self.now));
+                return Err(OrderConflict::At(reader, self.now));
             }
             self.position(reader);
             transactions.reads.get(reader).iter().try_for_each(|read| self.pin(reader, *read))?;
         }
         self.place_others();
         let unplaced = sessions.nodes.iter().find(|node| self.times[**node as usize] == UNPLACED);
-        unplaced.map_or(Ok(()), |node| Err(Stuck::At(*node, self.now)))
+        unplaced.map_or(Ok(()), |node| Err(OrderConflict::At(*node, self.now)))
     }
 
     /// Returns a register that `node` writes and that is pinned to another version.
@@ -228,7 +228,7 @@ impl ClientOrder<'_, '_> {
     }
 
     /// Requires that no write comes between a version and its reader, which was just placed.
-    fn pin(&mut self, reader: Node, read: Version) -> Result<(), Stuck> {
+    fn pin(&mut self, reader: Node, read: Version) -> Result<(), OrderConflict> {
         let (transactions, index) = (self.transactions, self.object(read));
         let (object, position) = (&transactions.objects[index], self.positions[read as usize]);
         // All other versions are known to be newer, so none of them may come before the reader.
@@ -242,7 +242,7 @@ impl ClientOrder<'_, '_> {
                 how: Dependency::Rw(*newer),
             });
             let missed = newer.into_iter().find(|step| self.times[step.to as usize] == UNPLACED);
-            return Err(Stuck::Steps(vec![missed.expect("a newer version is not placed")]));
+            return Err(OrderConflict::Steps(vec![missed.expect("a newer version is not placed")]));
         }
         match self.pinned[index] {
             _ if is_seeded(Bug::ReadsKeepNoValue) => {}
@@ -250,7 +250,7 @@ impl ClientOrder<'_, '_> {
             Some(other) => {
                 let [one, two] = [other.0, read].map(|version| transactions.writer(version));
                 let steps = vec![self.pin_step(one, (read, reader)), self.pin_step(two, other)];
-                return Err(Stuck::Steps(steps));
+                return Err(OrderConflict::Steps(steps));
             }
             None => {
                 self.pinned[index] = Some((read, reader));
@@ -267,7 +267,7 @@ impl ClientOrder<'_, '_> {
 
     /// Finds the cycle, and for each pin in it the path that orders the other write before the
     /// reader.
-    fn explain(&self, mut stuck: Stuck) -> Cycle {
+    fn explain(&self, mut stuck: OrderConflict) -> Cycle {
         let steps = self.edges.iter().flat_map(|edges| &edges.steps).map(|step| (step.from, *step));
         let steps = Rows::collect(self.times.len(), steps);
         let pins = Rows::of(self.pinned.len(), &self.pins);
@@ -290,15 +290,15 @@ impl ClientOrder<'_, '_> {
         let path = |from: Node, reader: Node| {
             let time = self.times[reader as usize];
             let paths = Paths { sessions, steps_from: &|node, found| steps_at(time, node, found) };
-            paths.shortest(from, reader).ok_or(Stuck::At(from, time))
+            paths.shortest(from, reader).ok_or(OrderConflict::At(from, time))
         };
-        let prove = |stuck: Stuck| {
+        let prove = |stuck: OrderConflict| {
             let steps = match stuck {
-                Stuck::Steps(steps) => match steps[..] {
+                OrderConflict::Steps(steps) => match steps[..] {
                     [missed] => [steps, path(missed.to, missed.from)?].concat(),
                     _ => steps,
                 },
-                Stuck::At(mut node, time) => {
+                OrderConflict::At(mut node, time) => {
                     let (mut visited, mut next) = (FxHashSet::default(), Vec::new());
                     while visited.insert(node) {
                         next.clear();

@@ -7,7 +7,7 @@
 //!   T3 read x from T1,  T2 also wrote x,  T2 is visible to T3     =>     T2 commits before T1
 //! ```
 //!
-//! The levels differ in what is [`Visible`]. That never depends on the order itself, so all such
+//! The levels differ in what is [`VisibleWriters`]. That never depends on the order itself, so all such
 //! dependencies can be listed, and an order exists exactly if they have no cycle (R. Biswas and C. Enea,
 //! "On the complexity of checking transactional consistency", 2019). Only those are listed that do not
 //! follow from others (L. Møldrup and A. Pavlogiannis, "AWDIT: an optimal weak database isolation tester",
@@ -24,7 +24,7 @@ use super::{Cycle, Holds};
 use crate::checker::search::is_time_over;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
-use crate::history::level::Visible;
+use crate::history::level::VisibleWriters;
 
 /// The number of vector clock entries in memory: 64 MB. More sessions take several passes.
 const CLOCKS_MAX: usize = 1 << 24;
@@ -59,7 +59,7 @@ pub(super) fn check_writes(transactions: &Transactions<'_>) -> Holds {
 
 /// Checks that a commit order exists in which no read misses a write that is visible to it. With
 /// `sessions`, it must respect session order. The result is unknown only if time runs out.
-pub(super) fn check(transactions: &Transactions<'_>, visible: Visible, sessions: bool) -> Holds {
+pub(super) fn check(transactions: &Transactions<'_>, visible: VisibleWriters, sessions: bool) -> Holds {
     let mut order = CommitOrder::of(transactions);
     // Add one kind of dependency at a time, so that a cycle is named after the fewest kinds it
     // needs.
@@ -80,9 +80,9 @@ pub(super) fn check(transactions: &Transactions<'_>, visible: Visible, sessions:
             return order.refuted(steps, Vec::new());
         }
     }
-    let past = (visible == Visible::CausalPast).then(|| order.causal_steps());
+    let past = (visible == VisibleWriters::CausalPast).then(|| order.causal_steps());
     let inferred = match (visible, &past) {
-        (Visible::None, _) => return Holds::Yes,
+        (VisibleWriters::None, _) => return Holds::Yes,
         (_, Some(past)) => order.infer_from_past(past),
         _ => order.infer_from_reads(visible, sessions),
     };
@@ -202,11 +202,11 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
     }
 
     /// Infers dependencies from the transactions that each reader read from, and from its session.
-    fn infer_from_reads(&self, visible: Visible, sessions: bool) -> Result<Vec<Step>, Stop> {
+    fn infer_from_reads(&self, visible: VisibleWriters, sessions: bool) -> Result<Vec<Step>, Stop> {
         let transactions = self.transactions;
-        let is_atomic = visible == Visible::ReadFrom || is_seeded(Bug::SeesLaterReads);
+        let is_atomic = visible == VisibleWriters::ReadFrom || is_seeded(Bug::SeesLaterReads);
         let sees_session =
-            sessions && visible == Visible::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
+            sessions && visible == VisibleWriters::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
         let mut steps = Vec::new();
         // For each transaction, the last reader that was compared with it.
         let mut compared = vec![NO_TRANSACTION; transactions.is_included.len()];

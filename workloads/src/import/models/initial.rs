@@ -7,7 +7,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::incompatible;
-use crate::history::{History, HistoryError, Micros, Operation, OperationId, Operations, Stamp};
+use crate::history::{History, HistoryError, Micros, Operation, OperationId, Operations, Timestamp};
 use crate::import::edn::Edn;
 use crate::import::events::line;
 use crate::import::options::Choices;
@@ -139,7 +139,7 @@ pub(super) fn writes(steps: Vec<Step>) -> (Op, Reply) {
 
 /// Prepends operations of [`ClientId::INITIAL`] that complete before the history begins.
 pub(super) fn prepend(first: impl Iterator<Item = (Op, Reply)>, history: History) -> History {
-    let stamp = |seq| Stamp { seq, at: Micros(0) };
+    let stamp = |seq| Timestamp { seq, at: Micros(0) };
     let first = first.zip(0..).map(|((op, reply), index)| Operation {
         id: OperationId(0),
         client: ClientId::INITIAL,

@@ -39,7 +39,7 @@ use super::edn::{Edn, Notation};
 use super::events::{self, Completion, FileSummary, RawOperation};
 use super::options::{Choices, NilRead};
 use crate::history::{
-    Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Stamp,
+    Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use crate::import::{Calls, Format, ModelName, ParsedHistory, Remark};
 use bumpalo::Bump;
@@ -315,8 +315,8 @@ fn operation(raw: &RawOperation<'_>, (op, outcome): (Op, Outcome)) -> Operation 
         op,
         is_final: raw.is_final,
         waited: Micros(0),
-        invoked: Stamp { seq: raw.began, at: raw.invoked_at },
-        completed: raw.ended.map(|seq| Stamp { seq, at: raw.completed_at }),
+        invoked: Timestamp { seq: raw.began, at: raw.invoked_at },
+        completed: raw.ended.map(|seq| Timestamp { seq, at: raw.completed_at }),
         outcome,
     }
 }
@@ -438,13 +438,13 @@ fn text(edn: &Edn<'_>) -> Arc<str> {
 }
 
 /// An input and its output, if known; `None` for an operation that carries no information.
-type Encoded<M> = Option<(<M as Model>::Input, Option<<M as Model>::Output>)>;
+type ModelCall<M> = Option<(<M as Model>::Input, Option<<M as Model>::Output>)>;
 
 /// Converts each operation to a call of `model`.
 fn calls<M: Model>(
     model: M,
     raw: &[RawOperation<'_>],
-    mut encode: impl FnMut(&RawOperation<'_>) -> Result<Encoded<M>, HistoryError>,
+    mut encode: impl FnMut(&RawOperation<'_>) -> Result<ModelCall<M>, HistoryError>,
 ) -> Result<Calls<M>, HistoryError> {
     let mut calls: Vec<CallOf<M>> = Vec::with_capacity(raw.len());
     for raw in raw {
@@ -462,7 +462,7 @@ fn calls<M: Model>(
 fn key_value_call(
     raw: &RawOperation<'_>,
     keys: &mut Keys,
-) -> Result<Encoded<KeyValue>, HistoryError> {
+) -> Result<ModelCall<KeyValue>, HistoryError> {
     let malformed =
         |what: &str| raw.position.malformed(format!("expected {what}, got :{}", raw.function));
     let key = raw.key.as_ref().ok_or_else(|| malformed("an event with :key"))?;

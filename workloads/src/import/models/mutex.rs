@@ -8,7 +8,7 @@
 //! An acquire may return a fencing token: a number, or a field `:fence` or `:token`. The model has
 //! no tokens, so a history in which they do not increase cannot pass.
 
-use super::{Encoded, calls};
+use super::{ModelCall, calls};
 use crate::history::HistoryError;
 use crate::import::Calls;
 use crate::import::edn::Edn;
@@ -21,7 +21,7 @@ pub(super) fn history(raw: &[RawOperation<'_>], held: bool) -> Result<Calls<Mute
     Ok(all)
 }
 
-fn call(raw: &RawOperation<'_>) -> Result<Encoded<Mutex>, HistoryError> {
+fn call(raw: &RawOperation<'_>) -> Result<ModelCall<Mutex>, HistoryError> {
     let input = match raw.function {
         "acquire" if raw.end == Completion::Ok(Edn::Bool(false)) => Input::RefusedAcquire,
         "acquire" => Input::Acquire,

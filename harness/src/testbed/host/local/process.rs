@@ -130,7 +130,7 @@ impl Processes {
     /// # Errors
     ///
     /// [`ProcessError::Refused`] if the working directory or a log file cannot be opened.
-    pub async fn prepare(&self, spec: ProcessSpec) -> Result<Prepared, ProcessError> {
+    pub async fn prepare(&self, spec: ProcessSpec) -> Result<PreparedProcess, ProcessError> {
         let (owner, copy) = (spec.owner, spec.clone());
         let state = watch::Sender::new(State::default());
         let watched = state.subscribe();
@@ -140,7 +140,7 @@ impl Processes {
             .await?;
         let line = format!("{} {}", copy.program.display(), copy.args.join(" "));
         tracing::info!("{owner}: start process {pid}: {}", crate::results::secret::masked(&line));
-        Ok(Prepared {
+        Ok(PreparedProcess {
             process: Process {
                 owner,
                 root: copy.root(pid, self.connection.pid),
@@ -186,11 +186,11 @@ impl Processes {
 }
 
 /// A forked process that has not executed its program yet. If dropped, it waits until the run ends.
-pub struct Prepared {
+pub struct PreparedProcess {
     process: Process,
 }
 
-impl Prepared {
+impl PreparedProcess {
     /// Returns the process ID, which the program will keep.
     pub fn pid(&self) -> u32 {
         self.process.pid()

@@ -52,7 +52,7 @@ fn entry_at(log: &[u64], index: usize) -> Entry {
 
 /// The follower's state and the leader's log.
 #[derive(Clone, Debug)]
-struct Situation {
+struct InitialState {
     log: Vec<u64>,
     epoch: u64,
     voted_for: Option<NodeId>,
@@ -61,7 +61,7 @@ struct Situation {
 }
 
 #[derive(Clone, Debug)]
-enum Told {
+enum TestRequest {
     Vote {
         from: NodeId,
         epoch: u64,
@@ -77,7 +77,7 @@ enum Told {
 
 /// The response and the state that must be equal in both.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Answered {
+struct ComparedResponse {
     granted: bool,
     /// The index that the response confirms.
     matched: Option<u64>,
@@ -87,7 +87,7 @@ struct Answered {
     committed: u64,
 }
 
-impl Situation {
+impl InitialState {
     fn drawn(random: &mut Xoshiro256PlusPlus) -> Self {
         let mut shared = Vec::new();
         let mut epoch = 1;
@@ -109,7 +109,7 @@ impl Situation {
         let last = |log: &[u64]| log.last().copied().unwrap_or(0);
         let leaders_epoch = last(&leaders_log).max(even) + 2 * random.random_range(0..3);
         let voted_for = [None, Some(OTHERS[0]), Some(OTHERS[1])][random.random_range(0..3)];
-        Situation {
+        InitialState {
             epoch: last(&log).max(1) + random.random_range(0..5),
             voted_for,
             log,
@@ -119,7 +119,7 @@ impl Situation {
     }
 
     /// Draws a message that could arrive now.
-    fn told(&self, random: &mut Xoshiro256PlusPlus, now: &Answered) -> Told {
+    fn told(&self, random: &mut Xoshiro256PlusPlus, now: &ComparedResponse) -> TestRequest {
         if random.random_range(0..2) == 0 {
             let logs = [&now.log, &self.leaders_log];
             let log = logs[random.random_range(0..2)];
@@ -129,23 +129,23 @@ impl Situation {
             }
             let epoch = (now.epoch + random.random_range(0..4)).saturating_sub(1);
             let epoch = epoch.max(last.leader_id.epoch).max(1);
-            return Told::Vote { from: OTHERS[random.random_range(0..2)], epoch, last };
+            return TestRequest::Vote { from: OTHERS[random.random_range(0..2)], epoch, last };
         }
         let length = self.leaders_log.len();
         let prev = random.random_range((now.committed as usize).min(length)..=length);
         let count = random.random_range(0..=length - prev);
-        Told::Append { prev, count, committed: random.random_range(0..=length) }
+        TestRequest::Append { prev, count, committed: random.random_range(0..=length) }
     }
 }
 
-struct Ours {
+struct OurFollower {
     core: Core,
     now: Now,
 }
 
-impl Ours {
-    fn new(situation: &Situation, settings: &Settings) -> Self {
-        let Situation { log, epoch, voted_for, .. } = situation;
+impl OurFollower {
+    fn new(situation: &InitialState, settings: &Settings) -> Self {
+        let InitialState { log, epoch, voted_for, .. } = situation;
         let leader_id = id_at(log, log.len()).leader_id;
         let hard = HardState::default().recognize(leader_id).enter(*epoch);
         let hard = voted_for.map_or(hard, |node| hard.vote(*epoch, node));
@@ -156,12 +156,12 @@ impl Ours {
         let recovered = RecoveredState::replay(Saved::default(), false, records);
         let recovered = recovered.expect("a situation makes sense");
         let now = Duration::ZERO;
-        Ours { core: Core::new(ME, Some(OTHERS.into()), settings.clone(), recovered, 1, now), now }
+        OurFollower { core: Core::new(ME, Some(OTHERS.into()), settings.clone(), recovered, 1, now), now }
     }
 
-    fn look(&self, granted: bool, matched: Option<u64>) -> Answered {
+    fn look(&self, granted: bool, matched: Option<u64>) -> ComparedResponse {
         let core = &self.core;
-        Answered {
+        ComparedResponse {
             granted,
             matched,
             epoch: core.hard.epoch(),
@@ -171,12 +171,12 @@ impl Ours {
         }
     }
 
-    fn hear(&mut self, situation: &Situation, told: &Told) -> Answered {
+    fn hear(&mut self, situation: &InitialState, told: &TestRequest) -> ComparedResponse {
         let (from, message) = match told {
-            Told::Vote { from, epoch, last } => {
+            TestRequest::Vote { from, epoch, last } => {
                 (*from, Message::Vote { epoch: *epoch, last: *last })
             }
-            Told::Append { prev, count, committed } => {
+            TestRequest::Append { prev, count, committed } => {
                 let log = &situation.leaders_log;
                 let leader_id = claim_of(situation.leaders_epoch);
                 let entries = (prev + 1..=prev + count).map(|index| entry_at(log, index));
@@ -212,11 +212,11 @@ impl Ours {
     }
 }
 
-struct Theirs(raft::Raft<MemStorage>);
+struct RaftRsFollower(raft::Raft<MemStorage>);
 
-impl Theirs {
-    fn new(situation: &Situation) -> Self {
-        let Situation { log, epoch, voted_for, .. } = situation;
+impl RaftRsFollower {
+    fn new(situation: &InitialState) -> Self {
+        let InitialState { log, epoch, voted_for, .. } = situation;
         let storage = MemStorage::new_with_conf_state((vec![1, 2, 3], vec![]));
         let hard = TheirHardState {
             term: *epoch,
@@ -230,18 +230,18 @@ impl Theirs {
         let config = raft::Config::new(ME.0.into());
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let raft = raft::Raft::new(&config, storage, &logger);
-        Theirs(raft.expect("a situation makes sense"))
+        RaftRsFollower(raft.expect("a situation makes sense"))
     }
 
-    fn hear(&mut self, situation: &Situation, told: &Told) -> Answered {
+    fn hear(&mut self, situation: &InitialState, told: &TestRequest) -> ComparedResponse {
         let mut message = TheirMessage { to: ME.0.into(), ..TheirMessage::default() };
         match told {
-            Told::Vote { from, epoch, last } => {
+            TestRequest::Vote { from, epoch, last } => {
                 message.set_msg_type(MessageType::MsgRequestVote);
                 (message.from, message.term) = (from.0.into(), *epoch);
                 (message.index, message.log_term) = (last.index, last.leader_id.epoch);
             }
-            Told::Append { prev, count, committed } => {
+            TestRequest::Append { prev, count, committed } => {
                 let log = &situation.leaders_log;
                 message.set_msg_type(MessageType::MsgAppend);
                 let epoch = situation.leaders_epoch;
@@ -263,7 +263,7 @@ impl Theirs {
                 _ => {}
             }
         }
-        Answered {
+        ComparedResponse {
             granted,
             matched,
             epoch: self.0.term,
@@ -293,8 +293,8 @@ struct Tally {
 /// Runs one random scenario in both.
 fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), String> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
-    let situation = Situation::drawn(&mut random);
-    let (mut ours, mut theirs) = (Ours::new(&situation, settings), Theirs::new(&situation));
+    let situation = InitialState::drawn(&mut random);
+    let (mut ours, mut theirs) = (OurFollower::new(&situation, settings), RaftRsFollower::new(&situation));
     let mut now = ours.look(false, None);
     let mut explanation = Vec::new();
     for _ in 0..random.random_range(1..6) {
@@ -304,7 +304,7 @@ fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), Stri
         let (our, their) = (ours.hear(&situation, &told), theirs.hear(&situation, &told));
         if our != their {
             let knows_leader = leader_is_heard && now.epoch == our.epoch;
-            let late = Answered { granted: false, voted_for: None, ..our.clone() };
+            let late = ComparedResponse { granted: false, voted_for: None, ..our.clone() };
             if our.granted && now.voted_for.is_none() && knows_leader && their == late {
                 tally.stricter += 1;
                 return Ok(());
@@ -315,10 +315,10 @@ fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), Stri
             ));
         }
         match (&told, our.matched) {
-            (Told::Vote { .. }, _) if our.granted => tally.granted += 1,
-            (Told::Vote { .. }, _) => tally.refused += 1,
-            (Told::Append { .. }, Some(_)) => tally.matched += 1,
-            (Told::Append { .. }, None) => tally.mismatched += 1,
+            (TestRequest::Vote { .. }, _) if our.granted => tally.granted += 1,
+            (TestRequest::Vote { .. }, _) => tally.refused += 1,
+            (TestRequest::Append { .. }, Some(_)) => tally.matched += 1,
+            (TestRequest::Append { .. }, None) => tally.mismatched += 1,
         }
         tally.cut += u32::from(!our.log.starts_with(&now.log));
         now = our;

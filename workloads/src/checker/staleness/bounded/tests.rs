@@ -9,7 +9,7 @@ use crate::checker::consistency;
 use crate::checker::recheck::brute_force;
 use crate::checker::testing::{self, Model, compare_verdict, complete, file, move_end};
 use crate::checker::tests::fuzz::agree;
-use crate::history::Stamp;
+use crate::history::Timestamp;
 use crate::long_tests::cases;
 use crate::operation::{Outcome, Reply, Value};
 use crate::seed::{Seed, Stream};
@@ -94,7 +94,7 @@ pub(crate) fn old_reads_case(stream: &mut Stream, case: usize) -> Result<bool, S
     }
     // Events are a millisecond apart.
     for operation in &mut operations {
-        let time = |stamp: &mut Stamp| stamp.at = Micros(stamp.seq * 1000);
+        let time = |stamp: &mut Timestamp| stamp.at = Micros(stamp.seq * 1000);
         time(&mut operation.invoked);
         operation.completed.as_mut().map(time);
     }
