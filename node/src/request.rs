@@ -20,7 +20,7 @@ pub(crate) enum Request {
     Write(Change),
     /// A read with the strongest consistency that the settings offer.
     Read(Query),
-    /// A read of what the receiving node has applied.
+    /// A read of the state that the receiving node has applied.
     ReadLocal(Query),
     /// An operator wants the receiving node to lead.
     Promote,

@@ -58,7 +58,9 @@ pub(super) fn plan_one(
 }
 
 /// Returns the valid suites, and the errors of the others.
-pub(super) fn load_valid(paths: &[PathBuf]) -> Result<(Vec<HashedSuite>, Option<Failure>), Failure> {
+pub(super) fn load_valid(
+    paths: &[PathBuf],
+) -> Result<(Vec<HashedSuite>, Option<Failure>), Failure> {
     let kinds = store::kinds()?;
     let mut texts = Vec::new();
     let mut errors = Vec::new();

@@ -27,7 +27,11 @@ pub(super) struct LocatedProblem {
 
 impl LocatedProblem {
     /// Creates a problem that has no path, such as a syntax error.
-    pub(super) fn new(span: Span, message: impl Into<String>, help: impl Into<String>) -> LocatedProblem {
+    pub(super) fn new(
+        span: Span,
+        message: impl Into<String>,
+        help: impl Into<String>,
+    ) -> LocatedProblem {
         let problem = Problem { help: Some(help.into()), ..Problem::new(Path::root(), message) };
         LocatedProblem { problem, span, first: None }
     }

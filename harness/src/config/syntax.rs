@@ -55,7 +55,12 @@ pub(super) fn second_document(span: Span, is_explicit: bool) -> Box<LocatedProbl
 
 impl<'t> Context<'t> {
     /// Creates an error that underlines the text from `at` to the next punctuation.
-    fn error(&self, at: Position, message: impl Into<String>, help: impl Into<String>) -> LocatedProblem {
+    fn error(
+        &self,
+        at: Position,
+        message: impl Into<String>,
+        help: impl Into<String>,
+    ) -> LocatedProblem {
         let rest = self.after(at);
         let ends = [",", " }", "}", "]", ": ", " #"].into_iter().filter_map(|end| rest.find(end));
         let token = rest[..ends.min().unwrap_or(rest.len())].trim_end_matches(':');

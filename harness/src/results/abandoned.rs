@@ -230,8 +230,9 @@ mod tests {
     fn sweep_skips_running_and_finished_suites() {
         let out = tempfile::tempdir().unwrap();
         let (in_use, data) = suite(out.path(), "in-use");
-        let mark =
-            InUseGuard::mark(Dir::open(&in_use).unwrap()).unwrap().expect("locks on this file system");
+        let mark = InUseGuard::mark(Dir::open(&in_use).unwrap())
+            .unwrap()
+            .expect("locks on this file system");
         let (_, kept) = suite(out.path(), "finished");
         assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
         assert!(data.exists() && kept.exists());

@@ -20,7 +20,7 @@ const BLOCK: usize = 64 << 10;
 /// The unit of `st_blocks`, on every file system.
 const BLOCK_UNIT: u64 = 512;
 
-/// What a copy does with symbolic links. They are never followed.
+/// The treatment of symbolic links in a copy. They are never followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Links {
     /// They are copied as links: the copy may have to replace the original.

@@ -1,5 +1,5 @@
-//! A disk with faults. Every call reads the orders, fails if they say so, and records in the undo
-//! journal what a power failure would undo.
+//! A disk with faults. Every call reads the fault orders, fails if one applies, and records in the
+//! undo journal the changes that a power failure would undo.
 
 use std::fs;
 use std::io;

@@ -52,7 +52,7 @@ pub(super) struct PowerCut {
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum NoSpaceMode {
-    /// Those that need new space, as on ext4 and XFS.
+    /// Writes that need new space, as on ext4 and XFS.
     Growth,
     /// All writes, as on the copy-on-write file systems Btrfs and ZFS.
     Writes,

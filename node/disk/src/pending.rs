@@ -19,15 +19,15 @@ pub(super) enum Event {
         at: u64,
         /// The length of the write.
         bytes: u64,
-        /// The file's length before it.
+        /// The file's length before the change.
         length: u64,
-        /// The bytes that it overwrites.
+        /// The overwritten bytes.
         before: Vec<u8>,
     },
     /// A truncation is about to happen.
     Cuts {
         inode: u64,
-        /// The file's length before it.
+        /// The file's length before the change.
         length: u64,
         to: u64,
         /// The removed bytes, without trailing zeros.

@@ -1,4 +1,4 @@
-//! What survives a kill and a power failure, and how calls fail under each order.
+//! Tests of which data survives a kill and a power failure, and of how calls fail under each fault.
 
 use std::fs;
 use std::io;
@@ -283,7 +283,7 @@ fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is
     assert_eq!(machine.read("log").as_deref(), Some("0123456789"));
     assert_eq!(machine.read("folder/other").as_deref(), Some(""));
     assert!(disk.remove(&dir.join("folder")).is_err(), "a directory that is not empty was removed");
-    // The kernel writes back what is old.
+    // The kernel eventually writes back old dirty pages.
     let log = super::open_options().open(dir.join("log")).expect("it is there");
     disk.write(&log, inode(&log), b"old", 0).expect("written");
     let old = disk.write_back(0).expect("committed");

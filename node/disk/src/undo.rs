@@ -83,7 +83,7 @@ fn find(dir: &Path, wanted: &BTreeSet<u64>, files: &mut BTreeMap<u64, fs::File>)
 
 struct PowerCut {
     files: BTreeMap<u64, fs::File>,
-    /// Selects what survives; `None` if nothing does.
+    /// Selects the changes that survive; `None` if none do.
     chance: Option<Xoshiro256PlusPlus>,
     /// The number of directory changes that are left to visit, and of those that survive.
     names: u64,

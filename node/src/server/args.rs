@@ -162,9 +162,9 @@ impl FromStr for PeerArg {
     }
 }
 
-/// Runs a node until it is told to stop, or prints the description. Blocks; builds its own
-/// runtime. Exit codes: 0 after SIGTERM or SIGINT, 2 when the configuration is refused, 1 when the
-/// node cannot start or go on, [`EXIT_DISK_FAILED`] when its disk failed while it ran.
+/// Runs a node until it gets a signal, or prints the description. Blocks; builds its own runtime.
+/// Exit codes: 0 after SIGTERM or SIGINT, 2 when the configuration is refused, 1 when the node
+/// cannot start or continue, [`EXIT_DISK_FAILED`] when its disk failed while it ran.
 pub fn run(args: NodeArgs) -> ExitCode {
     if args.describe {
         print(&format!("{:#}", describe()));

@@ -151,7 +151,7 @@ impl Node {
                 .then(|| config.peers.iter().map(|peer| peer.node).collect()),
             seed: random()?,
             snapshot: stored.image,
-            // A snapshot is always synced, so it can be ahead of a log that is not.
+            // A snapshot is always synced, so it can be ahead of an unsynced log.
             snapshot_stands_alone: stored.stands_alone || settings.fsync != Fsync::Always,
             records: recovered.records,
             purged: recovered.purged,

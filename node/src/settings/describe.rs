@@ -14,7 +14,7 @@ const PREDICT_VERSION: u32 = 1;
 /// The cluster size for the predictions in [`describe`].
 const DESCRIBED_NODES: u16 = 3;
 
-/// What `--predict` says of one choice of settings in a cluster of so many nodes:
+/// Returns the output of `--predict` for the given settings and cluster size:
 ///
 /// ```json
 /// {"predict": 1, "profile": "raft", "nodes": 3, "settings": {"fencing": "on"},

@@ -41,14 +41,14 @@ pub enum Replication {
     Isr,
 }
 
-/// What a follower must have done with a write before its confirmation counts.
+/// The stage that a write must reach on a follower before the follower's confirmation counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// Stored it in memory (PostgreSQL `remote_write`, Kafka).
+    /// Stored in memory (PostgreSQL `remote_write`, Kafka).
     Received,
-    /// Synced it to disk (PostgreSQL `on`).
+    /// Synced to disk (PostgreSQL `on`).
     Durable,
-    /// Applied it, so that reads see it (PostgreSQL `remote_apply`).
+    /// Applied, so that reads see it (PostgreSQL `remote_apply`).
     Applied,
 }
 
@@ -152,12 +152,12 @@ pub enum Reads {
     Any,
 }
 
-/// What a follower does with a request for the leader.
+/// How a follower handles a request that needs the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Routing {
-    /// It forwards the request, once.
+    /// Forwards the request, once.
     Forward,
-    /// It tells the client which node leads.
+    /// Redirects the client to the leader.
     Redirect,
 }
 

@@ -30,7 +30,7 @@ pub struct Prediction {
     pub anomaly: Anomaly,
     /// The switches that allow it, by name.
     pub switches: Vec<&'static str>,
-    /// How it occurs.
+    /// An explanation of how the anomaly occurs.
     pub why: String,
     /// Whether it can occur without crashes, partitions or unusual delays.
     pub without_faults: bool,
@@ -141,7 +141,7 @@ fn holders(settings: &Settings, nodes: u16) -> u16 {
         Replication::SemiSync => 1,
         Replication::Sync => match &settings.standbys {
             Standbys::All => nodes,
-            // The leader may be one of those named.
+            // The leader may itself be one of the named standbys.
             Standbys::Named(named) if named.len() < usize::from(nodes) => {
                 u16::try_from(named.len()).unwrap_or(nodes)
             }

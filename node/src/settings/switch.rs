@@ -14,7 +14,7 @@ use super::{
 pub struct Switch {
     /// Its name in `--set name=value`.
     pub name: &'static str,
-    /// What it decides, in one sentence.
+    /// A one-sentence description of the switch.
     pub meaning: &'static str,
     /// Its values, as text.
     pub values: &'static str,

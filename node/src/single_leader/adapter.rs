@@ -1,4 +1,4 @@
-//! The core as a [`Replica`]: decodes what was found on disk, and encodes actions as effects.
+//! The core as a [`Replica`]: decodes the state found on disk, and encodes actions as effects.
 
 use std::collections::VecDeque;
 use std::io::Write;

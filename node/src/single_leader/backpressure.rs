@@ -4,10 +4,11 @@
 
 use super::context::Context;
 
-/// Most reads or forwards that wait in one queue. A read holds a key of at most 4 KiB.
+/// The maximum number of reads or forwarded requests in one queue. A read holds a key of at most 4
+/// KiB.
 pub(crate) const WAITING_MAX: usize = 16_384;
 
-/// Most bytes of lists that are built in one batch of inputs.
+/// The maximum bytes of list results built in one batch of inputs.
 pub(crate) const LISTED_BYTES_MAX: usize = 64 << 20;
 
 /// The limits that tests lower. An entry counts with its overhead in memory.
@@ -27,7 +28,7 @@ impl Default for Limits {
 }
 
 impl Context {
-    /// Why the leader must refuse a write now, if it must.
+    /// Returns the reason why the leader must refuse a write now, if any.
     pub(crate) fn overload(&self, unacknowledged: u64) -> Option<&'static str> {
         let Limits { backlog_bytes, log_bytes } = self.limits;
         if self.barrier.unflushed_bytes() >= backlog_bytes {

@@ -160,7 +160,8 @@ impl Context {
         self.barrier.hold(action)
     }
 
-    /// Counts the log as durable up to an entry once it is. Returns whether that happened now.
+    /// Marks the log as durable up to an entry once it is synced. Returns whether that happened in
+    /// this call.
     pub(crate) fn mark_durable_after_sync(&mut self, id: EntryId) -> bool {
         self.hold(AfterSync::Durable(id)).is_some() && self.mark_durable(id)
     }

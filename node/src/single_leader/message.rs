@@ -218,7 +218,7 @@ pub(crate) struct RingToken {
     pub(crate) seen: Vec<(NodeId, EntryId)>,
     /// The highest epoch of those nodes.
     pub(crate) epoch: u64,
-    /// A leader that one of them hears.
+    /// A live leader that one of the visited nodes hears from.
     pub(crate) alive: Option<LeaderId>,
 }
 
@@ -237,7 +237,7 @@ pub(crate) struct SnapshotChunk {
     pub(crate) chunk: SharedBytes,
 }
 
-/// A heartbeat round as one process of a follower has answered it. Round 0 means none.
+/// Identifies a heartbeat round and the follower process that answered it. Round 0 means none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RoundId {
     pub(crate) boot_id: u64,

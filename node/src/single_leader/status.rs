@@ -1,4 +1,4 @@
-//! What a node reports on `/status`, `/members` and `/metrics`; see `docs/http-api.md`.
+//! The contents of `/status`, `/members` and `/metrics`; see `docs/http-api.md`.
 
 use std::time::Duration;
 

@@ -22,8 +22,9 @@ use crate::types::{EntryId, LeaderId, NodeId};
 /// overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
-/// Most that one message can raise a node's epoch. Without this limit, a single message could use
-/// up all epochs, and no leader could be elected again. With it, that takes 2^38 messages.
+/// The maximum by which one message can raise a node's epoch. Without this limit, a single message
+/// could use up all epochs, and no leader could be elected again. With it, that takes 2^38
+/// messages.
 pub(crate) const EPOCH_STEP_MAX: u64 = 1 << 24;
 
 impl Message {

@@ -113,8 +113,8 @@ impl Locks {
                 });
                 let done = lock.holder == holder;
                 if done {
-                    // A delayed request must not shorten the time to live that the holder was told
-                    // since.
+                    // Keep the current time to live: a delayed request must not shorten one that
+                    // the holder has been granted since.
                     lock.renewed = index;
                 }
                 (name, LockAction::Acquire, done)

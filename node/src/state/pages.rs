@@ -41,7 +41,7 @@ impl HeapSize for Arc<str> {
     }
 }
 
-/// What an entry counts besides the bytes of its key and value.
+/// The bytes charged per entry, in addition to its key and value.
 const ENTRY_OVERHEAD: usize = 64;
 
 impl<K, V> Default for Pages<K, V> {

@@ -8,7 +8,7 @@ use super::{
     TTL_MAX, TTL_MIN, Transaction, VALUE_BYTES_MAX,
 };
 
-/// Most bytes of keys and values in one transaction.
+/// The maximum bytes of keys and values in one transaction.
 pub(crate) const TRANSACTION_BYTES_MAX: usize = 1 << 20;
 
 impl Change {

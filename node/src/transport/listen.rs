@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::frame::{FRAME_BYTES_MAX, FrameError, HELLO_BYTES_MAX, Hello, decode_hello, read};
-use super::{HelloAddresses, AdvertisedAddresses, Event, Inbox, Liveness, LivenessTable};
+use super::{AdvertisedAddresses, Event, HelloAddresses, Inbox, Liveness, LivenessTable};
 use crate::types::NodeId;
 
 /// A connection without a hello is closed after this time.

@@ -185,7 +185,8 @@ fn an_operator_promotes_a_follower_and_each_acknowledgement_names_its_kind() {
         Some(body["acknowledgement"].as_str()?.to_string())
     };
     assert_eq!(cluster.leader_of_equals(), 1, "the first node of a new cluster begins");
-    // On a busy machine it may fall back for a while, until the followers have caught up.
+    // On a busy machine the leader may fall back to asynchronous replication until the followers
+    // have caught up.
     cluster.wait_for("an acknowledgement that stands for a follower, too", || {
         (acknowledgement(&cluster, 1)? == "semi-sync").then_some(())
     });

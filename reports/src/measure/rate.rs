@@ -13,8 +13,8 @@ use super::main_anomaly::main_anomaly;
 use crate::record::{GateOutcome, RunRecord, RunResult, Symptom};
 
 impl Symptom {
-    /// What a recorded run is recognized by: the expected anomaly where it was found, else the
-    /// anomaly found first, else the first broken gate.
+    /// Returns the symptom that identifies a recorded run: the expected anomaly if it was found,
+    /// else the first anomaly, else the first broken gate.
     pub fn of(run: &RunRecord) -> Symptom {
         if let Some(shown) = main_anomaly(&run.judgements, run.expectation.anomaly()) {
             return Symptom::Anomaly(shown.anomaly.kind);

@@ -64,11 +64,15 @@ impl Service {
         match self {
             Service::Lost { from, until } => LongestDuration::Exactly(Micros(until.0 - from.0)),
             Service::Uninterrupted => LongestDuration::Exactly(Micros(0)),
-            Service::NotRestored { at_least, .. } => {
-                LongestDuration::AtLeast(at_least, "no write succeeded until the load ended".to_string())
-            }
+            Service::NotRestored { at_least, .. } => LongestDuration::AtLeast(
+                at_least,
+                "no write succeeded until the load ended".to_string(),
+            ),
             Service::NotObserved { last_sent: Some(last), at_least: Some(time) } => {
-                LongestDuration::AtLeast(time, format!("no write was sent after {}", units::moment(last)))
+                LongestDuration::AtLeast(
+                    time,
+                    format!("no write was sent after {}", units::moment(last)),
+                )
             }
             Service::NoFault | Service::NotObserved { .. } => LongestDuration::Unknown,
         }
@@ -125,7 +129,9 @@ impl LongestDuration {
     pub(super) fn of(durations: impl Iterator<Item = LongestDuration> + Clone) -> LongestDuration {
         let exact = durations.clone().filter_map(|duration| duration.exact()).max();
         match durations.max().unwrap_or(LongestDuration::Unknown) {
-            LongestDuration::AtLeast(time, why) => LongestDuration::AtLeast(time.max(exact.unwrap_or(time)), why),
+            LongestDuration::AtLeast(time, why) => {
+                LongestDuration::AtLeast(time.max(exact.unwrap_or(time)), why)
+            }
             longest => longest,
         }
     }
@@ -264,7 +270,7 @@ pub fn recovery(
 #[derive(Clone, Copy)]
 enum CatchUp {
     At(Micros),
-    /// It had not by this time, the end of the run.
+    /// The node had not caught up by this time, the end of the run.
     NotUntil(Micros),
     /// The target reports no positions.
     NotReported,
@@ -275,7 +281,7 @@ enum CatchUp {
 enum NodeRecovery {
     /// The node had recovered at this time.
     Recovered(Micros),
-    /// It was still missing at this time, when it was last observed.
+    /// The node was still missing at this time, when it was last observed.
     Missing(Micros),
 }
 

@@ -20,7 +20,7 @@ pub const ON_TIME: Micros = Micros(50_000);
 pub struct ScheduleAccuracy {
     /// The number of faults that had a planned time and were started.
     pub timed: u64,
-    /// Those of them that missed by at most [`ON_TIME`].
+    /// The number of timed faults that missed their planned time by at most [`ON_TIME`].
     pub on_time: u64,
     /// The upper median of the misses.
     pub median: Micros,

@@ -388,9 +388,10 @@ pub struct Recheck {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Opinion {
-    /// It also finds the history impossible.
+    /// The second checker also finds the history impossible.
     Confirmed,
-    /// It finds a legal order. One of the two checkers is wrong, which is a bug in Splitbrain.
+    /// The second checker finds a legal order. One of the two is wrong, which is a bug in
+    /// Splitbrain.
     Contradicted,
     /// The history is too large for it, or of a kind that it cannot check.
     NotGiven,

@@ -6,10 +6,10 @@ use std::cell::Cell;
 
 use super::{WIDTH, words};
 
-/// A timeline or a table with fewer columns shows nothing.
+/// The minimum page width. A narrower timeline or table would be useless.
 const NARROWEST: usize = 60;
 
-/// Longer lines are hard to read.
+/// The maximum page width. Longer lines are hard to read.
 const WIDEST: usize = 120;
 
 /// How much further than its first line the rest of a broken line is indented.
@@ -28,7 +28,7 @@ pub(super) fn width() -> usize {
     COLUMNS.get().map_or(WIDTH, |columns| columns.min(WIDEST))
 }
 
-/// Calls `lay_out` for a screen of so many `columns` (at least 60). No line is then wider.
+/// Calls `lay_out` with the screen width set to `columns` (at least 60), which no line exceeds.
 ///
 /// `None` is for a file or a pipe: the page has [`WIDTH`] columns, and commands and paths stay on
 /// one line, so that `grep` finds them.

@@ -389,7 +389,8 @@ fn surviving_writes(run: &RunRecord) -> u64 {
     counted("acknowledged").saturating_sub(overwritten)
 }
 
-/// The sentences of a suite that passed. What its canaries lost is in the section FINDINGS.
+/// Returns the summary sentences of a suite that passed. The losses of its canaries are in the
+/// section FINDINGS.
 fn proven(suite: &SuiteRecord) -> Vec<String> {
     let tests: Vec<&RunRecord> =
         suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();

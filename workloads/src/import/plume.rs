@@ -176,8 +176,10 @@ fn opening(transactions: &[PlumeTransaction], initial: Value) -> Option<PlumeTra
 
 fn operation((transactions, id): (PlumeTransaction, u32)) -> Operation {
     let PlumeTransaction { client, is_aborted, lines, steps, results } = transactions;
-    let stamp =
-        |end: usize| Timestamp { seq: 2 * u64::from(id) + end as u64, at: Micros(1000 * lines[end]) };
+    let stamp = |end: usize| Timestamp {
+        seq: 2 * u64::from(id) + end as u64,
+        at: Micros(1000 * lines[end]),
+    };
     Operation {
         id: OperationId(id),
         client,

@@ -39,7 +39,7 @@ struct PutBody {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CompareAndSetBody {
-    // It must be an explicit `null`, so that a forgotten field is an error.
+    // An absent key must be given as an explicit `null`, so that a forgotten field is an error.
     #[serde(deserialize_with = "Option::deserialize")]
     expect: Option<String>,
     value: String,

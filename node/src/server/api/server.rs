@@ -26,8 +26,8 @@ use super::error::ApiError;
 use super::{BODY_BYTES_MAX, IN_FLIGHT_MAX};
 use crate::request::TIMEOUT_MAX;
 
-/// Further connections wait in the kernel's queue. There are more than requests in flight, so that
-/// an overloaded node can still say so.
+/// The connection limit; further ones wait in the kernel's queue. It exceeds the limit of requests
+/// in flight, so that an overloaded node can still respond with an error.
 const CONNECTIONS_MAX: usize = 2 * IN_FLIGHT_MAX;
 
 /// The buffer of a connection. It holds a request head with the longest key, percent-encoded.

@@ -24,7 +24,7 @@ pub(crate) enum Candidate {
         epoch: u64,
         granted: BTreeSet<NodeId>,
     },
-    /// It collects the positions of other nodes, directly or around the ring.
+    /// Collecting the log positions of other nodes, directly or around the ring.
     Polling(Poll),
     /// Paxos, phase 1. With `forced` it tries the next epoch if this one is already decided.
     Preparing {
@@ -38,9 +38,9 @@ pub(crate) enum Candidate {
         leader: NodeId,
         accepted: BTreeSet<NodeId>,
     },
-    /// It waits for the lock service.
+    /// Waiting for the lock service.
     Locking,
-    /// It leads as soon as its epoch is on disk.
+    /// Elected, and waiting for the new epoch to reach the disk.
     Persisting(LeaderId),
 }
 

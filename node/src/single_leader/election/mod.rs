@@ -1,4 +1,5 @@
-//! What a node does when its leader is silent: `election`, `majority`, `unclean-election`.
+//! Starts an election when the leader is silent. Switches: `election`, `majority`,
+//! `unclean-election`.
 //!
 //! The method only selects the candidate. With `majority` that candidate then needs votes as in
 //! Raft, which gives an epoch one leader; without it, the candidate just starts the next epoch.

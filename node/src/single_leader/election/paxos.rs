@@ -34,8 +34,8 @@ impl Core {
         self.after_vote_is_durable(AfterSync::OwnPromise(epoch, ballot));
     }
 
-    /// Phase 1b. The majority of an outdated configuration may be none of the current one. A read
-    /// lease needs no check in phase 2, because the promises have already ended it.
+    /// Phase 1b. A majority of an outdated configuration may not be a majority of the current one.
+    /// A read lease needs no check in phase 2, because the promises have already ended it.
     pub(crate) fn on_prepare(
         &mut self,
         from: NodeId,
@@ -58,7 +58,7 @@ impl Core {
         (self.cx.log.last(), self.cx.hard.acceptor(epoch).accepted)
     }
 
-    /// Whether a ballot is current. If not, the proposer is told why.
+    /// Returns whether a ballot is current. If not, sends the proposer the reason.
     fn admits_ballot(&mut self, from: NodeId, epoch: u64, ballot: Ballot) -> bool {
         self.cx.counters.election_messages += 1;
         self.observe_epoch(epoch);

@@ -21,8 +21,8 @@ impl Follower {
             return self.send_matched(cx, round, last);
         }
         if !needs_snapshot(cx, last, replaces) {
-            // The leader either continues after this node's commit index, or says that it never
-            // had that entry.
+            // The leader then either resumes after this node's commit index, or reports that it
+            // never had that entry.
             cx.snapshots.incoming = None;
             let Some(hint) = cx.log.id_at(cx.committed) else { return };
             return self.send_mismatch(cx, round, last.index, hint);
@@ -30,7 +30,8 @@ impl Follower {
         if cx.rejects_truncation(last_shared(last, replaces), leader_id) {
             return;
         }
-        // Two leaders, or one at two times, may encode the same state differently.
+        // Two leaders, or the same leader at different times, may encode the same state
+        // differently.
         let id = (leader_id, last, size);
         let known = cx.snapshots.incoming.take().filter(|incoming| incoming.id == id);
         let mut incoming =
@@ -50,7 +51,7 @@ impl Follower {
                 Computed::Snapshot(last, snapshot.map(Arc::new))
             });
         }
-        // It is remembered until it is on disk, so that the leader does not send it again.
+        // Keep the snapshot until it is on disk, so that the leader does not send it again.
         cx.snapshots.incoming = Some(incoming);
     }
 }
@@ -72,7 +73,8 @@ impl Context {
 }
 
 impl Core {
-    /// A received snapshot is on disk. It replaces the log if it is still needed.
+    /// Handles a received snapshot that has reached the disk. It replaces the log if it is still
+    /// needed.
     pub(crate) fn install_snapshot(&mut self, Received { snapshot, replaces }: Received) {
         let (is_leader, cx, last) = (self.is_leader(), &mut self.cx, snapshot.last);
         cx.snapshots.incoming = None;
@@ -95,12 +97,14 @@ impl Core {
     }
 }
 
-/// Committed entries are given up only for a leader that says that it never had them.
+/// Returns whether to install the snapshot. Committed entries are replaced only if the leader
+/// reports that it never had them.
 fn needs_snapshot(cx: &Context, last: EntryId, replaces: Option<EntryId>) -> bool {
     last.index > cx.committed || replaces.is_some_and(|entry| cx.log.contains(entry))
 }
 
-/// The last index that a log can share with a leader whose snapshot it lacks.
+/// Returns the highest index at which this log can still match the leader's, given that it lacks
+/// the snapshot's `last` entry.
 fn last_shared(last: EntryId, replaces: Option<EntryId>) -> u64 {
     replaces.map_or(last.index, |entry| entry.index.min(last.index)).saturating_sub(1)
 }

@@ -68,7 +68,7 @@ impl Leader {
         cx.log.id_at(index).is_some_and(|id| id.leader_id == self.id)
     }
 
-    /// A leader applies at once, whatever `apply-delay` says.
+    /// Commits up to `index`. A leader applies at once, regardless of `apply-delay`.
     fn commit(&mut self, cx: &mut Context, index: u64) {
         cx.raise_commit_index(index);
         while cx.state.applied() < cx.committed {

@@ -1,4 +1,4 @@
-//! What a leader knows about one follower, and the only transitions that change it.
+//! The leader's view of one follower, and the only transitions that change it.
 //!
 //! As in etcd's `tracker.Progress`, a follower is in one of three modes. While it is *probed*, the
 //! leader looks for the last entry that both logs share and sends no entries. While it
@@ -35,15 +35,15 @@ pub(crate) struct Progress {
     in_sync: bool,
     /// The leader's last index at some time, which the follower must reach next.
     target: (u64, Now),
-    /// The time of the last target that it reached.
+    /// The time at which the last target that the follower reached was set.
     caught_up: Now,
 
     /// Whether the configuration gives the node a vote.
     voter: bool,
     /// The disk of its last response.
     disk: Option<Disk>,
-    /// Whether this leader has seen the disk change. The follower's own word that it votes may then
-    /// be a delayed message of the old disk.
+    /// Whether this leader has seen the disk change. If so, the follower's claim to be a voter may
+    /// be a delayed message from the old disk.
     disk_replaced: bool,
     /// The index of the marker entry, while a new disk waits to be admitted.
     marker: Option<u64>,
@@ -358,7 +358,8 @@ impl Progress {
         self.voter
     }
 
-    /// Whether its confirmations count: it is a voter, and has no disk that awaits admission.
+    /// Returns whether the follower's confirmations count: it is a voter, and its disk does not
+    /// await admission.
     pub(crate) fn counts(&self) -> bool {
         self.voter && self.marker.is_none()
     }
@@ -376,7 +377,8 @@ impl Progress {
         self.voter = voter;
     }
 
-    /// A response came from this disk. A new one starts from scratch, with a marker at `next`.
+    /// Records that a response came from `disk`. A new disk starts from scratch, with a marker at
+    /// `next`.
     pub(crate) fn on_disk_seen(&mut self, disk: Disk, next: u64, now: Now) -> DiskChange {
         let before = self.disk.replace(disk);
         let is_same = before.is_none_or(|before| before.incarnation == disk.incarnation);

@@ -1,4 +1,4 @@
-//! What a read at the leader waits for: `reads`, `lease-margin`.
+//! The conditions that a read at the leader waits for. Switches: `reads`, `lease-margin`.
 //!
 //! A new leader first commits an entry of its own epoch; before that it does not know the commit
 //! index. With `reads=leader` it then answers at once.

@@ -1,4 +1,4 @@
-//! What the leader sends to its followers, and what their responses mean.
+//! Replication: sends entries and snapshots to the followers, and handles their responses.
 //!
 //! Entries are pipelined up to a window. A follower whose position is unknown only gets empty
 //! probes, so an unreachable follower costs little memory and gets little outdated data later.
@@ -16,7 +16,7 @@ use crate::types::{EntryId, NodeId};
 /// The bytes of a snapshot in one message.
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 
-/// The limits of what is sent ahead of a follower's confirmations.
+/// The limits on data sent to a follower but not yet confirmed.
 const WINDOW_ENTRIES_MAX: u64 = 16_384;
 const WINDOW_BYTES_MAX: u64 = 4 << 20;
 

@@ -23,9 +23,9 @@ const SNAPSHOT_AFTER_BYTES: u64 = 8 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Snapshots {
-    /// The log in memory starts after this one.
+    /// The snapshot after which the log in memory starts.
     pub(crate) base: Arc<Snapshot>,
-    /// The one on disk: the base or a later one.
+    /// The snapshot on disk: the base or a later one.
     pub(crate) newest: Arc<Snapshot>,
     /// The size of the last saved image; 0 after a restart.
     bytes: u64,

@@ -14,9 +14,9 @@ use crate::types::{EntryId, WallTime};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) id: EntryId,
-    /// By the leader's wall clock, so it can be earlier than that of the previous entry.
+    /// The time by the leader's wall clock, so it can be earlier than that of the previous entry.
     pub(crate) written: WallTime,
-    /// The leader encodes it once; the log and the frames copy the bytes.
+    /// The encoded change. The leader encodes it once; the log and the frames copy the bytes.
     pub(crate) change: SharedBytes,
 }
 

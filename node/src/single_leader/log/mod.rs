@@ -36,7 +36,7 @@ pub(crate) struct Log {
     compacted: usize,
 }
 
-/// What an entry counts in memory besides the bytes of its command.
+/// The bytes of memory charged per entry, in addition to its command.
 pub(crate) const ENTRY_OVERHEAD: u64 = 128;
 
 /// The most entries that are freed in one batch; it takes less than a millisecond.

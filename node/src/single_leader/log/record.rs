@@ -34,7 +34,7 @@ pub(crate) enum WalRecord {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Saved {
     pub(crate) snapshot: Arc<Snapshot>,
-    /// Whether it counts even if the log does not reach it.
+    /// Whether the snapshot is valid even if the log does not reach it.
     pub(crate) received: bool,
 }
 

@@ -74,7 +74,7 @@ fn find(
     Ok(LogDirectory { scan, purged, gone })
 }
 
-/// Reads all segments and leaves them as they are, a torn tail too.
+/// Reads all segments without modifying them, even if the tail is torn.
 pub(super) fn read(disk: &Disk, dir: &Path, identity: Identity) -> Result<Recovered, LogError> {
     let LogDirectory { scan, purged, .. } = find(disk, dir, identity, (Fsync::Always, Bugs::NONE))?;
     let torn_bytes = scan.torn.as_ref().map_or(0, |torn| torn.to - torn.from);

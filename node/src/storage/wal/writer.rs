@@ -9,7 +9,8 @@ use std::thread::{self, JoinHandle};
 use super::{BATCH_BYTES, Log, Record};
 use splitbrain_disk::EXIT_DISK_FAILED;
 
-/// The most submissions that share one sync, so that a flood of empty ones is reported too.
+/// The maximum number of submissions that share one sync, so that a flood of empty ones is still
+/// reported.
 const BATCH_TOKENS: usize = 4096;
 
 /// Identifies a submission. The caller chooses the number.

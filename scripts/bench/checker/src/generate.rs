@@ -36,7 +36,7 @@ pub(crate) struct Parameters {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum What {
+enum SimulationEvent {
     Invoke,
     Effect(u32),
     Return(u32),
@@ -63,13 +63,13 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
     let mut number: Vec<u32> = (0..parameters.clients).collect();
     let mut is_stale_due = parameters.stale;
     for client in 0..parameters.clients {
-        queue.push(Reverse(((unit() * 100.0) as u64, client, What::Invoke)));
+        queue.push(Reverse(((unit() * 100.0) as u64, client, SimulationEvent::Invoke)));
     }
     while let Some(Reverse((time, client, what))) = queue.pop() {
         let stamp = Timestamp { seq, at: Micros(time) };
         match what {
-            What::Invoke if started == parameters.ops => {}
-            What::Invoke => {
+            SimulationEvent::Invoke if started == parameters.ops => {}
+            SimulationEvent::Invoke => {
                 seq += 1;
                 let draw = unit() * 100.0;
                 let mut value = || {
@@ -107,11 +107,11 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
                 if is_unanswered {
                     number[client as usize] = client_count;
                     client_count += 1;
-                    queue.push(Reverse((at(2.0 * took), client, What::Invoke)));
+                    queue.push(Reverse((at(2.0 * took), client, SimulationEvent::Invoke)));
                     if unit() < 0.5 {
                         let late = if unit() < 0.7 { 1.0 } else { 20.0 };
                         open[slot as usize] = Some(operation);
-                        queue.push(Reverse((at(effect * late), client, What::Effect(slot))));
+                        queue.push(Reverse((at(effect * late), client, SimulationEvent::Effect(slot))));
                     } else {
                         give(operation);
                         free.push(slot);
@@ -122,11 +122,11 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
                         outcome: Outcome::Ok(Reply::Written),
                         ..operation
                     });
-                    queue.push(Reverse((at(effect), client, What::Effect(slot))));
-                    queue.push(Reverse((at(took) + 1, client, What::Return(slot))));
+                    queue.push(Reverse((at(effect), client, SimulationEvent::Effect(slot))));
+                    queue.push(Reverse((at(took) + 1, client, SimulationEvent::Return(slot))));
                 }
             }
-            What::Effect(slot) => {
+            SimulationEvent::Effect(slot) => {
                 let Some(operation) = &mut open[slot as usize] else { continue };
                 let mut seen = held;
                 if is_stale_due
@@ -160,7 +160,7 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
                     free.push(slot);
                 }
             }
-            What::Return(slot) => {
+            SimulationEvent::Return(slot) => {
                 seq += 1;
                 let Some(mut operation) = open[slot as usize].take() else { continue };
                 operation.completed = Some(stamp);
@@ -169,7 +169,7 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
                 }
                 give(operation);
                 free.push(slot);
-                queue.push(Reverse((time + (unit() * 200.0) as u64, client, What::Invoke)));
+                queue.push(Reverse((time + (unit() * 200.0) as u64, client, SimulationEvent::Invoke)));
             }
         }
     }

@@ -136,7 +136,7 @@ impl CounterHistory {
         // The unassigned increments that have begun, earliest end first.
         let mut waiting: BinaryHeap<Reverse<(LogicalTime, OperationId)>> = BinaryHeap::new();
         let mut order = ForcedOrder::new();
-        // The previous sum: this many increments have been assigned.
+        // The previous sum, which is also the number of increments assigned so far.
         let mut below = 0;
         // For each sum, the first end of an operation that saw at least that sum. All increments up
         // to the sum must have begun by then.

@@ -157,7 +157,8 @@ fn judge(
     limit(&mut candidates, |candidate| candidate.kind);
     let mut anomalies: Vec<Anomaly> = candidates.iter().map(explain).collect();
     let size = |anomaly: &Anomaly| anomaly.operations.len() + anomaly.swaps.len();
-    // The rank only estimates the swaps. The sort is stable, so the rank still breaks ties.
+    // Sort again by the real size: the rank only estimated the number of swaps. The sort is stable,
+    // so the rank still breaks ties.
     anomalies.sort_by_key(size);
     let (mut swaps, mut kinds) = (0, BTreeSet::new());
     anomalies.retain(|anomaly| {

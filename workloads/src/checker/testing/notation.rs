@@ -88,7 +88,8 @@ fn operation(line: &str) -> Operation {
         panic!("expected a client, a node, times and an operation: {line}")
     };
     let client = ClientId(client[1..].parse().unwrap());
-    let stamp = |ms: &str| ms.parse().ok().map(|ms: u64| Timestamp { seq: 0, at: Micros(ms * 1000) });
+    let stamp =
+        |ms: &str| ms.parse().ok().map(|ms: u64| Timestamp { seq: 0, at: Micros(ms * 1000) });
     let (invoked, completed) = times.split_once('-').unwrap();
     let (invoked, completed) = (stamp(invoked).unwrap(), stamp(completed));
     let (mut is_final, mut consistency, mut holder) = (false, Consistency::Linearizable, client);

@@ -114,7 +114,8 @@ struct Store {
     states: Vec<Vec<(Key, Value)>>,
     written: Vec<Value>,
     broken: bool,
-    /// Out of ten draws, those from three up to this are writes, and the rest compare-and-sets.
+    /// Sets the operation mix. A draw from `0..10` is a read below 3, a write below this value, and
+    /// otherwise a compare-and-set.
     writes: u32,
 }
 

@@ -59,7 +59,11 @@ pub(super) fn check_writes(transactions: &Transactions<'_>) -> Holds {
 
 /// Checks that a commit order exists in which no read misses a write that is visible to it. With
 /// `sessions`, it must respect session order. The result is unknown only if time runs out.
-pub(super) fn check(transactions: &Transactions<'_>, visible: VisibleWriters, sessions: bool) -> Holds {
+pub(super) fn check(
+    transactions: &Transactions<'_>,
+    visible: VisibleWriters,
+    sessions: bool,
+) -> Holds {
     let mut order = CommitOrder::of(transactions);
     // Add one kind of dependency at a time, so that a cycle is named after the fewest kinds it
     // needs.

@@ -7,7 +7,9 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::incompatible;
-use crate::history::{History, HistoryError, Micros, Operation, OperationId, Operations, Timestamp};
+use crate::history::{
+    History, HistoryError, Micros, Operation, OperationId, Operations, Timestamp,
+};
 use crate::import::edn::Edn;
 use crate::import::events::line;
 use crate::import::options::Choices;

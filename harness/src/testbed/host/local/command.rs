@@ -101,7 +101,7 @@ impl Child for Process {
     }
 
     async fn kill(&self) {
-        // The reaper reports a process that survives when it shuts down.
+        // Ignore a failure: the reaper reports surviving processes when it shuts down.
         Process::kill(self).await.ok();
     }
 }

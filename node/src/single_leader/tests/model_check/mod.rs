@@ -71,7 +71,7 @@ enum Action {
 enum Promise {
     /// An epoch has at most one leader.
     ElectionSafety,
-    /// Logs that share an entry share all before it.
+    /// Logs that share an entry also share all earlier entries.
     LogMatching,
     /// Every later leader has all committed entries.
     LeaderCompleteness,
@@ -250,7 +250,7 @@ impl Model for Cluster {
             NodeInput::Remove(_) => left.removals -= 1,
             NodeInput::Crash(_) => {
                 left.crashes -= 1;
-                // Its sockets are closed, so the messages to it are lost.
+                // The node's sockets are closed, so messages to it are lost.
                 next.network.retain(|mail| mail.to() != node);
             }
             NodeInput::Flushed | NodeInput::Envelope(_) => {}

@@ -349,7 +349,7 @@ impl Pair {
     }
 }
 
-/// Runs one random scenario in both.
+/// Runs one random scenario in our core and in raft-rs.
 fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), String> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let founders = random.random_range(1..=5);

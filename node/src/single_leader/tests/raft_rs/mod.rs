@@ -156,7 +156,10 @@ impl OurFollower {
         let recovered = RecoveredState::replay(Saved::default(), false, records);
         let recovered = recovered.expect("a situation makes sense");
         let now = Duration::ZERO;
-        OurFollower { core: Core::new(ME, Some(OTHERS.into()), settings.clone(), recovered, 1, now), now }
+        OurFollower {
+            core: Core::new(ME, Some(OTHERS.into()), settings.clone(), recovered, 1, now),
+            now,
+        }
     }
 
     fn look(&self, granted: bool, matched: Option<u64>) -> ComparedResponse {
@@ -290,11 +293,12 @@ struct Tally {
     stricter: u32,
 }
 
-/// Runs one random scenario in both.
+/// Runs one random scenario in our core and in raft-rs.
 fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), String> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let situation = InitialState::drawn(&mut random);
-    let (mut ours, mut theirs) = (OurFollower::new(&situation, settings), RaftRsFollower::new(&situation));
+    let (mut ours, mut theirs) =
+        (OurFollower::new(&situation, settings), RaftRsFollower::new(&situation));
     let mut now = ours.look(false, None);
     let mut explanation = Vec::new();
     for _ in 0..random.random_range(1..6) {

@@ -20,7 +20,7 @@ use world::{ScheduleParameters, Wipes, World};
 fn prove(settings: &Settings, seeds: std::ops::Range<u64>) -> Tally {
     let count = seeds.end - seeds.start;
     let tally = prove_each(settings, seeds, ScheduleParameters::of);
-    // A single schedule may acknowledge nothing, but on average they must.
+    // A single schedule may acknowledge no write, but the average must be well above zero.
     assert!(tally.acknowledged > 10 * count, "only {} in {count} schedules", tally.acknowledged);
     tally
 }

@@ -57,7 +57,7 @@ pub(super) struct Operation {
     pub(super) request: ClientRequest,
     /// The lowest index that the answer may have.
     pub(super) floor: u64,
-    /// How often it was sent before with the same idempotency key.
+    /// The number of earlier attempts with the same idempotency key.
     pub(super) retries: u32,
     pub(super) begun: Now,
 }

@@ -201,7 +201,7 @@ struct Reader<'h> {
     written: Vec<FxHashMap<Value, Writer>>,
     versions: Vec<VersionInfo>,
     is_included: Vec<bool>,
-    /// By object.
+    /// The effect of the current transaction on each object, indexed by object.
     own: Vec<OwnSteps>,
     overwritten: Vec<(Node, Node, u32)>,
     ambiguity: Option<String>,

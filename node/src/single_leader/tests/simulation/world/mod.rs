@@ -54,7 +54,7 @@ pub(super) enum Wipes {
     Never,
     /// No disk is lost while another node is still catching up.
     OneAtATime,
-    /// The same, but the node believes that it has its old disk, and votes at once.
+    /// Like `OneAtATime`, but the node believes that it has its old disk, and votes at once.
     Unnoticed,
 }
 
@@ -624,7 +624,7 @@ impl World {
         let now = node.clock.shows(self.now);
         let Some(core) = &mut node.core else { return Ok(()) };
         let wall = WallTime(node.wall.0 + now.as_micros() as u64);
-        // A status must not panic either. It is too slow to ask for after every step.
+        // Building a status must not panic either, but is too slow to do after every step.
         let is_forged = self.forged.is_some() && self.next_event.is_multiple_of(64);
         let fed = catch_unwind(AssertUnwindSafe(|| {
             core.step(now, Input::Clock(wall));
