@@ -1,5 +1,5 @@
-//! Holds the invariants of ARCHITECTURE.md that a test can hold: who depends on whom, who may
-//! print, which words stay in which file, and that every file says what it is.
+//! Checks the rules of ARCHITECTURE.md on dependencies, output, file sizes and links. `layers.rs`
+//! checks the imports within each crate.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -82,12 +82,11 @@ fn dependencies_run_one_way() {
 fn workloads_and_reports_are_pure() {
     for member in ["workloads", "reports"] {
         for name in dependencies(member) {
-            let world = ["tokio", "nix", "reqwest", "chrono", "libc", "axum"];
+            let world = ["tokio", "nix", "reqwest", "libc", "axum"];
             assert!(!world.contains(&name.as_str()), "{member} depends on {name}");
         }
         let sources = sources(&[&format!("{member}/src")]);
-        for word in ["std::time::Instant", "SystemTime", "std::process", "std::net", "std::thread"]
-        {
+        for word in ["::now()", "SystemTime", "std::process", "std::net", "std::thread"] {
             let bad = offenders(&sources, |source| source.text.contains(word));
             assert_eq!(bad, Vec::<&str>::new(), "{word} in a pure crate");
         }

@@ -268,11 +268,11 @@ fn every_word_of_the_reports_is_explained() {
     // The samples lack some kinds of operation and some failure reasons, so take those from the
     // source.
     let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
-    let operations = source("workloads/src/operation.rs");
+    let operations = source("workloads/src/operation/mod.rs");
     let kinds = operations.lines().filter(|line| line.trim_start().starts_with("OpKind::"));
     words.extend(kinds.filter_map(|line| Some(line.split('"').nth(1)?.to_string())));
     for client in ["answer", "driver", "http"] {
-        let client = source(&format!("harness/src/target/{client}.rs"));
+        let client = source(&format!("harness/src/store/{client}.rs"));
         let reasons = client.split("Reason::new(\"").skip(1);
         words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));
     }

@@ -14,6 +14,7 @@ mod docs;
 mod etcd;
 mod faketime;
 mod faults;
+mod layers;
 mod load;
 mod namespaces;
 mod network;

@@ -222,7 +222,7 @@ fn effects(faults: &[FaultRecord]) -> Check {
         false => "every injected fault, and one of each kind",
     };
     let is_met = ineffective.is_empty() && missing.is_empty() && !effective.is_empty();
-    let mut check = Check::new("faults-took-effect", rule, observed, is_met);
+    let mut check = Check::new(super::FAULTS_TOOK_EFFECT, rule, observed, is_met);
     if let Some((fault, why)) = ineffective.first() {
         check.shortfall = Some(format!("{} had no effect: {why}", wording::fault(fault)));
     }

@@ -41,6 +41,9 @@ use facts::Facts;
 pub use recheck::recheck;
 use result::Findings;
 
+/// The name of the evidence that the faults of a run took effect.
+pub const FAULTS_TOOK_EFFECT: &str = "faults-took-effect";
+
 /// The output of the judge for one run.
 #[derive(Debug)]
 pub struct Evaluation {

@@ -53,9 +53,10 @@ const HASH_SHOWN: usize = 12;
 /// Renders the command that repeats the suite and the one that prints its full report.
 pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
     let SuiteRecord { command, seed, version, directory, took, .. } = suite;
-    // Those that repeat a recorded run take its seed.
+    // These commands take the seed from the recorded run.
     let repeats = ["replay", "shrink"].map(|name| format!("splitbrain {name} "));
-    let has_seed = command.contains("--seed") || repeats.iter().any(|it| command.starts_with(it));
+    let has_seed =
+        command.contains("--seed") || repeats.iter().any(|start| command.starts_with(start));
     let seeded = if has_seed { String::new() } else { format!(" --seed {seed}") };
     let hash = suite.suite_sha256.as_ref().and_then(|hash| hash.get(..HASH_SHOWN));
     let build = format!("in {} with splitbrain {version}", units::duration(*took));

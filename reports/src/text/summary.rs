@@ -148,7 +148,7 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
             ]
         })
         .collect();
-    let mut header = vec!["result", "run", "part", "target", "ops ok", "faults", "found"];
+    let mut header = vec!["result", "run", "purpose", "target", "ops ok", "faults", "found"];
     // Drop columns that the run's own block repeats, rather than shorten names.
     for column in [3, 2] {
         if !table::fits(&header, &rows) {

@@ -205,7 +205,10 @@ fn excuse_idle_faults(record: RunRecord) -> RunRecord {
     let found_nothing = record.result == RunResult::Undecided && record.verdict == Verdict::Pass;
     let has_effect = record.faults.iter().any(|fault| matches!(fault.effect, Effect::Seen(_)));
     let mut missed = record.evidence.iter().filter(|evidence| evidence.is_missed());
-    match found_nothing && has_effect && missed.all(|missed| missed.name == "faults-took-effect") {
+    match found_nothing
+        && has_effect
+        && missed.all(|missed| missed.name == splitbrain_reports::judge::FAULTS_TOOK_EFFECT)
+    {
         true => RunRecord { result: RunResult::Pass, ..record },
         false => record,
     }

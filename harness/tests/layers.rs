@@ -1,0 +1,187 @@
+//! Checks that imports go one way: between the layers of each crate, and between sibling directories.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::architecture::sources;
+
+/// The top-level modules of each crate, highest layer first. Modules of one layer are independent.
+const LAYERS: [(&str, &[&str]); 4] = [
+    (
+        "harness",
+        &["cli", "search", "run", "suite", "faults", "testbed", "store", "results", "config"],
+    ),
+    ("reports", &["export", "text", "judge", "measure", "record", "units"]),
+    (
+        "workloads",
+        &[
+            "judge",
+            "workload",
+            "import",
+            "checker",
+            "model",
+            "verdict",
+            "history",
+            "operation",
+            "seed",
+            "names",
+        ],
+    ),
+    (
+        "node",
+        &[
+            "server",
+            "single_leader",
+            "replica",
+            "storage transport",
+            "request settings",
+            "state",
+            "codec fnv types",
+        ],
+    ),
+];
+
+/// A module path below the crate root, such as `["faults", "disk", "wipe"]`.
+type Module = Vec<String>;
+
+/// The production code of a crate by module, without comments and test modules.
+fn modules(member: &str) -> BTreeMap<Module, String> {
+    let mut modules = BTreeMap::new();
+    let mut test_modules = Vec::new();
+    for source in sources(&[&format!("{member}/src")]) {
+        let path = &source.path[member.len() + "/src/".len()..];
+        let path = path.trim_end_matches(".rs").split('/');
+        let module: Module =
+            path.filter(|name| !["mod", "lib"].contains(name)).map(Into::into).collect();
+        let mut code = String::new();
+        let mut lines = source.text.lines();
+        while let Some(line) = lines.next() {
+            if line != "#[cfg(test)]" {
+                code += line.split("//").next().unwrap_or_default();
+                code += "\n";
+                continue;
+            }
+            let item = lines.next().unwrap_or_default();
+            if item.ends_with('{') {
+                lines.find(|line| line.starts_with('}'));
+            } else if let Some((_, name)) = item.trim_end_matches(';').split_once("mod ") {
+                test_modules.push([&module[..], &[name.to_string()]].concat());
+            }
+        }
+        modules.insert(module, code);
+    }
+    modules.retain(|module, _| !test_modules.iter().any(|test| module.starts_with(test)));
+    modules.retain(|module, _| !module.is_empty() && module != &["main"]);
+    modules
+}
+
+/// Every path in `code` that begins with `crate` or `super`, made absolute, with braces expanded.
+fn imports(module: &Module, code: &str) -> Vec<Module> {
+    let mut found = Vec::new();
+    for (start, _) in code.match_indices("crate::").chain(code.match_indices("super::")) {
+        if !code[..start].ends_with(':') {
+            expand(module.clone(), &mut &code[start..], &mut found);
+        }
+    }
+    found
+}
+
+/// Parses one path or `use` tree from the front of `rest`, relative to `path`.
+fn expand(mut path: Module, rest: &mut &str, found: &mut Vec<Module>) {
+    loop {
+        if let Some(group) = rest.strip_prefix('{') {
+            *rest = group.trim_start();
+            while !rest.starts_with('}') {
+                expand(path.clone(), rest, found);
+                *rest = rest.trim_start_matches(|c| c != ',' && c != '}');
+                *rest = rest.trim_start_matches(',').trim_start();
+            }
+            *rest = &rest[1..];
+            return;
+        }
+        let after = rest.trim_start_matches(|c: char| c.is_alphanumeric() || c == '_');
+        match &rest[..rest.len() - after.len()] {
+            "crate" => path.clear(),
+            "super" => drop(path.pop()),
+            name => path.push(name.to_string()),
+        }
+        *rest = after.trim_start_matches("::");
+        if rest.len() == after.len() {
+            return found.push(path);
+        }
+    }
+}
+
+/// Describes every upward import and every cycle between sibling directories.
+fn violations(layers: &[&str], modules: &BTreeMap<Module, String>) -> Vec<String> {
+    let layer = |name: &str| layers.iter().position(|layer| layer.split(' ').any(|n| n == name));
+    let is_directory = |path: &[String]| {
+        modules.keys().any(|module| module.len() > path.len() && module.starts_with(path))
+    };
+    let mut violations = BTreeSet::new();
+    let mut edges = BTreeSet::new();
+    for (module, code) in modules {
+        let Some(own) = layer(&module[0]) else {
+            violations.insert(format!("{} is in no layer", module[0]));
+            continue;
+        };
+        for import in imports(module, code) {
+            let shared = module.iter().zip(&import).take_while(|(a, b)| a == b).count();
+            let (Some(from), Some(to)) = (module.get(..=shared), import.get(..=shared)) else {
+                continue;
+            };
+            if shared == 0 && layer(&to[0]).is_some_and(|used| used <= own) {
+                violations.insert(format!("{} imports {}", module.join("::"), import.join("::")));
+            } else if shared > 0 && is_directory(from) && is_directory(to) {
+                edges.insert((from.join("::"), to.join("::")));
+            }
+        }
+    }
+    // Remove the edges that begin or end a path until none is left; the rest lies on cycles.
+    while let Some(edge) = edges.iter().find(|(from, to)| {
+        !edges.iter().any(|edge| edge.0 == *to) || !edges.iter().any(|edge| edge.1 == *from)
+    }) {
+        edges.remove(&edge.clone());
+    }
+    violations.extend(edges.iter().map(|(from, to)| format!("cycle: {from} imports {to}")));
+    violations.into_iter().collect()
+}
+
+#[test]
+fn imports_go_one_way_in_every_crate() {
+    let found = LAYERS.map(|(member, layers)| violations(layers, &modules(member))).concat();
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn an_upward_import_is_found_in_every_crate() {
+    for (member, layers) in LAYERS {
+        let (top, low) = (layers[0], layers[layers.len() - 2].split(' ').next().unwrap());
+        for root in ["crate", "super"] {
+            let mut modules = modules(member);
+            let code = modules.get_mut(&vec![low.to_string()]).unwrap();
+            *code += &format!("use {root}::{{{low}::{{A, B as C}}, {top}::X}};");
+            assert!(violations(layers, &modules).contains(&format!("{low} imports {top}::X")));
+        }
+    }
+}
+
+#[test]
+fn a_cycle_between_sibling_directories_is_found() {
+    let module = |path: &str| path.split('/').map(String::from).collect();
+    let modules = BTreeMap::from([
+        (module("top/a/file"), "use super::super::b::X;".to_string()),
+        (module("top/b/file"), "let y = crate::top::a::y();".to_string()),
+        (module("top/c/file"), "use crate::top::a;".to_string()),
+    ]);
+    let expected = ["cycle: top::a imports top::b", "cycle: top::b imports top::a"];
+    assert_eq!(violations(&["top"], &modules), expected);
+}
+
+#[test]
+fn only_the_arguments_of_the_node_name_its_replication_model() {
+    for (module, code) in modules("node") {
+        let may = module[0] == "single_leader" || module == ["server", "args"];
+        let does = imports(&module, &code).iter().any(|import| import[0] == "single_leader");
+        assert!(may || !does, "{module:?}");
+    }
+}
