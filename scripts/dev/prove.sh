@@ -71,7 +71,7 @@ batches() {
     printf 'selftest-%s\tselftest %s\n' "$part" "$part"
   done
   # The raft profile under two hundred different plans of random faults.
-  for part in $(seq 0 4); do printf 'by-chance-%d\tby_chance %d 40\n' "$part" $((7000 + part)); done
+  for part in $(seq 0 4); do printf 'random-faults-%d\tby_chance %d 40\n' "$part" $((7000 + part)); done
   # The harness is killed in every phase, sixty times a batch; batches may run side by side.
   for part in $(seq 0 19); do
     printf 'killed-%02d\tscripts/dev/prove-clean.sh 60 %d\n' "$part" $((part * 60))
@@ -110,8 +110,8 @@ judge_tests() { # The test binary of the judge, built once.
 node_tests() { cargo test -q -p splitbrain-node --lib "$1" | grep -a 'test result'; }
 by_chance() { # SEED TIMES
   cargo build --release -q
-  ./target/release/splitbrain run --only by-chance --seed "$1" --repeat "$2" --quiet \
-    --out target/proofs/by-chance-"$1" | grep -a 'kept every promise'
+  ./target/release/splitbrain run --only random-faults --seed "$1" --repeat "$2" --quiet \
+    --out target/proofs/random-faults-"$1" | grep -a 'kept every promise'
 }
 selftest() {
   cargo build --release -q

@@ -59,7 +59,7 @@ runs:
       - { fault: pause, hits: leader }
 
   # Random faults, and then four seconds without any. In this time the cluster must serve.
-  - name: by-chance
+  - name: random-faults
     workload: { register: { keys: 8 } }
     duration: 10s
     liveness: 3s

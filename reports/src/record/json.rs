@@ -3,7 +3,7 @@
 //! Both carry [`SCHEMA_VERSION`], and a file of another version is rejected rather than misread.
 //!
 //! ```text
-//! {"events":1}
+//! {"events":2}
 //! {"us":1520,"event":{"phase":"load"}}
 //! {"us":2104000,"event":{"fault":{"fault":1,"step":"in-force"}}}
 //! ```
@@ -148,7 +148,7 @@ fn read_header(bytes: &[u8]) -> Result<Option<EventRecord>, ReadError> {
         Ok(header) => Err(ReadError::Version { found: header.events }),
         Err(_) => Err(ReadError::NoVersion {
             what: "a file of events",
-            expected: "the first line {\"events\":1}",
+            expected: "the first line {\"events\":2}",
         }),
     }
 }
@@ -191,7 +191,7 @@ mod tests {
         let newer = br#"{"schema_version": 9, "surprise": true}"#;
         let error = read_suite(&newer[..]).unwrap_err();
         insta::assert_snapshot!(error, @"
-        expected schema version 1, got 9
+        expected schema version 2, got 9
           = help: use the release of splitbrain that wrote the file
         ");
     }
@@ -203,7 +203,7 @@ mod tests {
         this is not the summary of a suite: expected the field "schema_version"
           = help: give the directory of a suite, such as runs/latest
         "#);
-        let error = read_suite(&b"{\"schema_version\": 1,\n"[..]).unwrap_err();
+        let error = read_suite(&b"{\"schema_version\": 2,\n"[..]).unwrap_err();
         insta::assert_snapshot!(error, @"
         line 2, column 1: the file ends too early
           = help: the histories beside the file can still be checked
@@ -234,7 +234,7 @@ mod tests {
     fn events_without_a_header_are_refused() {
         let error = read_events(&b"{\"us\":1,\"event\":{\"phase\":\"load\"}}\n"[..]).unwrap_err();
         assert!(matches!(error, ReadError::NoVersion { .. }), "{error}");
-        let error = read_events(&b"{\"events\":2}\n"[..]).unwrap_err();
+        let error = read_events(&b"{\"events\":9}\n"[..]).unwrap_err();
         assert!(matches!(error, ReadError::Version { found: 2, .. }), "{error}");
         assert_eq!(read_events(&b""[..]).unwrap(), []);
     }

@@ -42,4 +42,4 @@ pub use setup::*;
 pub use suite::*;
 
 /// The version of `summary.json` and `events.jsonl` that this build writes.
-pub const SCHEMA_VERSION: u32 = 1;
+pub const SCHEMA_VERSION: u32 = 2;
