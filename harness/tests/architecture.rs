@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A file longer than this is more than one idea.
+/// The maximum length of a source file. A longer one should be split.
 const LINES_MAX: usize = 800;
 
 const MEMBERS: [&str; 5] = ["harness", "node", "node/disk", "reports", "workloads"];

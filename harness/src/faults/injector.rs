@@ -568,7 +568,8 @@ impl FaultTask {
         let enough = |count: u64, base: u64, wanted: &Option<u64>| {
             wanted.is_none_or(|wanted| count.saturating_sub(base) >= wanted)
         };
-        // A node whose agent is the victim may still be the leader.
+        // A victim may be a sidecar. Its node then counts as hit, although it may still be the
+        // leader.
         let hit = self.shared.owners(victims);
         let other = || status.leaders(GroupId::DEFAULT).any(|(node, _)| !hit.contains(&node));
         leader_is.is_none_or(|node| status.leader(GroupId::DEFAULT) == Some(node))

@@ -13,7 +13,7 @@ use splitbrain_reports::units;
 /// logs.
 const BYTES_AT_START: u64 = 64 << 20;
 
-/// A run is aborted when fewer bytes are free.
+/// The minimum free space. A run is aborted below it.
 const BYTES_MIN: u64 = 24 << 20;
 
 const INTERVAL: Duration = Duration::from_millis(100);

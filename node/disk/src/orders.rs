@@ -17,7 +17,8 @@ use serde::Deserialize;
 
 const VERSION: u32 = 1;
 
-/// Longer than any election timeout, and short enough for a process to stop in time.
+/// The maximum delay of a sync: longer than any election timeout, and short enough for a process to
+/// stop in time.
 const SYNC_DELAY_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]

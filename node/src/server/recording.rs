@@ -30,7 +30,7 @@ const VERSION: u32 = 5;
 /// A recording ends at this size, before it fills the disk.
 const BYTES_MAX: u64 = 4 << 30;
 
-/// Each start of a node writes a new file.
+/// The maximum number of recordings. Each start of a node writes a new file.
 const FILES_MAX: u32 = 9999;
 
 #[derive(Debug, Serialize, Deserialize)]

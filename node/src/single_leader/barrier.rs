@@ -46,7 +46,8 @@ pub(crate) struct Barrier {
     batch_ends: VecDeque<(Token, u64)>,
 }
 
-/// Most actions that wait for the disk. While a disk hangs, every heartbeat adds two.
+/// The maximum number of actions that wait for the disk. While a disk hangs, every heartbeat adds
+/// two.
 const HELD_MAX: usize = 65_536;
 
 impl Barrier {

@@ -10,16 +10,18 @@ use super::lock::{LockAction, LockCommand, LockView};
 use super::resource::ResourceWrite;
 use super::statement::{Row, Statement};
 
-/// Keys appear in URLs, which clients and proxies limit to about twice this.
+/// The maximum key size. Keys appear in URLs, which clients and proxies limit to about twice this.
 pub(crate) const KEY_BYTES_MAX: usize = 4 << 10;
 
-/// A write travels in one frame, and a larger one would delay the heartbeats behind it.
+/// The maximum value size. A write is sent in one frame, and a larger one would delay the
+/// heartbeats behind it.
 pub(crate) const VALUE_BYTES_MAX: usize = 64 << 10;
 
-/// A list is built in the event loop. This many entries take tens of milliseconds.
+/// The maximum number of entries in a list. It is built in the event loop, and this many take tens
+/// of milliseconds.
 pub(crate) const LIST_ENTRIES_MAX: usize = 100_000;
 
-/// Counts keys and values. A forwarded list must fit into one frame.
+/// The maximum bytes of keys and values in a list. A forwarded list must fit into one frame.
 pub(crate) const LIST_BYTES_MAX: usize = 8 << 20;
 
 pub(crate) const IDEMPOTENCY_KEY_BYTES_MAX: usize = 128;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::NodeId;
 
-/// Most members of a cluster. Real clusters have 3 to 7.
+/// The maximum number of members. Real clusters have 3 to 7.
 pub(crate) const MEMBERS_MAX: usize = 31;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,7 +20,8 @@ use super::command::{Answer, Refusal};
 /// The limit for the names of locks, holders and resources.
 pub(crate) const NAME_BYTES_MAX: usize = 256;
 
-/// A new leader starts a timer for each lock. This many take a few milliseconds.
+/// The maximum number of locks. A new leader starts a timer for each, and this many take a few
+/// milliseconds.
 pub(crate) const LOCKS_MAX: usize = 10_000;
 
 /// A shorter lock would expire under a healthy holder, because a renewal takes a few round trips.

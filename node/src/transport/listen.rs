@@ -20,7 +20,8 @@ use crate::types::NodeId;
 /// A connection without a hello is closed after this time.
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
 
-/// A peer has one connection, and a few stale ones for a while after a fault.
+/// The maximum number of incoming connections. A peer has one, and a few stale ones for a while
+/// after a fault.
 const CONNECTIONS_MAX: usize = 256;
 
 /// The bytes read from the kernel at a time.

@@ -33,10 +33,11 @@ impl Default for AppendSpec {
     }
 }
 
-/// Every list is read at the end, at every node.
+/// The maximum number of lists. Limited because each is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
-/// A value of the built-in store holds 64 KiB, or about 6,000 ten-digit elements.
+/// The maximum list length. A value of the built-in store holds 64 KiB, or about 6,000 ten-digit
+/// elements.
 const ELEMENTS_MAX: u32 = 5_000;
 
 const STEPS_MAX: u8 = 16;

@@ -31,7 +31,8 @@ impl Default for BankSpec {
     }
 }
 
-/// One transaction reads all accounts, and the built-in store and etcd allow 128 steps.
+/// The maximum number of accounts. One transaction reads them all, and the built-in store and etcd
+/// allow 128 steps.
 const ACCOUNTS_MAX: u8 = 64;
 
 /// The initial balance of each account.

@@ -28,7 +28,7 @@ impl Default for BoundedReadsSpec {
     }
 }
 
-/// Every key is read at the end, at every node.
+/// The maximum number of keys. Limited because each is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
 /// One hour: a bound longer than any run would constrain nothing.

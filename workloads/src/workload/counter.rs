@@ -26,7 +26,7 @@ impl Default for CounterSpec {
     }
 }
 
-/// Every counter is read at the end, at every node.
+/// The maximum number of counters. Limited because each is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
 impl Workload for CounterSpec {

@@ -33,7 +33,7 @@ impl Default for DeletesSpec {
     }
 }
 
-/// Every key is read at the end, at every node.
+/// The maximum number of keys. Limited because each is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
 impl Workload for DeletesSpec {

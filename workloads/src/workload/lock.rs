@@ -37,10 +37,11 @@ impl Default for LockSpec {
     }
 }
 
-/// Every resource is read at the end.
+/// The maximum number of locks. Limited because the resource of each is read at the end.
 const LOCKS_MAX: u32 = 1_000;
 
-/// A late holder sleeps longer than this, and most runs last only seconds.
+/// The maximum time to live. A late holder sleeps longer than its lease, and most runs last only
+/// seconds.
 const TTL_MS_MAX: u32 = 60_000;
 
 /// Stores do not measure shorter leases reliably.

@@ -27,10 +27,11 @@ impl Default for QueueSpec {
     }
 }
 
-/// Every queue is read at the end, at every node.
+/// The maximum number of queues. Limited because each is read at the end, at every node.
 const QUEUES_MAX: u32 = 1_000;
 
-/// Above 50 % the queues grow, and a single final read must return each of them.
+/// The maximum percentage of enqueues. Above 50 % the queues grow, and a single final read must
+/// return each of them.
 const ENQUEUES_MAX: u32 = 80;
 
 impl Workload for QueueSpec {

@@ -32,8 +32,8 @@ impl Default for RegisterSpec {
     }
 }
 
-/// Every key is read at the end, at every node. With more keys, that would take longer than the
-/// run.
+/// The maximum number of keys. Each is read at the end, at every node; with more, that would take
+/// longer than the run.
 const KEYS_MAX: u32 = 10_000;
 
 /// The percentage of compare-and-sets that expect the second-to-last observed value, so that

@@ -31,10 +31,12 @@ use crate::settings::{Routing, Settings};
 use crate::transport::{AdvertisedAddresses, LinkStates};
 use crate::types::NodeId;
 
-/// Further requests are refused at once instead of waiting in memory.
+/// The maximum number of requests in flight. Further ones are refused at once instead of waiting in
+/// memory.
 const IN_FLIGHT_MAX: usize = 4096;
 
-/// This fits a value and an expected value of the largest size, even with every byte escaped.
+/// The maximum request body. It fits a value and an expected value of the largest size, even with
+/// every byte escaped.
 const BODY_BYTES_MAX: usize = crate::state::TRANSACTION_BYTES_MAX;
 
 /// A call from an HTTP handler to the event loop.

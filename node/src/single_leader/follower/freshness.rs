@@ -17,7 +17,8 @@ use std::time::Duration;
 
 use crate::types::{LeaderId, Now};
 
-/// With more remembered rounds every second one is dropped, which only makes the bound coarser.
+/// The maximum number of remembered rounds. Beyond it every second one is dropped, which only makes
+/// the bound coarser.
 const ROUNDS_MAX: usize = 64;
 
 #[derive(Debug, Default)]

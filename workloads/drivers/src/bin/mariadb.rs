@@ -12,7 +12,8 @@ use splitbrain_drivers::{
 /// duplicate key, record changed, deadlock, read-only.
 const DEFINITE_ERRORS: [u16; 5] = [1040, 1062, 1020, 1213, 1290];
 
-/// Returns one row per key, or a single row without a value.
+/// The query for all keys with a prefix. It returns one row per key or, if there is none, a single
+/// row with a null value, so that `@@read_only` is always reported.
 const LIST: &str = "SELECT @@read_only, value FROM (SELECT 1) AS one
     LEFT JOIN pairs ON LEFT(name, CHAR_LENGTH(:name)) = :name ORDER BY name";
 

@@ -18,7 +18,7 @@ use crate::operation::{
     ClientId, Condition, Consistency, Key, Op, Outcome, Reply, Step, StepReply, Value,
 };
 
-/// A set of transactions is one machine word.
+/// The maximum number of transactions, so that a set of them fits into one machine word.
 const TRANSACTIONS_MAX: usize = 32;
 
 /// The limit on steps tried, about a second of work.
