@@ -442,7 +442,7 @@ mod tests {
         };
         let worse =
             |before: [&[u64]; 5], now| worse(&compare(&stopped(now), &before.map(stopped), LEAST));
-        // Times of ZooKeeper.
+        // Unavailability times measured on ZooKeeper.
         let before: [&[u64]; 5] = [&[660], &[650], &[670], &[700], &[640]];
         assert_eq!(worse(before, &[2860]), Vec::<String>::new());
         assert_eq!(worse(before, &[12_000]), ["all unavailability", "a unavailability"]);

@@ -51,8 +51,9 @@ impl StopRequest {
         }
     }
 
-    /// Returns whether a process crashed whose wrapper died from this request. It may be the server
-    /// or any helper, so the exit code of a shell that got the same signal is accepted too.
+    /// Returns whether `status` shows a crash of a process whose wrapper was stopped by this
+    /// request. The process may be the server or any helper, so the exit code of a shell that got
+    /// the same signal does not count as a crash.
     pub(super) fn is_crash_behind_wrapper(&self, status: ExitStatus, after: Duration) -> bool {
         match status {
             ExitStatus::Signal(signal) => is_program_error(signal),
