@@ -265,12 +265,9 @@ fn every_word_of_the_reports_is_explained() {
     let texts = samples.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
     let mut words: BTreeSet<String> = texts.flat_map(|text| printed(&text)).collect();
     assert!(words.len() > 60, "{words:?}");
-    // The samples lack some kinds of operation and some failure reasons, so take those from the
-    // source.
+    // The samples lack some kinds of operation and some failure reasons, so add those.
     let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
-    let operations = source("workloads/src/operation/mod.rs");
-    let kinds = operations.lines().filter(|line| line.trim_start().starts_with("OpKind::"));
-    words.extend(kinds.filter_map(|line| Some(line.split('"').nth(1)?.to_string())));
+    words.extend(splitbrain_workloads::operation::OpKind::ALL.map(|kind| kind.to_string()));
     for client in ["answer", "driver", "http"] {
         let client = source(&format!("harness/src/store/{client}.rs"));
         let reasons = client.split("Reason::new(\"").skip(1);

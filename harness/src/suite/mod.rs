@@ -269,7 +269,7 @@ fn complete_targets(
         let Some(spec) = target else { return Ok(()) };
         let whole = match &spec.own {
             Some(own) => {
-                let written = like::Source { document, at, own: own };
+                let written = like::Source { document, at, own };
                 Some(written.whole(kinds, &[])?)
             }
             None => like::in_file(&file.with_file_name(&spec.kind), kinds, &[])?,

@@ -235,7 +235,7 @@ mod tests {
         let error = read_events(&b"{\"us\":1,\"event\":{\"phase\":\"load\"}}\n"[..]).unwrap_err();
         assert!(matches!(error, ReadError::NoVersion { .. }), "{error}");
         let error = read_events(&b"{\"events\":9}\n"[..]).unwrap_err();
-        assert!(matches!(error, ReadError::Version { found: 2, .. }), "{error}");
+        assert!(matches!(error, ReadError::Version { found: 9, .. }), "{error}");
         assert_eq!(read_events(&b""[..]).unwrap(), []);
     }
 }

@@ -49,7 +49,7 @@ impl Targets {
                 continue;
             }
             let target = store::open(&run.target)?;
-            let record = target_record(&run.target, &*target, &mut hashes)?;
+            let record = target_record(&run.target, &target, &mut hashes)?;
             opened.push((run.target.clone(), (target, record)));
         }
         let targets = Targets { opened };
@@ -76,7 +76,7 @@ impl Targets {
         }
         for run in runs {
             let (target, _) = targets.of(run);
-            check_file_limit(run, &**target, jobs)?;
+            check_file_limit(run, target, jobs)?;
         }
         Ok(targets)
     }
