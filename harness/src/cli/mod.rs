@@ -143,10 +143,10 @@ enum Command {
     Explain(explain::Args),
     /// Run one node of the built-in store
     #[command(disable_help_flag = true)]
-    Node(Forwarded),
+    Node(ForwardedArgs),
     /// Run a program on a disk that can be made to fail
     #[command(disable_help_flag = true, hide = true)]
-    Disk(Forwarded),
+    Disk(ForwardedArgs),
     /// Measure how often each built-in canary is caught
     #[command(hide = true)]
     Selftest(selftest::Args),
@@ -154,7 +154,7 @@ enum Command {
 
 /// The arguments of a command that `main.rs` handles.
 #[derive(clap::Args)]
-struct Forwarded {
+struct ForwardedArgs {
     /// Arguments of the command; --help lists them
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     arguments: Vec<String>,

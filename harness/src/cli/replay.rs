@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::measure::rate::Share;
+use splitbrain_reports::measure::rate::HitRate;
 use splitbrain_reports::record::{RunRecord, Symptom};
 use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
 use splitbrain_workloads::history::Micros;
@@ -99,7 +99,7 @@ struct Tally {
     total: u32,
     output: Output,
     /// The number of finished replays, and the failures among the decided ones.
-    counts: Mutex<(u64, Share)>,
+    counts: Mutex<(u64, HitRate)>,
 }
 
 impl Progress for Tally {

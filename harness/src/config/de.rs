@@ -138,12 +138,12 @@ impl de::Error for Error {
 #[derive(Clone, Copy)]
 struct Reader<'t> {
     node: &'t Node,
-    share: Share<'t>,
+    share: KeySubset<'t>,
 }
 
 /// The keys of a map that a struct gets.
 #[derive(Clone, Copy)]
-enum Share<'t> {
+enum KeySubset<'t> {
     All,
     /// The first struct of a pair gets the keys of its fields, and stores their names here.
     First(&'t Cell<&'static [&'static str]>),
@@ -153,15 +153,15 @@ enum Share<'t> {
 
 impl<'t> Reader<'t> {
     fn new(node: &'t Node) -> Reader<'t> {
-        Reader { node, share: Share::All }
+        Reader { node, share: KeySubset::All }
     }
 
     /// Returns the entries to read. A key without a value counts as an empty map.
     fn entries(self) -> Option<Entries<'t>> {
         let is_mine = |entry: &&Entry| match self.share {
-            Share::All => true,
-            Share::First(fields) => fields.get().contains(&entry.key.as_str()),
-            Share::Second(taken) => !taken.contains(&entry.key.as_str()),
+            KeySubset::All => true,
+            KeySubset::First(fields) => fields.get().contains(&entry.key.as_str()),
+            KeySubset::Second(taken) => !taken.contains(&entry.key.as_str()),
         };
         let rest: Vec<&Entry> = self.node.entries().iter().filter(is_mine).collect();
         matches!(self.node.value, Value::Map(_) | Value::Scalar(Scalar::Null, _)).then(|| Entries {
@@ -252,7 +252,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        if let Share::First(first_fields) = self.share {
+        if let KeySubset::First(first_fields) = self.share {
             first_fields.set(fields);
         }
         self.entries().ok_or(Expected::Map)?;
@@ -315,8 +315,8 @@ impl<'de> SeqAccess<'de> for Pair<'_> {
     ) -> Result<Option<T::Value>, Error> {
         let taken = self.first_fields.get();
         let share = match std::mem::take(&mut self.is_first) {
-            true => Share::First(&self.first_fields),
-            false => Share::Second(taken),
+            true => KeySubset::First(&self.first_fields),
+            false => KeySubset::Second(taken),
         };
         seed.deserialize(Reader { node: self.node, share }).map(Some).map_err(|mut error| {
             if let (ErrorKind::UnknownKey(_, known), [_]) = (&mut error.kind, &error.path[..]) {

@@ -36,7 +36,7 @@ const BOUND_EACH: Duration = Duration::from_millis(10);
 const VISIBLE_WITHIN: Duration = Duration::from_secs(2);
 
 /// The indices of the reads that have no answer and that no client is sending.
-type Pending = Mutex<VecDeque<usize>>;
+type PendingReads = Mutex<VecDeque<usize>>;
 
 /// The answers that one client got, by the index of the read.
 type Answers = BTreeMap<usize, Outcome>;
@@ -125,7 +125,7 @@ impl Run<'_> {
         &self,
         nodes: &[NodeId],
         reads: &[Op],
-        pending: &Pending,
+        pending: &PendingReads,
     ) -> anyhow::Result<Answers> {
         let mut by_node = Vec::new();
         for node in nodes {

@@ -2,7 +2,7 @@
 //! harness catches each weakened store.
 
 use anyhow::Context as _;
-use splitbrain_reports::measure::rate::Share;
+use splitbrain_reports::measure::rate::HitRate;
 use splitbrain_reports::record::{Purpose, RunRecord, RunResult, SuiteRecord, Symptom};
 use splitbrain_reports::text::{CanaryResult, Power};
 use splitbrain_workloads::seed::Seed;
@@ -91,10 +91,10 @@ fn measure(
     let mut measured = CanaryResult {
         name: plan.name.clone(),
         expected: *expected,
-        caught: Share::default(),
+        caught: HitRate::default(),
         undecided: 0,
         first_anomalies: Vec::new(),
-        false_alarms: Share::default(),
+        false_alarms: HitRate::default(),
     };
     let (mut example, mut worst) = (None::<RunRecord>, RunResult::Undecided);
     for (plan, times, is_control) in [(plan, times, false), (control, 1, true)] {

@@ -24,8 +24,8 @@ impl Symptom {
     }
 
     /// How many runs show it, of those that decided.
-    pub fn share(&self, runs: &[RunRecord]) -> Share {
-        let mut share = Share::default();
+    pub fn share(&self, runs: &[RunRecord]) -> HitRate {
+        let mut share = HitRate::default();
         runs.iter().filter_map(|run| self.shows(run)).for_each(|shows| share.add(shows));
         share
     }
@@ -93,7 +93,7 @@ pub fn first_anomaly(run: &RunRecord, history: &History, symptom: &Symptom) -> O
 
 /// A number of hits in a number of trials.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Share {
+pub struct HitRate {
     /// The trials that were hits.
     pub hits: u64,
     /// All trials.
@@ -103,7 +103,7 @@ pub struct Share {
 /// The 97.5th percentile of the standard normal distribution.
 const Z: f64 = 1.959_963_984_540_054;
 
-impl Share {
+impl HitRate {
     /// Records one trial.
     pub fn add(&mut self, hit: bool) {
         self.hits += u64::from(hit);
@@ -131,7 +131,7 @@ impl Share {
     }
 }
 
-impl fmt::Display for Share {
+impl fmt::Display for HitRate {
     /// Such as `7 of 50 (14 %, 95 % interval 7-26 %)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(share) = self.fraction() else { return f.write_str("0 of 0") };
@@ -159,7 +159,7 @@ mod tests {
         for (hits, of, low, high) in
             [(81, 263, 0.2553, 0.3662), (15, 148, 0.0624, 0.1605), (0, 20, 0.0, 0.1611)]
         {
-            let (got_low, got_high) = Share { hits, of }.interval();
+            let (got_low, got_high) = HitRate { hits, of }.interval();
             assert!((got_low - low).abs() < 5e-5, "{hits} of {of}: {got_low}");
             assert!((got_high - high).abs() < 5e-5, "{hits} of {of}: {got_high}");
         }
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_share_is_written_with_its_interval() {
-        let text = |hits, of| Share { hits, of }.to_string();
+        let text = |hits, of| HitRate { hits, of }.to_string();
         assert_eq!(text(7, 50), "7 of 50 (14 %, 95 % interval 7-26 %)");
         assert_eq!(text(0, 10), "0 of 10 (0 %, 95 % interval 0-28 %)");
         assert_eq!(text(10, 10), "10 of 10 (100 %, 95 % interval 72-100 %)");

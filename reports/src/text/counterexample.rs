@@ -21,9 +21,9 @@ use crate::units;
 /// Adjacent events further apart than this get a gap mark.
 const GAP: Micros = Micros(100_000);
 /// The distance between adjacent events, in columns.
-const WIDE: Steps = Steps { near: 3, gap: 6 };
+const WIDE: TickSpacing = TickSpacing { near: 3, gap: 6 };
 /// Used if the diagram does not fit with [`WIDE`].
-const NARROW: Steps = Steps { near: 2, gap: 3 };
+const NARROW: TickSpacing = TickSpacing { near: 2, gap: 3 };
 /// Columns reserved for the result of an operation.
 const ANSWER: usize = 20;
 /// The maximum number of operations drawn. A proof has at most six, or one for each replica.
@@ -101,7 +101,7 @@ fn in_all(history: &History, needed: usize) -> String {
 
 /// The columns between two ticks, without and with a gap mark.
 #[derive(Clone, Copy)]
-struct Steps {
+struct TickSpacing {
     near: usize,
     gap: usize,
 }
@@ -331,7 +331,7 @@ fn runs(ticks: &[Tick], what: impl Fn(Micros, Micros) -> String) -> Vec<Segment>
 }
 
 /// Assigns a column to every tick, leaving room for the labels of the segments.
-fn place(ticks: &mut [Tick], steps: Steps, contexts: &[&[Segment]]) {
+fn place(ticks: &mut [Tick], steps: TickSpacing, contexts: &[&[Segment]]) {
     for index in 1..ticks.len() {
         let step = if ticks[index].gap_before { steps.gap } else { steps.near };
         let mut column = ticks[index - 1].column + step;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::history::Micros;
 
 use super::{Style, next, page, replay, table, theme, words};
-use crate::measure::rate::{self, Share};
+use crate::measure::rate::{self, HitRate};
 use crate::record::{RunRecord, RunResult, SuiteRecord, Symptom};
 use crate::units;
 
@@ -24,14 +24,15 @@ pub struct Repetition<'a> {
     /// Whether the run showed the symptom; `None` if it was undecided.
     pub failed: Option<bool>,
     /// The failures among the decided runs so far.
-    pub so_far: Share,
+    pub so_far: HitRate,
     /// The duration of the run.
     pub took: Micros,
 }
 
 /// Renders a progress line: `run  3 of 50  FAILED       2 lost writes  [  6.2 s]  so far 2 of 3`.
 pub fn repetition(repetition: &Repetition<'_>, style: &Style) -> String {
-    let Repetition { number, planned, run, failed, so_far: Share { hits, of }, took } = repetition;
+    let Repetition { number, planned, run, failed, so_far: HitRate { hits, of }, took } =
+        repetition;
     let status = match failed {
         Some(true) => "FAILED",
         Some(false) => "not failed",
@@ -180,7 +181,7 @@ mod tests {
     fn progress_lines() {
         let (suite, _) = samples::lost_write_on_raft();
         let lines = (9..).zip(&suite.runs).map(|(number, run)| {
-            let (failed, so_far) = (SYMPTOM.shows(run), Share { hits: 1, of: number });
+            let (failed, so_far) = (SYMPTOM.shows(run), HitRate { hits: 1, of: number });
             let line =
                 Repetition { number, planned: 20, run, failed, so_far, took: Micros(6_200_000) };
             repetition(&line, &Style::default())

@@ -4,7 +4,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::{Style, next, table, theme};
-use crate::measure::rate::{self, Share};
+use crate::measure::rate::{self, HitRate};
 use crate::units;
 
 /// The results of many runs of a canary and of its control.
@@ -15,13 +15,13 @@ pub struct CanaryResult {
     /// The anomaly that the canary must show.
     pub expected: AnomalyKind,
     /// The share of the decided runs that showed it.
-    pub caught: Share,
+    pub caught: HitRate,
     /// The number of undecided runs.
     pub undecided: u64,
     /// For each run that showed it, the time from the start of the load to the first anomaly.
     pub first_anomalies: Vec<Micros>,
     /// The share of the control's runs that failed.
-    pub false_alarms: Share,
+    pub false_alarms: HitRate,
 }
 
 /// The statistical power of the harness for one canary.
@@ -114,10 +114,10 @@ mod tests {
         CanaryResult {
             name: name.to_string(),
             expected: AnomalyKind::LostWrite,
-            caught: Share { hits: caught.0, of: caught.1 },
+            caught: HitRate { hits: caught.0, of: caught.1 },
             undecided,
             first_anomalies: (1..=caught.0).map(|n| Micros(n * 700_000)).collect(),
-            false_alarms: Share { hits: accused.0, of: accused.1 },
+            false_alarms: HitRate { hits: accused.0, of: accused.1 },
         }
     }
 

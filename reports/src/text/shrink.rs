@@ -3,7 +3,7 @@
 use splitbrain_workloads::history::Micros;
 
 use super::{Style, next, page, table, theme, words};
-use crate::measure::rate::Share;
+use crate::measure::rate::HitRate;
 use crate::record::Symptom;
 use crate::units;
 
@@ -17,7 +17,7 @@ pub struct ShrinkStep<'a> {
     /// Whether the candidate fails; `None` if the test did not decide.
     pub fails: Option<bool>,
     /// The failures among its decided runs.
-    pub failures: Share,
+    pub failures: HitRate,
     /// The time since the start of the search.
     pub elapsed: Micros,
     /// A short description of the smallest failing plan so far.
@@ -63,9 +63,9 @@ pub struct ShrinkReport {
     /// The remaining faults, one line each.
     pub faults: Vec<String>,
     /// The failure rate of the recorded plan.
-    pub before: Share,
+    pub before: HitRate,
     /// The failure rate of the smallest plan.
-    pub after: Share,
+    pub after: HitRate,
     /// The path of the suite with the smallest plan.
     pub file: String,
     /// The directory of a failed run of the smallest plan.
@@ -146,8 +146,8 @@ mod tests {
             took: Micros(184_000_000),
             dimensions: parts.to_vec(),
             faults: vec!["at 1s  partition leader alone, for 2s".to_string()],
-            before: Share { hits: 3, of: 3 },
-            after: Share { hits: 9, of: 10 },
+            before: HitRate { hits: 3, of: 3 },
+            after: HitRate { hits: 9, of: 10 },
             file: "runs/20261121-095148-noisy-shrink/shrunk.yaml".into(),
             example: Some("runs/20261121-095148-noisy-shrink/attempts/result-3".into()),
             exit: (0, "a smaller plan fails, too".into()),
@@ -157,7 +157,7 @@ mod tests {
             number: 4,
             change,
             fails,
-            failures: Share { hits: 0, of: 2 },
+            failures: HitRate { hits: 0, of: 2 },
             elapsed: Micros(61_200_000),
             best: "4 faults, 9s, 10 clients",
         };

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::measure::rate::Share;
+use splitbrain_reports::measure::rate::HitRate;
 use splitbrain_reports::record::Symptom;
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
 
@@ -69,11 +69,11 @@ pub struct RecordedFailure {
 /// A step of the search, to be shown to the user.
 pub enum Progress<'a> {
     /// The failure rate of the original plan was measured.
-    Original(Share),
+    Original(HitRate),
     /// A smaller plan was tried.
     Step(ShrinkStep<'a>),
     /// The result never failed again, so the search falls back to the previous plan.
-    Fallback(Share),
+    Fallback(HitRate),
 }
 
 /// The result of a search.
@@ -166,7 +166,7 @@ struct Shrinker<'a> {
 /// The results of several runs of one plan.
 #[derive(Default)]
 struct Sample {
-    failures: Share,
+    failures: HitRate,
     /// The first run that failed.
     example: Option<RunDirectory>,
     /// The reason of the last run, if the plan was given up after too many undecided runs.
@@ -178,7 +178,7 @@ impl Shrinker<'_> {
         let RecordedFailure { recorded, symptom, plan: original, earlier } = self.failure;
         let mut earlier = earlier.iter().flatten();
         let before = match earlier.next() {
-            Some(&Entry::Original { failed, of }) => Share { hits: failed, of },
+            Some(&Entry::Original { failed, of }) => HitRate { hits: failed, of },
             _ => self.measure_original()?,
         };
         let Some(rate) = before.fraction().filter(|_| before.hits > 0) else {
@@ -209,7 +209,7 @@ impl Shrinker<'_> {
             self.steps += 1;
             minimizer.answer(fails);
             if fails {
-                self.write_suite(&candidate.plan, Share::default())?;
+                self.write_suite(&candidate.plan, HitRate::default())?;
                 accepted.push(candidate.plan);
             }
         };
@@ -245,9 +245,9 @@ impl Shrinker<'_> {
         Ok(Outcome::Finished(Box::new(report), code))
     }
 
-    fn measure_original(&mut self) -> anyhow::Result<Share> {
+    fn measure_original(&mut self) -> anyhow::Result<HitRate> {
         let mut enough =
-            |share: Share, _| share.hits >= ORIGINAL_FAILURES || share.of >= ORIGINAL_RUNS;
+            |share: HitRate, _| share.hits >= ORIGINAL_FAILURES || share.of >= ORIGINAL_RUNS;
         let Sample { failures, example, given_up } =
             self.sample("recorded", &self.failure.plan, self.budget, &mut enough)?;
         let why = given_up.as_deref().unwrap_or_default();
@@ -304,7 +304,7 @@ impl Shrinker<'_> {
     fn confirm(
         &mut self,
         mut accepted: Vec<PlannedRun>,
-    ) -> anyhow::Result<Option<(PlannedRun, Share)>> {
+    ) -> anyhow::Result<Option<(PlannedRun, HitRate)>> {
         while let Some(plan) = accepted.pop() {
             let label = format!("result-{}", accepted.len() + 1);
             let Sample { failures, example, .. } =
@@ -325,7 +325,7 @@ impl Shrinker<'_> {
         label: &str,
         plan: &PlannedRun,
         deadline: Duration,
-        enough: &mut dyn FnMut(Share, bool) -> bool,
+        enough: &mut dyn FnMut(HitRate, bool) -> bool,
     ) -> anyhow::Result<Sample> {
         let (batch, mut sample, mut undecided) = (self.batch, Sample::default(), 0);
         let mut may_start = || batch.began.elapsed() < deadline;
@@ -356,7 +356,7 @@ impl Shrinker<'_> {
     }
 
     /// Writes `plan` to `shrunk.yaml`, and returns the path.
-    fn write_suite(&self, plan: &PlannedRun, failures: Share) -> anyhow::Result<String> {
+    fn write_suite(&self, plan: &PlannedRun, failures: HitRate) -> anyhow::Result<String> {
         let RecordedFailure { recorded, symptom, .. } = self.failure;
         let header = [
             format!("splitbrain {}, {}", crate::VERSION, self.batch.origin.started),

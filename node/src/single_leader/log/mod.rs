@@ -28,11 +28,11 @@ use crate::types::{EntryId, LeaderId};
 pub(crate) struct Log {
     /// The last compacted entry, or [`EntryId::ORIGIN`].
     base: EntryId,
-    /// [`Slot::end`] of the base.
+    /// [`StoredEntry::end`] of the base.
     base_end: u64,
     epochs: EpochCache,
     /// The first `compacted` of these are compacted but not yet freed.
-    slots: VecDeque<Slot>,
+    slots: VecDeque<StoredEntry>,
     compacted: usize,
 }
 
@@ -43,7 +43,7 @@ pub(crate) const ENTRY_OVERHEAD: u64 = 128;
 const FREED_MAX: usize = 4096;
 
 #[derive(Clone, Debug)]
-struct Slot {
+struct StoredEntry {
     entry: Entry,
     /// The running total of command bytes, including this entry.
     end: u64,
@@ -108,7 +108,7 @@ impl Log {
         assert_eq!(entry.id.index, self.last_index() + 1, "a log has no holes");
         self.epochs.push(entry.id);
         let end = self.bytes_upto(self.last_index()) + entry.change.0.len() as u64;
-        self.slots.push_back(Slot { entry, end });
+        self.slots.push_back(StoredEntry { entry, end });
     }
 
     /// Returns the removed entries.

@@ -121,7 +121,7 @@ impl FastPath {
 
 /// The write and the reads of one value.
 #[derive(Clone, Copy, Debug)]
-struct Slot {
+struct ValueOperations {
     value: Value,
     /// The writer's invocation; [`NEVER`] if no write has been recorded yet.
     begin: LogicalTime,
@@ -135,9 +135,9 @@ struct Slot {
     next: SlotId,
 }
 
-impl Slot {
+impl ValueOperations {
     fn new(value: Value) -> Self {
-        Slot {
+        ValueOperations {
             value,
             begin: NEVER,
             end: NEVER,
@@ -160,7 +160,7 @@ impl Slot {
 #[derive(Debug)]
 struct KeyState {
     key: Key,
-    slots: Vec<Slot>,
+    slots: Vec<ValueOperations>,
     table: SlotTable,
     /// Compare-and-sets that were never answered.
     pending: Vec<SlotId>,
@@ -171,7 +171,7 @@ struct KeyState {
 impl KeyState {
     fn new(key: Key) -> Self {
         // The table never points to the absent slot, so its value is never compared.
-        let absent = Slot { begin: 0, end: 0, ..Slot::new(Value(0)) };
+        let absent = ValueOperations { begin: 0, end: 0, ..ValueOperations::new(Value(0)) };
         let table = SlotTable::default();
         KeyState { key, slots: vec![absent], table, pending: Vec::new(), is_unproven: false }
     }
@@ -279,7 +279,7 @@ impl KeyState {
             self.is_unproven = true;
             return ABSENT;
         }
-        self.slots.push(Slot::new(value));
+        self.slots.push(ValueOperations::new(value));
         self.table.insert(position, id, &self.slots);
         id
     }
@@ -426,7 +426,7 @@ impl SlotTable {
 
     /// Returns the position at which a value is or would be stored, and its slot if it has one.
     #[inline]
-    fn find(&self, value: Value, slots: &[Slot]) -> (usize, Option<SlotId>) {
+    fn find(&self, value: Value, slots: &[ValueOperations]) -> (usize, Option<SlotId>) {
         let mask = self.ids.len() - 1;
         let mut position = self.home(value);
         loop {
@@ -440,14 +440,14 @@ impl SlotTable {
 
     /// Inserts the newest slot at the position that `find` returned.
     #[inline]
-    fn insert(&mut self, position: usize, id: SlotId, slots: &[Slot]) {
+    fn insert(&mut self, position: usize, id: SlotId, slots: &[ValueOperations]) {
         self.ids[position] = id;
         if slots.len() * 2 > self.ids.len() {
             self.grow(slots);
         }
     }
 
-    fn grow(&mut self, slots: &[Slot]) {
+    fn grow(&mut self, slots: &[ValueOperations]) {
         self.ids = vec![NONE; self.ids.len() * 2];
         self.shift = 64 - (self.ids.len() / GROUP).trailing_zeros();
         for (slot, id) in slots.iter().zip(0..).skip(1) {

@@ -12,7 +12,7 @@ use crate::verdict::AnomalyKind;
 /// All messages whose offset is known.
 pub(super) struct OffsetIndex {
     /// Sorted by log and offset.
-    pub(super) slots: Vec<Slot>,
+    pub(super) slots: Vec<OffsetEntry>,
     /// The first slot of each log, followed by the number of all slots.
     firsts: Vec<u32>,
     sends: FxHashMap<(LogId, Value), Sends>,
@@ -21,7 +21,7 @@ pub(super) struct OffsetIndex {
 }
 
 /// A known offset and its message.
-pub(super) struct Slot {
+pub(super) struct OffsetEntry {
     pub(super) at: Message,
     /// The first operation, in order of invocation, that polled the message.
     pub(super) reader: Option<OperationId>,
@@ -94,7 +94,7 @@ impl OffsetIndex {
         let read = claims.iter().filter(|claim| !claim.is_sent).min_by_key(|claim| claim.by);
         let first = read.unwrap_or(&claims[0]);
         self.firsts.resize(first.log as usize + 1, self.slots.len() as u32);
-        self.slots.push(Slot { at: message(first), reader: read.map(|claim| claim.by) });
+        self.slots.push(OffsetEntry { at: message(first), reader: read.map(|claim| claim.by) });
         for same in claims.chunk_by(|a, b| a.value == b.value) {
             let claim = &same[0];
             if claim.value != first.value {
