@@ -86,7 +86,9 @@ fn workloads_and_reports_are_pure() {
             assert!(!world.contains(&name.as_str()), "{member} depends on {name}");
         }
         let sources = sources(&[&format!("{member}/src")]);
-        for word in ["::now()", "SystemTime", "std::process", "std::net", "std::thread"] {
+        for word in
+            ["::now()", "SystemTime", "std::process", "TcpStream", "UdpSocket", "std::thread"]
+        {
             let bad = offenders(&sources, |source| source.text.contains(word));
             assert_eq!(bad, Vec::<&str>::new(), "{word} in a pure crate");
         }

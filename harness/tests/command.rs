@@ -346,7 +346,7 @@ fn settings_without_failover_leave_a_failover_test_undecided() {
     let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));
     assert_eq!(code, 3, "{stdout}{stderr}");
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("got no new leader within 1s of fault 1"), "{stdout}");
+    assert!(words.contains("got no new leader within 1.00 s of fault 1"), "{stdout}");
     assert!(stdout.contains("splitbrain replay 'my runs/"), "{stdout}");
 }
 
@@ -508,7 +508,7 @@ fn running_out_of_file_descriptors_is_an_environment_error() {
     let log = || fs::read_to_string(&stderr).unwrap();
     let events = directory.path().join("runs/latest/it/events.jsonl");
     let resets = || fs::read_to_string(&events).is_ok_and(|text| text.contains("\"in-force\""));
-    while !log().contains("the machine carries no more connections") {
+    while !log().contains("out of resources for connections") {
         assert!(harness.try_wait().unwrap().is_none(), "{}", log());
         if resets() {
             take_all_but_one_descriptor(harness.id());

@@ -46,7 +46,7 @@ fn damage_does_not_reach_a_file_through_links_in_the_data() {
 fn a_log_is_not_written_through_a_link() {
     assert_untouched(|outside| {
         Toy::new()
-            .target(&format!("before: ['ln -s {outside}/file {{directory}}/stderr.log']"))
+            .target(&format!("before: ['ln -s {outside}/file {{folder}}/stderr.log']"))
             .ends(ENVIRONMENT, &["`stderr.log` is a symbolic link"]);
     });
 }
@@ -100,7 +100,7 @@ fn a_wipe_does_not_follow_a_link_and_reports_it() {
     assert_untouched(|outside| {
         let start = format!("mkdir -p {{data}}; ln -sfn {outside} {{data}}/wal; exec \"$@\"");
         wiped()
-            .command(&format!("sh {{directory}}/start.sh {COMMAND}"))
+            .command(&format!("sh {{folder}}/start.sh {COMMAND}"))
             .target(&format!("files: {{ start.sh: '{start}' }}"))
             .ends(UNDECIDED, &["n2 kept `wal`"]);
     });

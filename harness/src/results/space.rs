@@ -41,7 +41,7 @@ fn require(folder: &Path, needed: u64) -> anyhow::Result<()> {
         return Ok(());
     }
     anyhow::bail!(
-        "the disk of {} is full: {} are free, and a run require {}\n  = help: remove old results with \
+        "the disk of {} is full: {} are free, and a run needs {}\n  = help: remove old results with \
          `splitbrain prune`, or give --out a directory on another disk",
         folder.display(),
         units::bytes(free),
