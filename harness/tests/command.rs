@@ -180,6 +180,28 @@ fn a_run_directory_can_be_moved() {
 }
 
 #[test]
+fn check_does_not_pass_a_run_whose_records_are_incomplete() {
+    let elsewhere = tempfile::tempdir().unwrap();
+    let suite = elsewhere.path().join("suite");
+    copy(&fs::canonicalize(Smoke::get().suite()).unwrap(), &suite);
+    let check = |path: &str| run_to_end(splitbrain(elsewhere.path()).args(["check", path])).0;
+    let summary = fs::read_to_string(suite.join("summary.json")).unwrap();
+    let mut summary: serde_json::Value = serde_json::from_str(&summary).unwrap();
+    let run = format!("suite/{}", summary["runs"][0]["directory"].as_str().unwrap());
+    summary["runs"][0]["result"] = "environment".into();
+    fs::write(suite.join("summary.json"), summary.to_string()).unwrap();
+    assert_eq!((check("suite"), check(&run)), (4, 0));
+
+    let events = elsewhere.path().join(&run).join("events.jsonl");
+    let all = fs::read_to_string(&events).unwrap();
+    let without_faults = all.split_inclusive('\n').filter(|line| !line.contains("fault-ended"));
+    fs::write(&events, without_faults.collect::<String>()).unwrap();
+    assert_eq!(check(&run), 3);
+    fs::write(&events, "").unwrap();
+    assert_eq!(check(&run), 2);
+}
+
+#[test]
 fn a_violation_is_found_through_the_directory_of_the_run_and_of_the_suite() {
     let elsewhere = tempfile::tempdir().unwrap();
     let suite = elsewhere.path().join("suite");

@@ -28,6 +28,13 @@ fn an_unlisted_exit_code_in_a_rolling_restart_is_a_crash() {
 }
 
 #[test]
+fn a_very_long_crash_line_in_a_log_is_still_a_crash() {
+    behind(r#"(printf FATAL; head -c 1200000 /dev/zero | tr "\0" x; echo) >&2; exec "$@""#)
+        .target("crash: [FATAL]")
+        .ends(FAIL, &["no-crash"]);
+}
+
+#[test]
 fn a_crash_is_detected_even_if_the_wrapping_shell_dies_first() {
     behind(r#""$@"; echo ended"#).flaw("on-stop=SIGSEGV").ends(FAIL, &["no-crash", "SIGSEGV"]);
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use splitbrain_reports::judge::{self, Evaluation};
-use splitbrain_reports::record::{Event, EventRecord, RunRecord, RunResult, RunSetup, json};
+use splitbrain_reports::record::{Event, EventRecord, Phase, RunRecord, RunResult, RunSetup, json};
 use splitbrain_workloads::history::{History, jsonl};
 
 use crate::results::directory::{RunDirectory, write};
@@ -24,7 +24,12 @@ pub fn evaluate(
     let error = executed.err().map(|error| secret::masked(&format!("{error:#}")));
     let judge_files = || {
         let history = read_history(&directory.history())?;
-        let mut events = read_events(&directory.events())?;
+        let mut events = read_events(&directory.events()).unwrap_or_else(|unreadable| {
+            // The history alone can prove a violation.
+            let aborted = Event::Aborted(error.clone().unwrap_or(format!("{unreadable:#}")));
+            let events = [Event::Setup(setup.clone().into()), Event::Phase(Phase::Load), aborted];
+            events.map(|event| EventRecord { us: Default::default(), event }).into()
+        });
         let us = events.last().map(|last| last.us).unwrap_or_default();
         events.extend(error.clone().map(|error| EventRecord { us, event: Event::Aborted(error) }));
         anyhow::Ok(judge::evaluate(&events, &history)?)

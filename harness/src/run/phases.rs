@@ -27,6 +27,9 @@ const READY_BOUND: Duration = Duration::from_secs(30);
 /// The time for which a status must persist to count as stable: several polls of every node.
 const STABLE_FOR: Duration = Duration::from_millis(300);
 
+/// The characters of a log line that an event keeps. The reader of events rejects very long lines.
+const LOG_LINE_MAX: usize = 2_000;
+
 /// The state that must be wound up if an error cancels the phases.
 #[derive(Default)]
 struct CleanupState {
@@ -58,7 +61,8 @@ impl Run<'_> {
         }
         let stopped = self.cluster.stop().await;
         for (node, line) in self.cluster.crashes_in_logs().await {
-            self.events.emit(Event::CrashLogged { node, line: secret::masked(&line) });
+            let line = secret::masked(&line).chars().take(LOG_LINE_MAX).collect();
+            self.events.emit(Event::CrashLogged { node, line });
         }
         // An error of the testbed comes first, because it explains errors of the phases.
         stopped.and(fetched).and(result).and(monitored)

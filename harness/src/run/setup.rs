@@ -35,6 +35,7 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         rate: plan.rate.per_second(),
         timeout: micros(plan.timeout.duration()),
         settle_bound: micros(SETTLE_BOUND),
+        faults: plan.faults.len(),
         has_backup: plan.backup.is_some(),
         expectation: plan.expect.clone(),
         gates: plan.gates.iter().copied().collect(),

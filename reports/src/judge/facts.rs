@@ -105,6 +105,7 @@ impl<'a> Facts<'a> {
                 _ => {}
             }
         }
+        run.is_complete &= run.faults.len() >= setup.faults;
         let members = NodeId::first(setup.target.nodes + setup.spares).collect();
         run.unproxied.apply(&members, run.regions.is_some(), &mut run.faults);
         Some(run)

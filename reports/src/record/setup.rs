@@ -46,6 +46,9 @@ pub struct RunSetup {
     pub timeout: Micros,
     /// The time that the healed cluster has to settle.
     pub settle_bound: Micros,
+    /// The number of planned faults. A complete run has a `fault-ended` event for each.
+    #[serde(default)]
+    pub faults: usize,
     /// Whether a backup is planned.
     pub has_backup: bool,
     /// The expected verdict.

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::time::Instant;
 
 use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{RunRecord, RunResult};
+use splitbrain_reports::record::{Purpose, RunRecord, RunResult};
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_workloads::verdict::Verdict;
 
 use super::{Args, Timer};
-use crate::cli::{CommandResult, Failure, print, style};
+use crate::cli::{CommandResult, Failure, eprint, print, style};
 use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::run::evaluate::{read_events, read_history};
 
@@ -36,13 +36,30 @@ pub(super) fn rejudge_run(
     path: &Path,
     args: &Args,
 ) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
+    let directory = RunDirectory::open(path).filter(|run| run.plan().is_file());
     if args.consistency.is_some() || args.witness.is_some() || args.export.is_some() {
+        if directory.is_some() {
+            eprint("note: with these options only the history is judged, not gates and evidence");
+        }
         return Ok(None);
     }
-    let Some((run, detail)) = rejudge(path, args)? else { return Ok(None) };
+    let Some((mut run, detail)) = rejudge(path, args)? else {
+        let Some(directory) = directory else { return Ok(None) };
+        return Err(Failure::usage(format!(
+            "{} is missing or does not begin with the setup of the run, so the run cannot be judged\n  \
+             = help: to check only its history: splitbrain check {}",
+            directory.events().display(),
+            directory.history().display()
+        )));
+    };
     let suite = SuiteDirectory::open(&path.join(".."));
-    let mut runs =
-        suite.map(|suite| suite.read_summary()).transpose()?.map_or(Vec::new(), |suite| suite.runs);
+    let suite = suite.map(|suite| suite.read_summary()).transpose()?;
+    let is_unfinished = suite.as_ref().is_some_and(|suite| suite.planned.is_some());
+    if is_unfinished && run.purpose == Purpose::Canary && run.result == RunResult::Pass {
+        run.result = RunResult::Undecided;
+        run.why += ", but its suite did not finish, so its controls may be missing";
+    }
+    let mut runs = suite.map_or(Vec::new(), |suite| suite.runs);
     runs.insert(0, run);
     Ok(Some((judge::with_controls(runs).swap_remove(0), detail)))
 }
@@ -85,7 +102,9 @@ pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult 
         } else if (run.result, run.verdict) == (recorded.result, recorded.verdict) {
             "same result as in the run".to_string()
         } else if run.result == RunResult::Undecided || recorded.result == RunResult::Environment {
-            // Files that were cut off, later or by a full disk, contradict nothing.
+            // Files that were cut off, later or by a full disk, contradict nothing. An error of the
+            // environment need not be in the events, so it still counts.
+            results.extend((recorded.result == RunResult::Environment).then_some(recorded.result));
             format!("was {was} in the run; now: {}", run.why)
         } else {
             results.push(RunResult::HarnessBug);
