@@ -111,7 +111,11 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
                     if unit() < 0.5 {
                         let late = if unit() < 0.7 { 1.0 } else { 20.0 };
                         open[slot as usize] = Some(operation);
-                        queue.push(Reverse((at(effect * late), client, SimulationEvent::Effect(slot))));
+                        queue.push(Reverse((
+                            at(effect * late),
+                            client,
+                            SimulationEvent::Effect(slot),
+                        )));
                     } else {
                         give(operation);
                         free.push(slot);
@@ -169,7 +173,11 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
                 }
                 give(operation);
                 free.push(slot);
-                queue.push(Reverse((time + (unit() * 200.0) as u64, client, SimulationEvent::Invoke)));
+                queue.push(Reverse((
+                    time + (unit() * 200.0) as u64,
+                    client,
+                    SimulationEvent::Invoke,
+                )));
             }
         }
     }

@@ -17,12 +17,11 @@ use clap::Parser;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::{TimeVal, TimeValLike};
 use serde::Deserialize;
-use splitbrain_workloads::checker::search::{self, Budget};
 use splitbrain_workloads::checker::linearizable::{self, FastPath};
+use splitbrain_workloads::checker::search::{self, Budget};
 use splitbrain_workloads::history::{Micros, jsonl};
-use splitbrain_workloads::import::ParsedHistory;
-use splitbrain_workloads::judge::{Options, Subject, judge};
 use splitbrain_workloads::import::{self, ModelName, ParsedHistory, ReadOptions};
+use splitbrain_workloads::judge::{Options, Subject, judge};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Reason, Reply};
 use splitbrain_workloads::verdict::Verdict;
 
@@ -189,9 +188,7 @@ fn file(parameters: Parameters, path: &Path, rounds: u32) -> anyhow::Result<()> 
         let began = Instant::now();
         let mut input = BufReader::with_capacity(1 << 16, File::open(path)?);
         let parsed = import::read(&mut input, &ReadOptions::default())?.history;
-        let ParsedHistory::Operations(history) = &parsed else {
-            bail!("no history of registers")
-        };
+        let ParsedHistory::Operations(history) = &parsed else { bail!("no history of registers") };
         let verdict = linearizable::check_registers(history).verdict;
         judge = judge.min(began.elapsed());
         anyhow::ensure!(verdict == Verdict::Pass, "judged {verdict}");
