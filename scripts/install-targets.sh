@@ -18,6 +18,7 @@ installed=${XDG_DATA_HOME:-~/.local/share}/splitbrain
 missing=()
 drivers=()
 artifacts=()
+last_steps=()
 need() { # package, program
   PATH=$PATH:/usr/sbin command -v "$2" >/dev/null || missing+=("$1")
 }
@@ -26,6 +27,9 @@ need_libfaketime() { # for clock faults
 }
 need_driver() { # feature of workloads/drivers
   drivers+=("$1")
+}
+afterwards() { # function to call once packages and jars are installed
+  last_steps+=("$1")
 }
 need_recent() { # package, minimum version, programs...
   local package=$1 oldest=$2 present candidate
@@ -59,26 +63,28 @@ need_from_conda_forge() { # package, version, program
   micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "$1=$2"
 }
 # Puts a Java program and its libraries into $installed/DIRECTORY/lib. Maven runs after the packages are installed.
-need_from_maven() { # directory, group:artifact:version
+need_from_maven() { # directory, group:artifact:version...
   local artifact version
   IFS=: read -r _ artifact version <<<"$2"
   [ ! -e "$installed/$1/lib/$artifact-$version.jar" ] || return 0
   need maven mvn
-  artifacts+=("$1:$2")
+  artifacts+=("$*")
 }
-install_from_maven() { # directory:group:artifact:version
-  local directory group artifact version
-  IFS=: read -r directory group artifact version <<<"$1"
+install_from_maven() { # the arguments of need_from_maven, as one word
+  local directory coordinates one group artifact version dependencies=
+  read -r directory coordinates <<<"$1"
+  for one in $coordinates; do
+    IFS=: read -r group artifact version <<<"$one"
+    dependencies+="<dependency><groupId>$group</groupId><artifactId>$artifact</artifactId><version>$version</version></dependency>"
+  done
   local prefix=$installed/$directory
-  echo "installing $artifact $version and its libraries with Maven into $prefix; delete that directory to uninstall it"
+  echo "installing $coordinates and their libraries with Maven into $prefix; delete that directory to uninstall it"
   mkdir -p "$prefix"
   cat >"$prefix/pom.xml" <<EOF
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>splitbrain</groupId><artifactId>$directory</artifactId><version>1</version>
-  <dependencies>
-    <dependency><groupId>$group</groupId><artifactId>$artifact</artifactId><version>$version</version></dependency>
-  </dependencies>
+  <dependencies>$dependencies</dependencies>
 </project>
 EOF
   # An interrupted download must not look like an installation, and two versions must not mix.
@@ -138,6 +144,7 @@ if [ ${#missing[@]} -gt 0 ]; then
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}"
 fi
 for artifact in "${artifacts[@]}"; do install_from_maven "$artifact"; done
+for step in "${last_steps[@]}"; do "$step"; done
 
 [ -e workloads/drivers/Cargo.toml ] && [ ${#drivers[@]} -gt 0 ] || exit 0
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
