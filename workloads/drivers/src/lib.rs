@@ -102,6 +102,38 @@ pub enum Operation {
         is_final: bool,
     },
     Transaction(Transaction),
+    /// Takes a lock if it is free: `{"done": true, "token": 7}`, or `{"done": false, "holder": 3,
+    /// "token": 6}`. The lock must last for `ttl_ms` from the time at which the request was sent.
+    Acquire {
+        lock: String,
+        holder: u32,
+        ttl_ms: u64,
+    },
+    /// Restarts the time to live. `done` says whether the lock was still held with this token.
+    Renew {
+        lock: String,
+        holder: u32,
+        token: u64,
+    },
+    /// Frees a lock. `done` says whether it was still held with this token.
+    Release {
+        lock: String,
+        holder: u32,
+        token: u64,
+    },
+    /// Writes to a resource, unless it has seen a greater token: `{"done": true}`.
+    WriteGuarded {
+        resource: String,
+        value: i64,
+        token: u64,
+    },
+    ReadGuarded {
+        resource: String,
+        #[serde(default)]
+        consistency: Consistency,
+        #[serde(default, rename = "final")]
+        is_final: bool,
+    },
     /// Reads the node's status. The target description has pointers into the answer.
     Status {},
     /// Performs one-time setup before the first operation, such as creating a table.
@@ -117,6 +149,7 @@ impl Operation {
             | Operation::List { is_final, .. }
             | Operation::Poll { is_final, .. }
             | Operation::ReadSiblings { is_final, .. }
+            | Operation::ReadGuarded { is_final, .. }
             | Operation::ReadList { is_final, .. } => *is_final,
             _ => false,
         }

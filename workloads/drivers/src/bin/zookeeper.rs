@@ -2,21 +2,32 @@
 //!
 //! A server serves reads locally, so they can be stale. By default the driver sends `sync` before
 //! each read, as the manual recommends. With `--reads plain` it does so only before final reads.
+//!
+//! Locks follow the recipe in the manual: each client creates an ephemeral sequential node, such as
+//! `/l0/3-0000000007`, and the lowest number holds the lock. That number is the fencing token. Each
+//! node has its own session, which is connected only during `acquire` and `renew`. So a sleeping holder
+//! sends no heartbeats, like a paused process.
+
+use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, serve, usage};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use zookeeper_client::{Acls, Client, CreateMode, Error};
+use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError, SessionInfo};
 
 struct ZooKeeper {
     /// Whether a read begins with `sync`.
     sync: bool,
+    /// Whether a resource refuses a write whose token is older than one that it has seen.
+    checks_tokens: bool,
 }
 
 struct Connection {
     node: String,
     session: Client,
+    /// The session of the lock that this client acquired last.
+    lock_session: Option<SessionInfo>,
 }
 
 impl Store for ZooKeeper {
@@ -24,7 +35,7 @@ impl Store for ZooKeeper {
 
     async fn connect(&self, node: &str) -> Result<Connection, OpError> {
         let session = Client::connector().with_fail_eagerly().connect(node).await?;
-        Ok(Connection { node: node.to_string(), session })
+        Ok(Connection { node: node.to_string(), session, lock_session: None })
     }
 
     async fn execute(
@@ -35,7 +46,8 @@ impl Store for ZooKeeper {
         let session = &connection.session;
         let sync = self.sync || operation.is_final();
         Ok(match operation {
-            Operation::Read { key, consistency, .. } => {
+            Operation::Read { key, consistency, .. }
+            | Operation::ReadGuarded { resource: key, consistency, .. } => {
                 let sync = sync && consistency == Consistency::Linearizable;
                 let current = read(session, &path(&key), sync).await?;
                 json!({ "value": current.map(|(value, _)| value) })
@@ -64,23 +76,138 @@ impl Store for ZooKeeper {
                 };
                 json!({ "done": done })
             }
+            Operation::Acquire { lock, holder, ttl_ms } => {
+                acquire(connection, &lock, holder, Duration::from_millis(ttl_ms)).await?
+            }
+            Operation::Renew { lock, holder, token } => {
+                json!({ "done": renew(connection, &lock_node(&lock, holder, token)).await? })
+            }
+            Operation::Release { lock, holder, token } => {
+                match session.delete(&lock_node(&lock, holder, token), None).await {
+                    Ok(()) => json!({ "done": true }),
+                    Err(Error::NoNode) => json!({ "done": false }),
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            Operation::WriteGuarded { resource, value, token } => {
+                json!({ "done": self.write_guarded(session, &path(&resource), value, token).await? })
+            }
             Operation::Status {} => status(&connection.node).await?,
             other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
         })
     }
 }
 
+impl ZooKeeper {
+    /// Stores `TOKEN/VALUE`. Returns `false` if the resource refuses the token.
+    async fn write_guarded(
+        &self,
+        session: &Client,
+        path: &str,
+        value: i64,
+        token: u64,
+    ) -> Result<bool, OpError> {
+        let data = format!("{token}/{value}");
+        // A failed comparison of versions has no effect, so this loop writes at most once.
+        loop {
+            let is_written = match session.get_data(path).await {
+                Ok((old, stat)) => {
+                    let seen = integer(old.split(|byte| *byte == b'/').next().unwrap_or_default())?;
+                    if self.checks_tokens && seen.unsigned_abs() > token {
+                        return Ok(false);
+                    }
+                    set(session, path, &data, Some(stat.version)).await?
+                }
+                Err(Error::NoNode) => create(session, path, &data).await?,
+                Err(error) => return Err(error.into()),
+            };
+            if is_written {
+                return Ok(true);
+            }
+        }
+    }
+}
+
+/// Joins the queue of a lock, and leaves it again unless this client is the first.
+async fn acquire(
+    connection: &mut Connection,
+    lock: &str,
+    holder: u32,
+    ttl: Duration,
+) -> Result<Json, OpError> {
+    let connector = Client::connector().with_fail_eagerly().with_detached();
+    let session = connector.with_session_timeout(ttl).connect(&connection.node).await?;
+    if session.session_timeout() < ttl {
+        return Err(OpError::Failed("the time to live is above maxSessionTimeout".to_string()));
+    }
+    let (parent, prefix) = (path(lock), format!("/{lock}/{holder}-"));
+    let options = CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());
+    let (_, sequence) = match session.create(&prefix, &[], &options).await {
+        Err(Error::NoNode) => {
+            create(&session, &parent, "").await?;
+            session.create(&prefix, &[], &options).await?
+        }
+        created => created?,
+    };
+    let token = sequence.into_i64().unsigned_abs();
+    loop {
+        let children = session.list_children(&parent).await?;
+        let queue = children.iter().filter_map(|name| {
+            let (holder, token) = name.split_once('-')?;
+            Some((token.parse::<u64>().ok()?, holder.parse::<u32>().ok()?))
+        });
+        let Some((first, owner)) = queue.min().filter(|(first, _)| *first <= token) else {
+            return Err(OpError::Unknown("session-expired".to_string()));
+        };
+        if first == token {
+            connection.lock_session = Some(session.into_session());
+            return Ok(json!({ "done": true, "token": token }));
+        }
+        // Leave only while the first node exists. Otherwise this client could be the first for a moment,
+        // and be reported to another as the holder of a lock that it was denied.
+        let mut leave = session.new_multi_writer();
+        leave.add_check_version(&lock_node(lock, owner, first), -1)?;
+        leave.add_delete(&lock_node(lock, holder, token), None)?;
+        match leave.commit().await {
+            Ok(_) => return Ok(json!({ "done": false, "holder": owner, "token": first })),
+            Err(MultiWriteError::OperationFailed { index: 0, source: Error::NoNode }) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+/// Restarts the timeout of a lock's session by reconnecting it, which the leader must confirm. Returns
+/// whether the node of the lock still exists.
+async fn renew(connection: &Connection, node: &str) -> Result<bool, OpError> {
+    let info = connection.lock_session.clone();
+    let info = info.ok_or_else(|| OpError::Unknown("no-session".to_string()))?;
+    let connector = Client::connector().with_fail_eagerly().with_detached();
+    let resumed = connector.with_session(info).connect(&connection.node).await;
+    // Unlike a read, a write needs a majority. An expired session keeps its node for a moment.
+    match set(&connection.session, node, "", None).await? {
+        true => resumed.map(|_| true).map_err(OpError::from),
+        false => Ok(false),
+    }
+}
+
+fn lock_node(lock: &str, holder: u32, token: u64) -> String {
+    format!("/{lock}/{holder}-{token:010}")
+}
+
 fn path(key: &str) -> String {
     format!("/{key}")
 }
 
-/// Returns a key's value and version.
+/// Returns a key's value, without a token before it, and its version.
 async fn read(session: &Client, path: &str, sync: bool) -> Result<Option<(i64, i32)>, OpError> {
     if sync {
         session.sync("/").await?;
     }
     match session.get_data(path).await {
-        Ok((data, stat)) => Ok(Some((integer(&data)?, stat.version))),
+        Ok((data, stat)) => {
+            let value = data.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+            Ok(Some((integer(value)?, stat.version)))
+        }
         Err(Error::NoNode) => Ok(None),
         Err(error) => Err(error.into()),
     }
@@ -129,10 +256,15 @@ async fn status(node: &str) -> Result<Json, OpError> {
 async fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let sync = match args[..] {
-        [] | ["--reads", "sync"] => true,
-        ["--reads", "plain"] => false,
-        _ => usage("splitbrain-zookeeper [--reads sync|plain]"),
-    };
-    serve(ZooKeeper { sync }).await;
+    let mut store = ZooKeeper { sync: true, checks_tokens: true };
+    for option in args.chunks(2) {
+        match option {
+            ["--reads", reads @ ("sync" | "plain")] => store.sync = *reads == "sync",
+            ["--tokens", tokens @ ("checked" | "ignored")] => {
+                store.checks_tokens = *tokens == "checked";
+            }
+            _ => usage("splitbrain-zookeeper [--reads sync|plain] [--tokens checked|ignored]"),
+        }
+    }
+    serve(store).await;
 }
