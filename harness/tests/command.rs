@@ -373,6 +373,20 @@ fn settings_without_failover_leave_a_failover_test_undecided() {
 }
 
 #[test]
+fn the_report_on_own_settings_begins_with_their_losses_and_the_setting_that_prevents_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let suite = "suite: s\ntarget: store\nruns:\n- { name: late-holders, workload: { lock: { late: 50 } }, \
+                 duration: 8s }";
+    fs::write(directory.path().join("s.yaml"), suite).unwrap();
+    let arguments = ["run", "s.yaml", "--set", "resource-tokens=ignored"];
+    let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));
+    assert_eq!(code, 1, "{stdout}{stderr}");
+    let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.starts_with("ANSWER") && words.contains("1 of 1 run failed"), "{stdout}");
+    assert!(words.contains("none without resource-tokens"), "{stdout}");
+}
+
+#[test]
 fn a_profile_or_switch_that_the_store_does_not_have_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     for target in ["{ profile: rafft }", "{ set: { fencinng: off } }"] {

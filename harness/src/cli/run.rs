@@ -4,19 +4,21 @@ use std::path::PathBuf;
 
 use anyhow::anyhow;
 use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{PartRecord, RunResult};
+use splitbrain_reports::record::{PartRecord, Purpose, RunResult, SuiteRecord};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::verdict::Verdict;
 
 use super::output::Output;
 use super::{CommandResult, Failure, eprint, number, sources, with_pool};
 use crate::results::sparse::on_disk;
-use crate::run::batch::Targets;
 use crate::run::batch::selection::{self, Part};
+use crate::run::batch::{Batch, Targets};
 use crate::run::pool::{Aborted, Pool};
 use crate::store;
 use crate::store::description::Description;
 use crate::suite::Suite;
+use crate::suite::alternatives::{Alternatives, TRIES_MAX};
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::settings::{self, Assignment};
 use crate::suite::stop::Stop;
@@ -41,8 +43,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Selection",
           value_parser = number(1..=200))]
     repeat: u32,
-    /// Override a setting of the store, such as wait=1; see `splitbrain list targets`. Canaries then
-    /// become ordinary runs with these settings, and every run must pass
+    /// Override a setting of the store, such as wait=1; see `splitbrain list targets`. Every run must then
+    /// pass. The report of a named suite begins with what these settings lose under each fault
     #[arg(long, value_name = "NAME=VALUE", help_heading = "Run")]
     set: Vec<Assignment>,
     /// Seed of the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
@@ -67,6 +69,8 @@ struct PlannedSuite {
     part: Option<PartRecord>,
     runs: Vec<PlannedRun>,
     targets: Targets,
+    /// The settings to try if a run fails; `None` if the report has no answer.
+    alternatives: Option<Alternatives>,
 }
 
 pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
@@ -78,7 +82,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         let suites: Vec<PlannedSuite> = suites.collect::<Result<_, _>>()?;
         let mut results = Vec::new();
         for suite in suites.into_iter().take_while(|_| !pool.signals.is_interrupted()) {
-            match run(args, verbose, suite, pool) {
+            match run(args, verbose, suite, pool, &kinds) {
                 Ok(result) => results.push(result),
                 Err(error) if error.is::<Aborted>() => break,
                 // An error in one suite must not hide a violation in another.
@@ -111,7 +115,8 @@ fn prepare(
         plan::expand(&selection::repeat(suite, args.repeat)?, kinds, seed, None)
             .map_err(Failure::usage)
     };
-    let mut suite = settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
+    let (mut suite, alternatives) =
+        settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
     if let Some(glob) = &args.only {
         selection::retain_matching(&mut suite, kinds, glob)?;
     }
@@ -136,15 +141,24 @@ fn prepare(
     }
     let runs = expand(&suite)?;
     let targets = Targets::open(&runs, 1)?;
-    Ok(PlannedSuite { name: suite.suite, sha256, seed, part: record, runs, targets })
+    // The release gate shows how a failure is explained, also under `--set`.
+    let alternatives = (!args.set.is_empty() && !args.suite.is_empty()).then_some(alternatives);
+    Ok(PlannedSuite { name: suite.suite, sha256, seed, part: record, runs, targets, alternatives })
 }
 
-fn run(args: &Args, verbose: bool, suite: PlannedSuite, pool: &Pool) -> anyhow::Result<RunResult> {
-    let PlannedSuite { name, sha256, seed, part, runs, targets } = suite;
+fn run(
+    args: &Args,
+    verbose: bool,
+    suite: PlannedSuite,
+    pool: &Pool,
+    kinds: &[Description],
+) -> anyhow::Result<RunResult> {
+    let PlannedSuite { name, sha256, seed, part, runs, targets, alternatives } = suite;
     let mut batch = args.output.batch(pool, targets, name, seed, None)?;
     batch.keep_data = args.keep_data;
     (batch.origin.suite_sha256, batch.origin.part) = (Some(sha256), part);
     batch.origin.repeat = (args.repeat > 1).then_some(args.repeat);
+    batch.origin.has_answer = alternatives.is_some();
     // Otherwise `splitbrain report runs/latest` would show other results than these.
     if let Err(error) = batch.directory.be_latest() {
         batch.directory.remove()?;
@@ -153,11 +167,57 @@ fn run(args: &Args, verbose: bool, suite: PlannedSuite, pool: &Pool) -> anyhow::
             args.output.out.join("latest").display()
         ));
     }
-    let summary = batch.run(&runs, args.output.progress())?;
+    let mut summary = batch.run(&runs, args.output.progress())?;
+    // `merge` expects only planned runs in a part, and `--stop-on-violation` asks for a quick end.
+    if let Some(alternatives) =
+        alternatives.filter(|_| args.part.is_none() && !args.stop_on_violation)
+    {
+        let of = |run: &PlannedRun| alternatives.of(run, kinds);
+        // An error must not hide the violation that is proven already.
+        if let Err(error) = try_alternatives(args, &mut batch, &runs, &of, &mut summary) {
+            eprint(&format!("error: {error:#}"));
+        }
+    }
     match args.output.publish_suite(&batch.directory, &summary, verbose) {
         // A full disk must not hide a proven violation.
         Err(error) if summary.result == RunResult::Fail => eprint(&format!("error: {error:#}")),
         published => published?,
     }
     Ok(summary.result)
+}
+
+/// Repeats each run that showed an anomaly with its alternatives, until one of them passes. Adds these
+/// runs to `summary`.
+fn try_alternatives(
+    args: &Args,
+    batch: &mut Batch<'_>,
+    runs: &[PlannedRun],
+    alternatives: &dyn Fn(&PlannedRun) -> Vec<PlannedRun>,
+    summary: &mut SuiteRecord,
+) -> anyhow::Result<()> {
+    for attempt in 0..TRIES_MAX {
+        let is_unsolved = |run: &&PlannedRun| {
+            let alternative = Purpose::Control { of: run.name.clone() };
+            let mut records = summary.runs.iter();
+            records.clone().any(|own| {
+                own.name == run.name
+                    && own.result == RunResult::Fail
+                    && own.verdict == Verdict::Fail
+            }) && !records
+                .any(|other| other.purpose == alternative && other.result == RunResult::Pass)
+        };
+        let unsolved = runs.iter().filter(is_unsolved);
+        let plans = unsolved.filter_map(|run| alternatives(run).into_iter().nth(attempt));
+        // The settings of the suite can name a program that is not installed.
+        let plans: Vec<PlannedRun> =
+            plans.filter(|plan| Targets::open(std::slice::from_ref(plan), 1).is_ok()).collect();
+        if plans.is_empty() || batch.pool.signals.is_interrupted() {
+            continue;
+        }
+        let count = units::counted(plans.len() as u64, "failed run");
+        args.output.note(&format!("repeating {count} with other settings"));
+        batch.targets = Targets::open(&plans, 1)?;
+        *summary = batch.run_after(summary.runs.clone(), &plans, args.output.progress())?;
+    }
+    Ok(())
 }

@@ -74,6 +74,7 @@ pub(crate) fn empty(result: splitbrain_reports::record::RunResult) -> SuiteRecor
         planned: None,
         part: None,
         repeat: None,
+        has_answer: false,
         result,
         exit_code: splitbrain_reports::judge::ExitCode::of(result) as u8,
         exit_reason: String::new(),

@@ -11,6 +11,7 @@
 //! which is how a run is repeated.
 
 mod advice;
+pub mod alternatives;
 pub mod checks;
 pub mod fault;
 pub mod gates;

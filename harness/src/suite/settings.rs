@@ -9,6 +9,7 @@ use std::str::FromStr;
 
 use splitbrain_reports::record::Expectation;
 
+use super::alternatives::{Alternatives, Prediction};
 use super::fault::FaultSpec;
 use super::validate::validate;
 use super::{Run, Suite, limits};
@@ -43,7 +44,7 @@ impl FromStr for Assignment {
 }
 
 /// Gives every run these settings, and turns canaries into ordinary runs. Does nothing if there are
-/// no assignments. Call [`check`] on the result.
+/// no assignments. Call [`check`] on the result. Also returns the settings to try if a run fails.
 ///
 /// Fails if a name is given twice, or if a new number of nodes would make a fault hit another
 /// process.
@@ -51,9 +52,9 @@ pub fn apply(
     mut suite: Suite,
     assignments: &[Assignment],
     kinds: &[Description],
-) -> Result<Suite, String> {
+) -> Result<(Suite, Alternatives), String> {
     if assignments.is_empty() {
-        return Ok(suite);
+        return Ok((suite, Alternatives::default()));
     }
     let mut change = TargetSpec { nodes: 0, ..TargetSpec::of_kind("") };
     for assignment in assignments {
@@ -77,12 +78,12 @@ pub fn apply(
             run.name, change.nodes
         ));
     }
-    make_canaries_ordinary(&mut suite);
+    let alternatives = make_canaries_ordinary(&mut suite, kinds);
     let targets = suite.runs.iter_mut().map(|run| &mut run.target).chain([&mut suite.target]);
     for target in targets.flatten() {
         *target = change.clone().over(target, kinds);
     }
-    Ok(suite)
+    Ok((suite, alternatives))
 }
 
 /// Validates a suite that [`apply`] has changed, as if its file had these settings.
@@ -114,10 +115,12 @@ fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
 }
 
 /// Removes from each canary its expectation, its control and the settings that weaken it. Drops a
-/// canary that then equals an earlier run.
-fn make_canaries_ordinary(suite: &mut Suite) {
+/// canary that then equals an earlier run, which inherits its prediction.
+fn make_canaries_ordinary(suite: &mut Suite, kinds: &[Description]) -> Alternatives {
+    let (predictions, mut alternatives) =
+        (Prediction::of_runs(suite, kinds), Alternatives::default());
     let names: BTreeSet<String> = suite.runs.iter().map(|run| run.name.clone()).collect();
-    for mut run in mem::take(&mut suite.runs) {
+    for (mut run, prediction) in mem::take(&mut suite.runs).into_iter().zip(predictions) {
         if run.expect != Expectation::Pass {
             (run.expect, run.control) = (Expectation::Pass, None);
             if let (Some(own), Some(usual)) = (&run.target, &suite.target)
@@ -127,11 +130,10 @@ fn make_canaries_ordinary(suite: &mut Suite) {
                 let target = TargetSpec { nodes: own.nodes, ..usual.clone() };
                 run.target = (target != *usual).then_some(target);
             }
-            if suite
-                .runs
-                .iter()
-                .any(|other| *other == Run { name: other.name.clone(), ..run.clone() })
-            {
+            let is_equal =
+                |other: &&Run| **other == Run { name: other.name.clone(), ..run.clone() };
+            if let Some(earlier) = suite.runs.iter().find(is_equal) {
+                alternatives.0.entry(earlier.name.clone()).or_default().extend(prediction);
                 continue;
             }
             let name = run.name.strip_prefix("canary-");
@@ -139,8 +141,10 @@ fn make_canaries_ordinary(suite: &mut Suite) {
                 run.name = name.to_string();
             }
         }
+        alternatives.0.entry(run.name.clone()).or_default().extend(prediction);
         suite.runs.push(run);
     }
+    alternatives
 }
 
 #[cfg(test)]
@@ -174,7 +178,7 @@ runs:
         let suite = parse("s.yaml", &text, &kinds()).unwrap_or_else(|error| panic!("{error}"));
         let assignments: Vec<_> =
             assignments.iter().map(|argument| argument.parse().unwrap()).collect();
-        let suite = apply(suite, &assignments, &kinds())?;
+        let (suite, _) = apply(suite, &assignments, &kinds())?;
         check(&suite, &kinds())?;
         let runs = plan::expand(&suite, &kinds(), Seed(1), None);
         let describe = |run: &plan::PlannedRun| format!("{}: {}", run.name, run.target);
@@ -193,6 +197,28 @@ runs:
                 "local: kv, 5 nodes, reads local, sync 2",
             ]
         );
+    }
+
+    #[test]
+    fn a_failed_run_is_tried_with_the_protection_and_then_with_the_settings_of_the_suite() {
+        let text =
+            SUITE.replace("workload: set", "workload: { register: { compare-and-sets: 0 } }");
+        let suite = parse("s.yaml", &text, &kinds()).unwrap();
+        let assignments = ["sync=0", "reads=any"].map(|argument| argument.parse().unwrap());
+        let (suite, alternatives) = apply(suite, &assignments, &kinds()).unwrap();
+        let runs = plan::expand(&suite, &kinds(), Seed(1), None).unwrap();
+        let tried = |name: &str| -> Vec<String> {
+            let run = runs.iter().find(|run| run.name == name).unwrap();
+            let others = alternatives.of(run, &kinds());
+            assert!(
+                others.iter().all(|other| other.seed == run.seed && other.faults == run.faults)
+            );
+            others.iter().map(|other| other.target.to_string()).collect()
+        };
+        let of_suite = "kv, 3 nodes, reads leader, sync 1";
+        assert_eq!(tried("killed"), [of_suite]);
+        assert_eq!(tried("canary-killed"), ["kv, 3 nodes, reads any, sync 1", of_suite]);
+        assert_eq!(tried("idle"), ["kv, 3 nodes, reads leader, sync 0", of_suite]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The Markdown table of findings in docs/stores.md: one row for each run of a real store, over all
+//! The Markdown table of findings on the page of a real store: one row for each run, over all
 //! its repetitions. If the built-in store ran a suite named after that store, its result is shown
 //! beside it.
 
@@ -12,7 +12,7 @@ use crate::text::words;
 use crate::units;
 
 /// The name of the built-in store.
-const BUILT_IN: &str = "store";
+pub(super) const BUILT_IN: &str = "store";
 
 /// Identifies a row of the table.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -81,7 +81,7 @@ pub fn table(suites: &[SuiteRecord]) -> String {
 }
 
 /// Extracts the version number from output such as `v=7.0.15 bits=64`.
-fn number(version: &str) -> &str {
+pub(super) fn number(version: &str) -> &str {
     let from = version.find(|letter: char| letter.is_ascii_digit()).unwrap_or(0);
     let number = &version[from..];
     let end = number

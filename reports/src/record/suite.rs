@@ -42,6 +42,10 @@ pub struct SuiteRecord {
     /// The N of `run --repeat N`, if it was given. The name of every test then ends with `-NUMBER`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeat: Option<u32>,
+    /// Whether the runs test the user's own settings (`run SUITE --set`), so that the report begins
+    /// with what these lose. Each control then repeats a failed run with other settings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_answer: bool,
     /// The worst result of all runs.
     pub result: RunResult,
     /// The exit code of the command.

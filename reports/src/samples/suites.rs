@@ -407,6 +407,7 @@ fn suite(name: &str, runs: Vec<(RunRecord, RunDetail)>, code: u8, reason: &str) 
         planned: None,
         part: None,
         repeat: None,
+        has_answer: false,
         exit_code: code,
         exit_reason: reason.into(),
     };

@@ -2,8 +2,8 @@
 //! the commands to see either again.
 
 use super::{
-    RunDetail, findings, gates, next, operations, regions, run, summary, table, theme, timeline,
-    words,
+    RunDetail, answer, findings, gates, next, operations, regions, run, summary, table, theme,
+    timeline, words,
 };
 use crate::record::{GateRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
@@ -15,12 +15,18 @@ pub(super) fn lines(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
-    let mut lines = match suite.result {
+    let mut lines = answer::section(suite, detail);
+    let suite = &*answer::without_alternatives(suite);
+    lines.extend(match suite.result {
         // An interrupted suite has nothing to show.
         _ if words::was_stopped(suite) => summary::verdict(suite, detail),
+        // Counterexamples and timelines would push the answer off the screen.
+        RunResult::Pass | RunResult::Fail if suite.has_answer => {
+            [summary::verdict(suite, detail), close(suite)].concat()
+        }
         RunResult::Pass => passed(suite, detail),
         _ => [summary::verdict(suite, detail), failed(suite, detail)].concat(),
-    };
+    });
     // Every section begins with an empty line.
     lines.remove(0);
     lines.extend(next::again(suite));

@@ -6,6 +6,7 @@
 //!
 //! The text is for people and may change. Programs should read `summary.json`.
 
+pub(crate) mod answer;
 mod brief;
 mod counterexample;
 mod coverage;
@@ -115,9 +116,12 @@ fn full_report(
     style: &Style,
 ) -> String {
     let mut lines = summary::head(suite);
+    if unfinished.is_none() {
+        lines.extend(answer::section(suite, detail));
+    }
     let verdict = match unfinished {
         Some(unfinished) => summary::so_far(suite, unfinished),
-        None => summary::verdict(suite, detail),
+        None => summary::verdict(&answer::without_alternatives(suite), detail),
     };
     let passed = unfinished.is_none() && words::passed(suite);
     if passed && findings::come_first(suite) {

@@ -57,6 +57,8 @@ pub struct Origin {
     pub part: Option<PartRecord>,
     /// The N of `run --repeat N`.
     pub repeat: Option<u32>,
+    /// Whether the runs test the user's own settings, as in `run SUITE --set`.
+    pub has_answer: bool,
 }
 
 /// The context that the runs of one command share.
@@ -99,8 +101,19 @@ impl Batch<'_> {
         plans: &[PlannedRun],
         progress: Arc<dyn Progress>,
     ) -> anyhow::Result<SuiteRecord> {
+        self.run_after(Vec::new(), plans, progress)
+    }
+
+    /// Like [`Batch::run`], but the summary begins with the `earlier` runs, none of which is a canary.
+    pub fn run_after(
+        &self,
+        earlier: Vec<RunRecord>,
+        plans: &[PlannedRun],
+        progress: Arc<dyn Progress>,
+    ) -> anyhow::Result<SuiteRecord> {
         progress.batch_begins(plans);
-        let mut summary = self.save(Vec::new(), plans.len())?;
+        let (first, planned) = (earlier.len(), earlier.len() + plans.len());
+        let mut summary = self.save(earlier.clone(), planned)?;
         let mut waiting = (1..).zip(plans);
         let mut source = || {
             let (number, plan) = waiting.next()?;
@@ -108,7 +121,7 @@ impl Batch<'_> {
             progress.run_begins(number, plans.len(), plan, &job.target_record);
             Some(Job { listener: listener(progress.clone()), ..job })
         };
-        let mut records: BTreeMap<usize, RunRecord> = BTreeMap::new();
+        let mut records: BTreeMap<usize, RunRecord> = earlier.into_iter().enumerate().collect();
         let mut queue = self.pool.queue();
         while let Some(FinishedJob { index, plan, record, took, .. }) = queue.next(&mut source)? {
             let record = match record {
@@ -121,14 +134,14 @@ impl Batch<'_> {
                 record => record?,
             };
             progress.run_ends(&record, took);
-            records.insert(index, record);
-            summary = self.save(records.values().cloned().collect(), plans.len())?;
+            records.insert(first + index, record);
+            summary = self.save(records.values().cloned().collect(), planned)?;
         }
         // The last line of the report must show the code with which the process exits.
         let code = self.pool.signals.exit_code(ExitCode::of(summary.result));
         if code as u8 != summary.exit_code {
             summary.exit_code = code as u8;
-            summary.exit_reason = judge::exit_reason(code, &summary.runs, plans.len());
+            summary.exit_reason = judge::exit_reason(code, &summary.runs, planned);
             self.directory.write_summary(&summary)?;
         }
         Ok(summary)
@@ -177,7 +190,7 @@ impl Batch<'_> {
 
     /// Returns the summary of the finished `runs` out of `planned`.
     pub fn summarize(&self, runs: Vec<RunRecord>, planned: usize) -> SuiteRecord {
-        let Origin { name, suite_sha256, seed, command, started, part, repeat } =
+        let Origin { name, suite_sha256, seed, command, started, part, repeat, has_answer } =
             self.origin.clone();
         let runs = judge::with_controls(runs);
         let mut result = judge::worst(runs.iter().map(|run| run.result));
@@ -205,6 +218,7 @@ impl Batch<'_> {
             runs,
             part,
             repeat,
+            has_answer,
             result,
             exit_code: code as u8,
             exit_reason,

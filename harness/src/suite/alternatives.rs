@@ -1,0 +1,92 @@
+//! The other settings with which a run is repeated after it has failed under `--set`.
+//!
+//! A suite already says which settings pass each of its runs: the control of a canary, and the target
+//! of any other run. The report recommends such a setting only after it has passed in a repetition.
+
+use std::collections::BTreeMap;
+
+use splitbrain_reports::record::Purpose;
+
+use super::Suite;
+use super::gates::Gates;
+use super::plan::PlannedRun;
+use super::stop::Stop;
+use super::validate::validate;
+use crate::store::description::Description;
+use crate::store::spec::TargetSpec;
+
+/// The maximum number of repetitions of one run. Each takes as long as the run itself.
+pub const TRIES_MAX: usize = 3;
+
+/// The targets of a run as its suite gives them.
+#[derive(Clone, Debug)]
+pub(super) struct Prediction {
+    /// The target of the run.
+    own: TargetSpec,
+    /// The target that the suite expects to pass.
+    safe: TargetSpec,
+}
+
+impl Prediction {
+    /// Returns the prediction for each run of a suite that `--set` has not changed yet.
+    pub(super) fn of_runs(suite: &Suite, kinds: &[Description]) -> Vec<Option<Prediction>> {
+        let predictions = suite.runs.iter().map(|run| {
+            let own = run.target.as_ref().or(suite.target.as_ref())?.with_defaults(kinds);
+            let safe = run.control.as_ref().unwrap_or(&own).with_defaults(kinds);
+            // Another store or a single server is no setting to recommend.
+            (safe.kind == own.kind && safe.nodes == own.nodes).then_some(Prediction { own, safe })
+        });
+        predictions.collect()
+    }
+}
+
+/// The predictions of a suite, by the name that each run has under `--set`.
+#[derive(Clone, Debug, Default)]
+pub struct Alternatives(pub(super) BTreeMap<String, Vec<Prediction>>);
+
+impl Alternatives {
+    /// Returns `run` with the same seed, workload and faults, but with other settings, in the order in
+    /// which to try them: first the user's settings with only the protection added, then all settings
+    /// of the suite.
+    pub fn of(&self, run: &PlannedRun, kinds: &[Description]) -> Vec<PlannedRun> {
+        // `--repeat` has added a number to the name.
+        let numbered = || self.0.get(run.name.rsplit_once('-')?.0);
+        let predictions = self.0.get(&run.name).or_else(numbered).map_or(&[][..], Vec::as_slice);
+        let protected = predictions.iter().map(|Prediction { own, safe }| {
+            let (weak, mut set) = (own.all_settings(), safe.all_settings());
+            set.retain(|name, value| weak.get(name) != Some(value));
+            TargetSpec { nodes: 0, set, ..TargetSpec::of_kind("") }.over(&run.target, kinds)
+        });
+        let whole = predictions
+            .iter()
+            .map(|prediction| TargetSpec { nodes: run.target.nodes, ..prediction.safe.clone() });
+        let settings = |target: &TargetSpec| {
+            let mut settings = target.all_settings();
+            settings.retain(|_, value| !value.is_empty());
+            settings
+        };
+        let (mut tried, mut runs) = (vec![settings(&run.target)], Vec::new());
+        for target in protected.chain(whole) {
+            let other = PlannedRun {
+                target,
+                gates: Gates::default(),
+                liveness: None,
+                require: Vec::new(),
+                known: Vec::new(),
+                stop: Stop::AtEnd,
+                ..run.clone()
+            };
+            // The protection may contradict another setting of the user.
+            if !tried.contains(&settings(&other.target))
+                && validate(&other.to_suite(&other.name), kinds).is_empty()
+            {
+                tried.push(settings(&other.target));
+                let name = format!("{}-alternative-{}", run.name, runs.len() + 1);
+                let purpose = Purpose::Control { of: run.name.clone() };
+                runs.push(PlannedRun { name, purpose, ..other });
+            }
+        }
+        runs.truncate(TRIES_MAX);
+        runs
+    }
+}

@@ -1,0 +1,336 @@
+//! The section ANSWER, with which the report of `run SUITE --set ...` begins: what the store lost
+//! under each fault with the user's settings, and which other settings lost nothing.
+//!
+//! An anomaly that was found is always shown. A zero is shown only if a checker that could have found
+//! the anomaly decided, in a run with enough evidence. Everything else is "not measured".
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::history::level::Level;
+use splitbrain_workloads::operation::OpKind;
+use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
+
+use super::{RunDetail, table, words};
+use crate::measure::recovery::{self, Service};
+use crate::record::{FaultRecord, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord};
+use crate::units;
+
+const NOT_MEASURED: &str = "not measured";
+
+/// The faults that every operator must expect. One that no run injects still gets a row.
+const COMMON_FAULTS: [&str; 4] = ["kill", "pause", "partition", "disk-loss"];
+
+/// The checkers that find lost writes in workloads to which `lost-write` does not apply.
+const FIND_LOSSES: [&str; 4] = ["queue", "counter", "log", "jobs"];
+
+/// Returns the suite without the runs that only tried other settings than the user's.
+pub(super) fn without_alternatives(suite: &SuiteRecord) -> Cow<'_, SuiteRecord> {
+    let mut own = Cow::Borrowed(suite);
+    if suite.has_answer && suite.runs.iter().any(|run| run.purpose == Purpose::Test) {
+        own.to_mut().runs.retain(|run| run.purpose == Purpose::Test);
+    }
+    own
+}
+
+/// Renders the table and its notes, beginning with an empty line. Empty without `--set`.
+pub(super) fn section(
+    suite: &SuiteRecord,
+    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
+) -> Vec<String> {
+    let runs: Vec<&RunRecord> =
+        suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
+    if !suite.has_answer || runs.iter().all(|run| run.result == RunResult::Environment) {
+        return Vec::new();
+    }
+    let common = common_target(&runs);
+    let mut rows: Vec<Vec<String>> = runs
+        .iter()
+        .map(|run| {
+            vec![
+                format!("{}{}", faults(run), own_settings(&run.target, &common)),
+                lost_writes(run),
+                stale_reads(run),
+                writes_stopped(run, detail),
+                run.name.clone(),
+            ]
+        })
+        .collect();
+    let planned: BTreeSet<&str> =
+        runs.iter().flat_map(|run| &run.faults).map(|fault| fault.kind.as_str()).collect();
+    for kind in COMMON_FAULTS.into_iter().filter(|kind| !planned.contains(kind)) {
+        let cells = [fault_name(kind), NOT_MEASURED, NOT_MEASURED, NOT_MEASURED, "-"];
+        rows.push(cells.map(str::to_string).into());
+    }
+    let store = match words::target_in_full(&common) {
+        store if store == common.name => format!("{store} with its default settings"),
+        store => store,
+    };
+    let mut lines = vec![String::new()];
+    lines.extend(table::wrapped("ANSWER  ", &format!("what {store} lost under each fault")));
+    let header = ["fault", "lost writes", "stale reads", "writes stopped", "run"];
+    lines.extend(table::folded(&header, &rows));
+    if rows.iter().flatten().any(|cell| cell == NOT_MEASURED) {
+        let why = "no run has this fault, its workload cannot show this, or it has too little \
+                   evidence. `splitbrain list suites` may have a suite for it.";
+        lines.extend(table::wrapped(&format!("  {NOT_MEASURED}: "), why));
+    }
+    lines.extend(runs.iter().flat_map(|run| prevention(suite, run, detail)));
+    lines
+}
+
+/// Returns the first run's target with only the settings that all runs share.
+fn common_target(runs: &[&RunRecord]) -> TargetRecord {
+    let mut common = runs[0].target.clone();
+    for RunRecord { target, .. } in runs {
+        common.settings.retain(|name, value| target.settings.get(name) == Some(value));
+        if target.nodes != common.nodes {
+            common.nodes = TargetRecord::USUAL_NODES;
+        }
+    }
+    common
+}
+
+/// Formats what the title does not say about a run's target: ` (with lwt true)`.
+fn own_settings(target: &TargetRecord, common: &TargetRecord) -> String {
+    let own = target.changed().filter(|(name, _)| !common.settings.contains_key(*name));
+    let mut own: Vec<String> = own.map(|(name, value)| format!("{name} {value}")).collect();
+    own.extend((target.nodes != common.nodes).then(|| units::counted(target.nodes.into(), "node")));
+    own.extend((target.name != common.name).then(|| target.name.clone()));
+    if own.is_empty() { String::new() } else { format!(" (with {})", words::row(&own)) }
+}
+
+/// Returns a kind of fault as an operator calls it.
+fn fault_name(kind: &str) -> &str {
+    if kind == "disk-loss" { "power cut" } else { kind }
+}
+
+/// Names the first fault of a run with its victims, and the kinds of the others: `kill of leader,
+/// promote`.
+pub(crate) fn faults(run: &RunRecord) -> String {
+    let named = |fault: &FaultRecord| {
+        let nodes = fault.victims.iter().filter(|node| !fault.sidecars.contains_key(node)).count();
+        match nodes > 1 && nodes == usize::from(run.target.nodes) {
+            true => format!("{} of all nodes", fault_name(&fault.kind)),
+            false => words::fault_in_short(fault).replacen(&fault.kind, fault_name(&fault.kind), 1),
+        }
+    };
+    let mut names: Vec<String> = run.faults.first().map(named).into_iter().collect();
+    let mut kinds: BTreeSet<&str> = run.faults.iter().take(1).map(|fault| &*fault.kind).collect();
+    let others = run.faults.iter().filter(|fault| kinds.insert(&fault.kind));
+    names.extend(others.map(|fault| fault_name(&fault.kind).to_string()));
+    // The stale reads of such a run can be those of the restored copy.
+    names.extend(run.evidence.iter().map(|one| one.name.clone()).find(|name| name == "backup"));
+    if names.is_empty() { "no fault".to_string() } else { names.join(", ") }
+}
+
+/// Returns whether the run tested enough for the absence of an anomaly to mean something.
+pub(crate) fn is_conclusive(run: &RunRecord) -> bool {
+    matches!(run.result, RunResult::Pass | RunResult::Fail)
+        && run.live_check.stopped.is_none()
+        && !run.evidence.iter().any(|evidence| evidence.is_missed())
+}
+
+fn count(run: &RunRecord, kind: AnomalyKind) -> u64 {
+    words::found(&run.judgements).get(&kind).copied().unwrap_or(0)
+}
+
+fn has_passed(run: &RunRecord, is_checker: impl Fn(&str) -> bool) -> bool {
+    run.judgements.iter().any(|one| one.verdict == Verdict::Pass && is_checker(&one.checker))
+}
+
+fn is_strongest(checker: &str) -> bool {
+    checker.parse().is_ok_and(Level::is_strongest)
+}
+
+/// Formats the lost writes, out of those whose loss the checkers would have noticed.
+fn lost_writes(run: &RunRecord) -> String {
+    let lost = count(run, AnomalyKind::LostWrite);
+    let own = run.judgements.iter().find(|one| one.checker == AnomalyKind::LostWrite.name());
+    let own = own.filter(|own| own.verdict != Verdict::Unknown);
+    let counted = |name| own.and_then(|own| own.counts.get(name)).copied().unwrap_or(0);
+    // Only a linearizable history proves that an overwritten write was not lost before.
+    let overwritten = if has_passed(run, is_strongest) { 0 } else { counted("superseded") };
+    let judged = counted("acknowledged").saturating_sub(overwritten + counted("unjudged"));
+    let cell = match (lost, judged) {
+        (0, _) if !is_conclusive(run) => NOT_MEASURED.to_string(),
+        (0, 0) if has_passed(run, |checker| FIND_LOSSES.contains(&checker)) => "0".to_string(),
+        (0, 0) => NOT_MEASURED.to_string(),
+        (0, _) => format!("0 of {}", units::count(judged)),
+        _ if lost > counted("acknowledged") => units::count(lost),
+        _ => format!("{} of {}", units::count(lost), units::count(counted("acknowledged"))),
+    };
+    match discarded_writes(run) {
+        0 => cell,
+        discarded => format!("{cell}, but {} lost a conflict", units::count(discarded)),
+    }
+}
+
+/// Counts the acknowledged writes that the store discarded in conflicts, as its level allows.
+pub(crate) fn discarded_writes(run: &RunRecord) -> u64 {
+    let discarded = run.judgements.iter().find_map(Judgement::discarded_writes);
+    discarded.map_or(0, |writes| writes.discarded)
+}
+
+/// Formats the stale reads, out of the successful reads of the load.
+fn stale_reads(run: &RunRecord) -> String {
+    use OpKind::{List, Read, ReadGuarded, ReadList};
+    let is_read = |kind| matches!(kind, Read | List | ReadList | ReadGuarded);
+    let reads: u64 = run.operations.iter().filter(|of| is_read(of.kind)).map(|of| of.ok).sum();
+    let is_checked = has_passed(run, |checker| is_strongest(checker) || checker == "regular");
+    match count(run, AnomalyKind::StaleRead) {
+        0 if reads > 0 && is_checked && is_conclusive(run) => {
+            format!("0 of {}", units::count(reads))
+        }
+        0 => NOT_MEASURED.to_string(),
+        stale => units::count(stale),
+    }
+}
+
+/// Formats the longest time in which no node accepted a write.
+fn writes_stopped(run: &RunRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> String {
+    let never_resumed = |detail: RunDetail| {
+        let services = run.faults.iter().map(|fault| recovery::service(&detail.history, fault));
+        let times = services.filter_map(|service| match service {
+            Service::NotRestored { at_least, .. } => Some(at_least),
+            _ => None,
+        });
+        times.max().map(|time| format!("{} or more", units::duration(time)))
+    };
+    match run.unavailability {
+        Some(Micros(0)) if run.faults.iter().all(FaultRecord::took_effect) => "no".to_string(),
+        Some(Micros(0)) => NOT_MEASURED.to_string(),
+        Some(time) => units::duration(time),
+        None if run.faults.is_empty() => "-".to_string(),
+        None => detail(run).and_then(never_resumed).unwrap_or_else(|| NOT_MEASURED.to_string()),
+    }
+}
+
+/// Returns the median latency of the most frequent kind of successful write.
+pub(crate) fn write_latency(run: &RunRecord) -> Option<Micros> {
+    use OpKind::{Add, Append, Enqueue, Increment, Send, Transaction, Write};
+    let writes = run.operations.iter().filter(|of| {
+        matches!(of.kind, Write | Add | Append | Increment | Enqueue | Send | Transaction)
+            || matches!(of.kind, OpKind::WriteSiblings | OpKind::WriteGuarded)
+    });
+    writes.max_by_key(|of| of.ok)?.p50
+}
+
+/// Returns the runs that repeated `run` with other settings.
+pub(crate) fn alternatives<'s>(suite: &'s SuiteRecord, run: &RunRecord) -> Vec<&'s RunRecord> {
+    let purpose = Purpose::Control { of: run.name.clone() };
+    suite.runs.iter().filter(|other| other.purpose == purpose).collect()
+}
+
+/// Returns whether a run passed without any anomaly, not even a known one.
+pub(crate) fn is_clean(run: &RunRecord) -> bool {
+    run.result == RunResult::Pass && run.verdict == Verdict::Pass
+}
+
+/// Renders all anomalies of a run, and what other settings did under the same faults.
+fn prevention(
+    suite: &SuiteRecord,
+    run: &RunRecord,
+    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
+) -> Vec<String> {
+    let found = words::found(&run.judgements);
+    if found.is_empty() {
+        return Vec::new();
+    }
+    let mut lines = vec![String::new()];
+    lines.extend(table::wrapped(&format!("  {}: ", run.name), &words::all(&found)));
+    let alternatives = alternatives(suite, run);
+    for other in &alternatives {
+        let changes = words::differing(&run.target, &other.target).into_iter();
+        let changes = changes.map(|(name, value)| match value {
+            Some(value) => format!("with --set {name}={}", words::quoted(value)),
+            None => format!("without {name}"),
+        });
+        let changes = changes.collect::<Vec<_>>().join(" ").replace(" with --set", " --set");
+        let text = match other.verdict {
+            _ if is_clean(other) => format!("none {changes}{}", cost(run, other, detail)),
+            Verdict::Fail => format!("still {} {changes}", words::finding(other)),
+            _ => format!("not decided {changes}: {}", other.why),
+        };
+        lines.extend(table::wrapped("    ", &text));
+    }
+    if !alternatives.iter().any(|other| is_clean(other)) {
+        lines.push("    no run has shown a setting that prevents this".to_string());
+    }
+    lines
+}
+
+/// Describes the latency and the outage of writes with the settings of `other`.
+fn cost(
+    run: &RunRecord,
+    other: &RunRecord,
+    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
+) -> String {
+    let mut text = String::new();
+    if let (Some(before), Some(after)) = (write_latency(run), write_latency(other)) {
+        let (before, after) = (units::duration(before), units::duration(after));
+        text.push_str(&format!("; the median write took {after} instead of {before}"));
+    }
+    if !other.faults.is_empty() {
+        text.push_str(&format!("; writes stopped: {}", writes_stopped(other, detail)));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::Sufficiency;
+    use crate::samples::release_gate;
+
+    /// Returns a suite as `--set` leaves it: a run that lost writes, and its passing alternative.
+    fn failed() -> SuiteRecord {
+        let (mut suite, _) = release_gate();
+        suite.runs.retain(|run| matches!(run.purpose, Purpose::Canary | Purpose::Control { .. }));
+        suite.runs.truncate(2);
+        suite.has_answer = true;
+        (suite.runs[0].purpose, suite.runs[0].result) = (Purpose::Test, RunResult::Fail);
+        for (run, wait) in suite.runs.iter_mut().zip(["0", "1"]) {
+            run.target.settings = [("wait".to_string(), wait.to_string())].into();
+        }
+        suite
+    }
+
+    fn text(suite: &SuiteRecord) -> String {
+        section(suite, &|_| None).join(" ").split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn only_an_alternative_that_passed_is_recommended() {
+        let mut suite = failed();
+        assert!(text(&suite).contains("none with --set wait=1"), "{}", text(&suite));
+        assert_eq!(without_alternatives(&suite).runs.len(), 1);
+        suite.runs[1].result = RunResult::Undecided;
+        assert!(!text(&suite).contains("none with"), "{}", text(&suite));
+        assert!(text(&suite).contains("no run has shown a setting"), "{}", text(&suite));
+    }
+
+    #[test]
+    fn a_fault_that_no_run_injects_is_not_measured() {
+        assert!(text(&failed()).contains("power cut not measured"), "{}", text(&failed()));
+        assert_eq!(text(&SuiteRecord { has_answer: false, ..failed() }), "");
+    }
+
+    #[test]
+    fn a_zero_needs_evidence_and_a_checker_that_decided() {
+        let passed = release_gate().0.runs.remove(0);
+        let cells = |run: &RunRecord| [lost_writes(run), stale_reads(run)];
+        assert!(cells(&passed).iter().all(|cell| cell.starts_with("0 of ")), "{passed:#?}");
+        let mut weak = passed.clone();
+        weak.result = RunResult::Fail;
+        weak.evidence[0].outcome = Sufficiency::NotEnough;
+        assert_eq!(cells(&weak), [NOT_MEASURED; 2]);
+        let mut undecided = passed.clone();
+        undecided.judgements.iter_mut().for_each(|one| one.verdict = Verdict::Unknown);
+        assert_eq!(cells(&undecided), [NOT_MEASURED; 2]);
+        let mut only_writes = passed;
+        only_writes.operations.retain(|of| of.kind == OpKind::Write);
+        assert_eq!(stale_reads(&only_writes), NOT_MEASURED);
+    }
+}
